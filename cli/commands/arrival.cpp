@@ -17,7 +17,7 @@ namespace memberd::ctl {
 namespace {
 
 constexpr auto kLookForIt = std::chrono::milliseconds(100);
-constexpr Duration kAskStoreEvery = std::chrono::milliseconds(500);
+constexpr Duration kAskEtcdEvery = std::chrono::milliseconds(500);
 constexpr Duration kAskBucketEvery = std::chrono::seconds(5);  // Requests cost money.
 constexpr Duration kSurvivesStart = std::chrono::seconds(1);   // Some end as soon as they begin.
 constexpr Duration kArrivalLimit = std::chrono::seconds(30);
@@ -75,7 +75,7 @@ Status Arrival::wait(failover::StoreClient& store, const Move& move, bool is_buc
         if (os_now() < ask_at) {
             continue;
         }
-        ask_at = os_now() + (is_bucket ? kAskBucketEvery : kAskStoreEvery);
+        ask_at = os_now() + (is_bucket ? kAskBucketEvery : kAskEtcdEvery);
         const auto entries = ask_store(store, {}, kUnseenLimit);
         const auto slot = entries ? entries->find(move.slot) : failover::Entries::const_iterator();
         if (!entries || slot == entries->end()) {

@@ -43,7 +43,7 @@ double distance(const Position& a, const Position& b) {
     return std::sqrt(sum);
 }
 
-std::size_t nearest(const Centres& centres, const Position& position) {
+std::size_t nearest_centre(const Centres& centres, const Position& position) {
     std::size_t best = 0;
     for (std::size_t i = 1; i < centres.size(); ++i) {
         best = distance(centres[i], position) < distance(centres[best], position) ? i : best;
@@ -57,7 +57,7 @@ Centres first_centres(const std::vector<Position>& members, std::size_t count) {
     Centres centres{members.front()};
     while (centres.size() < count) {
         const auto far = [&centres](const Position& position) {
-            return distance(centres[nearest(centres, position)], position);
+            return distance(centres[nearest_centre(centres, position)], position);
         };
         centres.push_back(*std::max_element(
             members.begin(), members.end(),
@@ -75,7 +75,7 @@ std::vector<std::size_t> grouped(const std::vector<Position>& members, std::size
         Centres sums(count, Position(members.front().size(), 0.0));
         std::vector<double> sizes(count, 0.0);
         for (const Position& member : members) {
-            const std::size_t group = nearest(centres, member);
+            const std::size_t group = nearest_centre(centres, member);
             next.push_back(group);
             sizes[group] += 1.0;
             for (std::size_t i = 0; i < member.size(); ++i) {

@@ -22,7 +22,7 @@ namespace memberd::ctl {
 namespace {
 
 constexpr auto kLongGap = std::chrono::milliseconds(100);  // Shorter ones need no mention.
-constexpr auto kLookEvery = std::chrono::milliseconds(100);
+constexpr auto kLookAtServiceEvery = std::chrono::milliseconds(100);
 constexpr auto kFirstView = std::chrono::seconds(10);  // An agent then knows all members.
 constexpr Duration kStorePatience = std::chrono::seconds(3);
 
@@ -216,7 +216,7 @@ int run_why_service(Session& session) {
                 holders.look(answered_at, reply.entries);
                 stuck = stuck_text(about.service, reply.entries);
             }
-            std::this_thread::sleep_for(kLookEvery);
+            std::this_thread::sleep_for(kLookAtServiceEvery);
         }
         if (holders.is_sure()) {
             about.holders = holders.list();

@@ -12,7 +12,7 @@
 namespace memberd::ctl {
 namespace {
 
-struct Row {
+struct EventRow {
     const char* time;  // seconds after 02:59
     const char* source;
     const char* kind;
@@ -28,9 +28,9 @@ class CtlWhy : public testing::Test {
     }
 
     // The question is about oak, and ash is asked.
-    static Case oak(const std::string& state, const std::vector<Row>& rows) {
+    static Case oak(const std::string& state, const std::vector<EventRow>& rows) {
         Document evidence = Document::array();
-        for (const Row& row : rows) {
+        for (const EventRow& row : rows) {
             evidence.push_back({{"time", std::string("2026-01-02T02:59:") + row.time + "000Z"},
                                 {"source", row.source},
                                 {"kind", row.kind},
@@ -63,7 +63,7 @@ class CtlWhy : public testing::Test {
         return why_text(about, is_verbose, test_now(), {});
     }
 
-    const std::vector<Row> killed_{
+    const std::vector<EventRow> killed_{
         {"18.644", "ash", "link-lost"},
         {"18.644", "elm", "link-lost"},
         {"18.944", "ash", "ping-unanswered"},
@@ -111,7 +111,7 @@ TEST_F(CtlWhy, NamesTheSameCauseAsTheListOfMembers) {
 }
 
 TEST_F(CtlWhy, SaysHowAMemberThatStaysAwayReturnsAtOnce) {
-    std::vector<Row> rows = killed_;
+    std::vector<EventRow> rows = killed_;
     rows.push_back({"22.000", "oak", "held-back", "", 60'000});
     EXPECT_NE(text(oak("dead", rows)).find("to return at once, there: systemctl restart memberd"),
               std::string::npos);
@@ -151,11 +151,11 @@ TEST_F(CtlWhy, NamesWhoHasTakenOverAService) {
 
 TEST_F(CtlWhy, ListsEarlierIncidentsApartFromTheLatest) {
     // Elm was restarted meanwhile, so it has never seen oak return.
-    std::vector<Row> rows{{"01.000", "ash", "link-lost"},
-                          {"01.000", "elm", "link-lost"},
-                          {"02.000", "elm", "suspected"},
-                          {"02.000", "ash", "declared-dead", "elm"},
-                          {"05.000", "ash", "returned"}};
+    std::vector<EventRow> rows{{"01.000", "ash", "link-lost"},
+                               {"01.000", "elm", "link-lost"},
+                               {"02.000", "elm", "suspected"},
+                               {"02.000", "ash", "declared-dead", "elm"},
+                               {"05.000", "ash", "returned"}};
     rows.insert(rows.end(), killed_.begin(), killed_.end());
 
     const std::string said = text(oak("dead", rows));
@@ -170,10 +170,10 @@ TEST_F(CtlWhy, ListsEarlierIncidentsApartFromTheLatest) {
 }
 
 TEST_F(CtlWhy, CallsARestartWhatItIs) {
-    std::vector<Row> rows{{"01.000", "ash", "restart-announced"},
-                          {"01.000", "elm", "restart-announced"},
-                          {"01.100", "ash", "link-lost"},
-                          {"01.100", "elm", "link-lost"}};
+    std::vector<EventRow> rows{{"01.000", "ash", "restart-announced"},
+                               {"01.000", "elm", "restart-announced"},
+                               {"01.100", "ash", "link-lost"},
+                               {"01.100", "elm", "link-lost"}};
     const std::string under_way = text(oak("alive", rows));
     EXPECT_NE(under_way.find("\nIt went down on 2026-01-02 02:59:01.\n"
                              "  Cause   it announced a restart, and is not back yet\n"
@@ -181,7 +181,7 @@ TEST_F(CtlWhy, CallsARestartWhatItIs) {
               std::string::npos)
         << under_way;
 
-    std::vector<Row> lost = rows;
+    std::vector<EventRow> lost = rows;
     lost.push_back({"31.000", "ash", "suspected"});
     lost.push_back({"31.500", "ash", "declared-dead", "elm"});
     const std::string dead = text(oak("dead", lost));
@@ -201,8 +201,9 @@ TEST_F(CtlWhy, CallsARestartWhatItIs) {
 }
 
 TEST_F(CtlWhy, TellsOfARestartThatWasTooQuickForASuspicion) {
-    const std::vector<Row> suspected{{"01.000", "elm", "suspected"}, {"02.000", "elm", "answered"}};
-    std::vector<Row> crashed = suspected;
+    const std::vector<EventRow> suspected{{"01.000", "elm", "suspected"},
+                                          {"02.000", "elm", "answered"}};
+    std::vector<EventRow> crashed = suspected;
     crashed.push_back({"21.000", "ash", "link-lost"});
     crashed.push_back({"21.000", "elm", "link-lost"});
     crashed.push_back({"21.500", "ash", "returned"});
@@ -214,7 +215,7 @@ TEST_F(CtlWhy, TellsOfARestartThatWasTooQuickForASuspicion) {
         << after_crash;
 
     // It left, so nobody has seen its connections close.
-    std::vector<Row> stopped = suspected;
+    std::vector<EventRow> stopped = suspected;
     stopped.push_back({"21.500", "ash", "returned"});
     const std::string after_stop = text(oak("alive", stopped));
     EXPECT_NE(after_stop.find("It was restarted on 2026-01-02 02:59:21.\n"
@@ -236,7 +237,7 @@ TEST_F(CtlWhy, TellsOfARestartThatWasTooQuickForASuspicion) {
 }
 
 TEST_F(CtlWhy, DoesNotExplainADeathByAConnectionThatClosedLongBefore) {
-    const std::vector<Row> rows{
+    const std::vector<EventRow> rows{
         {"01.000", "ash", "link-lost"},       {"01.000", "elm", "link-lost"},
         {"31.000", "ash", "ping-unanswered"}, {"31.000", "elm", "ping-unanswered"},
         {"32.000", "ash", "suspected"},       {"32.500", "ash", "declared-dead", "elm"}};
@@ -246,7 +247,7 @@ TEST_F(CtlWhy, DoesNotExplainADeathByAConnectionThatClosedLongBefore) {
 }
 
 TEST_F(CtlWhy, KeepsOldTroubleApartFromADeparture) {
-    std::vector<Row> rows = killed_;
+    std::vector<EventRow> rows = killed_;
     rows.push_back({"21.000", "ash", "returned"});
     rows.push_back({"21.000", "elm", "returned"});
     EXPECT_EQ(text(oak("left", rows)),
@@ -269,9 +270,9 @@ TEST_F(CtlWhy, DoesNotCallItPurposeIfAnotherMemberHasItsAddress) {
 }
 
 TEST_F(CtlWhy, NamesTheCauseOfASilence) {
-    const std::vector<Row> frozen{{"16.000", "ash", "ping-unanswered"},
-                                  {"16.100", "elm", "ping-unanswered"},
-                                  {"18.000", "elm", "suspected"}};
+    const std::vector<EventRow> frozen{{"16.000", "ash", "ping-unanswered"},
+                                       {"16.100", "elm", "ping-unanswered"},
+                                       {"18.000", "elm", "suspected"}};
     const std::string suspected = text(oak("suspect", frozen));
     EXPECT_NE(suspected.find("oak has been suspected since 02:59:20 (40 s).\n"), std::string::npos)
         << suspected;
@@ -280,7 +281,7 @@ TEST_F(CtlWhy, NamesTheCauseOfASilence) {
     EXPECT_NE(suspected.find("  Next    ping 192.0.2.13"), std::string::npos) << suspected;
 
     // It is back, and says what happened.
-    std::vector<Row> paused = frozen;
+    std::vector<EventRow> paused = frozen;
     paused.push_back({"26.400", "oak", "stood-still", "", 10400});
     paused.push_back({"26.500", "elm", "returned"});
     const std::string back = text(oak("alive", paused));
@@ -292,10 +293,10 @@ TEST_F(CtlWhy, NamesTheCauseOfASilence) {
 }
 
 TEST_F(CtlWhy, SaysWhoDisagreed) {
-    const std::vector<Row> rows{{"16.000", "ash", "ping-unanswered"},
-                                {"17.000", "ash", "suspected"},
-                                {"17.100", "ash", "helper-alive", "elm"},
-                                {"17.100", "ash", "withdrawn"}};
+    const std::vector<EventRow> rows{{"16.000", "ash", "ping-unanswered"},
+                                     {"17.000", "ash", "suspected"},
+                                     {"17.100", "ash", "helper-alive", "elm"},
+                                     {"17.100", "ash", "withdrawn"}};
     const std::string said = text(oak("alive", rows));
     EXPECT_NE(said.find("It was suspected on 2026-01-02 02:59:16, but not declared dead.\n"),
               std::string::npos)
@@ -326,7 +327,7 @@ TEST_F(CtlWhy, LeavesOpenWhoWasAtFaultIfOnlyOneHadNoAnswer) {
 }
 
 TEST_F(CtlWhy, AlsoListsEarlierIncidentsWithoutAKnownCause) {
-    std::vector<Row> rows{{"01.000", "ash", "heard-dead"}, {"05.000", "ash", "returned"}};
+    std::vector<EventRow> rows{{"01.000", "ash", "heard-dead"}, {"05.000", "ash", "returned"}};
     rows.insert(rows.end(), killed_.begin(), killed_.end());
     EXPECT_NE(text(oak("dead", rows)).find("\nEarlier\n2026-01-02 02:59:01  cause unknown\n"),
               std::string::npos);

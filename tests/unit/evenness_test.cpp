@@ -11,7 +11,7 @@
 namespace memberd {
 namespace {
 
-std::vector<RingMember> equal_members(std::size_t count, const std::string& prefix = "m") {
+std::vector<RingMember> numbered_members(std::size_t count, const std::string& prefix = "m") {
     std::vector<RingMember> all;
     for (std::size_t i = 0; i < count; ++i) {
         all.push_back({prefix + std::to_string(i), "192.0.2.1:1"});
@@ -36,18 +36,18 @@ double emptiest(const Ring& ring) {
 TEST(Evenness, EachMemberEndsNearItsFairShareAndFewKeysMove) {
     for (const std::size_t count : {2U, 3U, 10U, 100U}) {
         for (const char* const prefix : {"a", "b", "c"}) {
-            const Ring before = Ring::build(equal_members(count, prefix));
+            const Ring before = Ring::build(numbered_members(count, prefix));
             const Ring after = evened(before);
             EXPECT_LT(after.balance(), 1.06) << prefix << count;
             EXPECT_GT(emptiest(after), 0.94) << prefix << count;
             EXPECT_LT(plan_change(before, after).moved_share, 0.06);
         }
     }
-    EXPECT_GT(Ring::build(equal_members(100)).balance(), 1.15) << "else there was nothing to do";
+    EXPECT_GT(Ring::build(numbered_members(100)).balance(), 1.15) << "else there was nothing to do";
 }
 
 TEST(Evenness, MembersKeepTheProportionsThatPeopleHaveSet) {
-    std::vector<RingMember> all = equal_members(9);
+    std::vector<RingMember> all = numbered_members(9);
     for (std::size_t i = 0; i < all.size(); ++i) {
         all[i].weight_milli = i % 3 == 0 ? 500 : i % 3 == 1 ? 1000 : 4000;
     }
@@ -57,7 +57,7 @@ TEST(Evenness, MembersKeepTheProportionsThatPeopleHaveSet) {
 }
 
 TEST(Evenness, WhoIsNearTheFairShareMovesNothing) {
-    const Ring even = evened(Ring::build(equal_members(10)));
+    const Ring even = evened(Ring::build(numbered_members(10)));
     for (const RingMember& member : even.members()) {
         EXPECT_EQ(even_weight(even, member.name), member.weight_milli);
     }
@@ -66,8 +66,8 @@ TEST(Evenness, WhoIsNearTheFairShareMovesNothing) {
 
 TEST(Evenness, NothingChangesWhereNobodyCanShare) {
     EXPECT_EQ(even_weight(Ring(), "m0"), 0U);
-    EXPECT_EQ(even_weight(Ring::build(equal_members(1)), "m0"), kRingWeightMilliOne);
-    std::vector<RingMember> two = equal_members(2);
+    EXPECT_EQ(even_weight(Ring::build(numbered_members(1)), "m0"), kRingWeightMilliOne);
+    std::vector<RingMember> two = numbered_members(2);
     two[1].weight_milli = 0;
     EXPECT_EQ(even_weight(Ring::build(two), "m0"), kRingWeightMilliOne) << "the other owns no keys";
     EXPECT_EQ(even_weight(Ring::build(two), "m1"), 0U);
@@ -75,7 +75,7 @@ TEST(Evenness, NothingChangesWhereNobodyCanShare) {
 
 TEST(Evenness, TheLargestAndSmallestWeightsStayValid) {
     for (const std::uint32_t weight : {1U, 7U, kRingWeightMilliMax}) {
-        std::vector<RingMember> all = equal_members(4);
+        std::vector<RingMember> all = numbered_members(4);
         for (RingMember& member : all) {
             member.weight_milli = weight;
         }

@@ -7,16 +7,16 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr Instant kStart{1000s};
+constexpr Instant kLoopStart{1000s};
 
 TEST(LoopWatch, NamesWhatASlowTurnWasBusyWith) {
     LoopWatch watch;
-    watch.begin(kStart, 5s);
-    watch.enter("messages", kStart);
-    watch.enter("requests", kStart + 10ms);
-    watch.enter("timers", kStart + 100ms);
+    watch.begin(kLoopStart, 5s);
+    watch.enter("messages", kLoopStart);
+    watch.enter("requests", kLoopStart + 10ms);
+    watch.enter("timers", kLoopStart + 100ms);
 
-    const auto slow = watch.end(kStart + 101ms, 5s + 20ms);
+    const auto slow = watch.end(kLoopStart + 101ms, 5s + 20ms);
 
     ASSERT_TRUE(slow);
     EXPECT_EQ(slow->busy_with, "requests");
@@ -27,9 +27,9 @@ TEST(LoopWatch, NamesWhatASlowTurnWasBusyWith) {
 
 TEST(LoopWatch, CountsNoTurnOfAtMost100Ms) {
     LoopWatch watch;
-    watch.begin(kStart, 0s);
+    watch.begin(kLoopStart, 0s);
 
-    EXPECT_FALSE(watch.end(kStart + 100ms, 0s));
+    EXPECT_FALSE(watch.end(kLoopStart + 100ms, 0s));
     EXPECT_EQ(watch.slow_count(), 0U);
 }
 
@@ -38,7 +38,7 @@ TEST(LoopWatch, ReportsAtMostOneSlowTurnIn10SecondsAndCountsTheOthers) {
     int reports = 0;
     std::uint64_t untold = 0;
     for (int second = 0; second <= 10; ++second) {
-        const Instant begin = kStart + std::chrono::seconds(second);
+        const Instant begin = kLoopStart + std::chrono::seconds(second);
         watch.begin(begin, 0s);
         if (const auto slow = watch.end(begin + 200ms, 0s)) {
             ++reports;

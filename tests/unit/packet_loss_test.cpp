@@ -6,9 +6,9 @@ namespace memberd {
 namespace {
 
 // A machine that sends 20 segments to each peer in each interval.
-class Machine {
+class Sender {
   public:
-    explicit Machine(std::size_t peers) : counts_(peers) {
+    explicit Sender(std::size_t peers) : counts_(peers) {
         for (std::size_t i = 0; i < peers; ++i) {
             counts_[i].peer.ip[15] = static_cast<std::uint8_t>(i + 1);
             counts_[i].peer.port = 7747;
@@ -43,46 +43,46 @@ class Machine {
 };
 
 TEST(PacketLoss, IsKnownAfterThreeIntervalsAndOverAfterThree) {
-    Machine machine(5);
-    machine.pass(10, 5, 1);
-    EXPECT_FALSE(machine.loses_packets()) << "5 % isn't much";
+    Sender sender(5);
+    sender.pass(10, 5, 1);
+    EXPECT_FALSE(sender.loses_packets()) << "5 % isn't much";
 
-    machine.pass(2, 5, 6);
-    EXPECT_FALSE(machine.loses_packets()) << "a cable that was changed";
-    machine.pass(1, 5, 6);
-    EXPECT_TRUE(machine.loses_packets());
+    sender.pass(2, 5, 6);
+    EXPECT_FALSE(sender.loses_packets()) << "a cable that was changed";
+    sender.pass(1, 5, 6);
+    EXPECT_TRUE(sender.loses_packets());
 
-    machine.pass(2, 0, 0);
-    EXPECT_TRUE(machine.loses_packets());
-    machine.pass(1, 0, 0);
-    EXPECT_FALSE(machine.loses_packets());
+    sender.pass(2, 0, 0);
+    EXPECT_TRUE(sender.loses_packets());
+    sender.pass(1, 0, 0);
+    EXPECT_FALSE(sender.loses_packets());
 }
 
 TEST(PacketLoss, IsThatOfThePeersIfMostGetEverything) {
-    Machine machine(4);
+    Sender sender(4);
 
-    machine.pass(10, 2, 10);
+    sender.pass(10, 2, 10);
 
-    EXPECT_FALSE(machine.loses_packets());
+    EXPECT_FALSE(sender.loses_packets());
 }
 
 TEST(PacketLoss, SeesConnectionsThatBreakAllTheTime) {
-    Machine machine(4);
+    Sender sender(4);
 
     for (int i = 0; i < 3; ++i) {
-        machine.pass(1, 4, 6);
-        machine.reconnect();
+        sender.pass(1, 4, 6);
+        sender.reconnect();
     }
 
-    EXPECT_TRUE(machine.loses_packets());
+    EXPECT_TRUE(sender.loses_packets());
 }
 
 TEST(PacketLoss, IsNotWhatACutIsCalled) {
-    Machine machine(4);
+    Sender sender(4);
 
-    machine.pass(10, 4, 20, false);
+    sender.pass(10, 4, 20, false);
 
-    EXPECT_FALSE(machine.loses_packets());
+    EXPECT_FALSE(sender.loses_packets());
 }
 
 }  // namespace

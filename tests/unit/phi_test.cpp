@@ -13,14 +13,14 @@ namespace {
 
 using namespace std::chrono_literals;
 
-struct Row {
+struct PhiCase {
     double elapsed;
     double mean;
     double sd;
     double phi;
 };
 
-constexpr Row kTable[] = {
+constexpr PhiCase kTable[] = {
 #include "tests/unit/data/phi_table.inc"
 };
 
@@ -36,7 +36,7 @@ double normal_phi(Duration elapsed, const RoundTrips& trips) {
 
 TEST(Phi, EqualsANumericalIntegrationToElevenDigits) {
     ASSERT_EQ(std::size(kTable), 105U);
-    for (const Row& row : kTable) {
+    for (const PhiCase& row : kTable) {
         EXPECT_NEAR(phi(row.elapsed, row.mean, row.sd), row.phi, 1e-11 * std::max(1.0, row.phi))
             << row.elapsed << " s, mean " << row.mean << ", sd " << row.sd;
     }

@@ -11,9 +11,9 @@ namespace {
 using namespace std::chrono_literals;
 
 const Endpoint kSelf = *parse_endpoint("127.0.0.1:1");
-const Endpoint kA = *parse_endpoint("127.0.0.1:2");
-const Endpoint kB = *parse_endpoint("127.0.0.1:3");
-const std::vector<std::vector<Endpoint>> kSeeds{{kSelf}, {kA}, {kB}};
+const Endpoint kPeerA = *parse_endpoint("127.0.0.1:2");
+const Endpoint kPeerB = *parse_endpoint("127.0.0.1:3");
+const std::vector<std::vector<Endpoint>> kSeeds{{kSelf}, {kPeerA}, {kPeerB}};
 
 Notice refusal(const Endpoint& from, RefuseCode code) {
     Notice notice;
@@ -24,8 +24,8 @@ Notice refusal(const Endpoint& from, RefuseCode code) {
 }
 
 TEST(Refusals, AreFinalWhenAllOtherSeedsHaveRefused) {
-    const Notice from_a = refusal(kA, RefuseCode::OtherCluster);
-    const Notice from_b = refusal(kB, RefuseCode::OtherCluster);
+    const Notice from_a = refusal(kPeerA, RefuseCode::OtherCluster);
+    const Notice from_b = refusal(kPeerB, RefuseCode::OtherCluster);
     Refusals refusals(kStart);
 
     EXPECT_FALSE(refusals.are_final(kStart, from_a, kSeeds, kSelf));
@@ -34,7 +34,7 @@ TEST(Refusals, AreFinalWhenAllOtherSeedsHaveRefused) {
 }
 
 TEST(Refusals, AreFinalAtOnceIfTheNameIsTakenButOnlyAtFirst) {
-    const Notice taken = refusal(kA, RefuseCode::NameTaken);
+    const Notice taken = refusal(kPeerA, RefuseCode::NameTaken);
 
     EXPECT_TRUE(Refusals(kStart).are_final(kStart + 30s, taken, kSeeds, kSelf));
     EXPECT_FALSE(Refusals(kStart).are_final(kStart + 31s, taken, kSeeds, kSelf));

@@ -22,7 +22,8 @@ void add_often(RoundTrips& trips, int times, Duration round_trip) {
 
 // The estimates are stored as floats.
 void expect_close(Duration actual, Duration expected) {
-    EXPECT_NEAR(seconds(actual), seconds(expected), 2e-7 * std::max(1.0, seconds(expected)));
+    EXPECT_NEAR(memberd::seconds(actual), memberd::seconds(expected),
+                2e-7 * std::max(1.0, memberd::seconds(expected)));
 }
 
 TEST(RoundTrips, StartWithADefaultEstimate) {
@@ -73,7 +74,7 @@ TEST(RoundTrips, WeighTheFirstSixtySamplesEqually) {
     std::vector<double> samples;
     for (int i = 0; i < 60; ++i) {
         const Duration sample = random.between(1ms, 400ms);
-        samples.push_back(seconds(sample));
+        samples.push_back(memberd::seconds(sample));
         trips.add(sample);
     }
 
@@ -84,20 +85,20 @@ TEST(RoundTrips, WeighTheFirstSixtySamplesEqually) {
         squares += x * x;
     }
     const double mean = sum / 64;
-    EXPECT_NEAR(seconds(trips.mean()), mean, 1e-6);
-    EXPECT_NEAR(seconds(trips.sd()), std::sqrt(squares / 64 - mean * mean), 1e-6);
+    EXPECT_NEAR(memberd::seconds(trips.mean()), mean, 1e-6);
+    EXPECT_NEAR(memberd::seconds(trips.sd()), std::sqrt(squares / 64 - mean * mean), 1e-6);
 }
 
 TEST(RoundTrips, ThenGiveEachNewSampleOneSixtyFourth) {
     RoundTrips trips(kPrior);
     add_often(trips, 60, 20ms);
-    const double before = seconds(trips.mean());
+    const double before = memberd::seconds(trips.mean());
 
     trips.add(84ms);
 
-    EXPECT_NEAR(seconds(trips.mean()) - before, 0.064 / 64, 1e-7);
+    EXPECT_NEAR(memberd::seconds(trips.mean()) - before, 0.064 / 64, 1e-7);
     add_often(trips, 2000, 84ms);
-    EXPECT_NEAR(seconds(trips.mean()), 0.084, 1e-5);
+    EXPECT_NEAR(memberd::seconds(trips.mean()), 0.084, 1e-5);
 }
 
 TEST(RoundTrips, RememberThePausesOfAPeerForLong) {
@@ -107,7 +108,7 @@ TEST(RoundTrips, RememberThePausesOfAPeerForLong) {
     trips.add(2s);
 
     // One in 64: sd = 2 sqrt(63) / 64.
-    EXPECT_NEAR(seconds(trips.sd()), 0.248, 0.001);
+    EXPECT_NEAR(memberd::seconds(trips.sd()), 0.248, 0.001);
     add_often(trips, 20, 1ms);
     EXPECT_GT(trips.sd(), 200ms);
 }

@@ -16,13 +16,13 @@ constexpr Instant kSomebodyCame{1000s};
 
 // The seconds after kSomebodyCame at which this member looks, for 5 min.
 std::vector<int> looks_of(ShareLooks& looks) {
-    std::vector<int> seconds;
+    std::vector<int> times;
     for (int second = 0; second < 300; ++second) {
         if (looks.take_due(kSomebodyCame + std::chrono::seconds(second))) {
-            seconds.push_back(second);
+            times.push_back(second);
         }
     }
-    return seconds;
+    return times;
 }
 
 TEST(ShareLooks, AMemberLooksThreeTimesAfterSomebodyHasCome) {
@@ -31,11 +31,11 @@ TEST(ShareLooks, AMemberLooksThreeTimesAfterSomebodyHasCome) {
     EXPECT_FALSE(looks.is_waiting());
     looks.follow(kSomebodyCame, {{"ash", 1000}, {"birch", 1000}});
 
-    const std::vector<int> seconds = looks_of(looks);
-    ASSERT_EQ(seconds.size(), 3U);
+    const std::vector<int> times = looks_of(looks);
+    ASSERT_EQ(times.size(), 3U);
     for (int i = 0; i < 3; ++i) {
-        EXPECT_GE(seconds[static_cast<std::size_t>(i)], 10 + 30 * i);
-        EXPECT_LE(seconds[static_cast<std::size_t>(i)], 40 + 30 * i);
+        EXPECT_GE(times[static_cast<std::size_t>(i)], 10 + 30 * i);
+        EXPECT_LE(times[static_cast<std::size_t>(i)], 40 + 30 * i);
     }
     EXPECT_FALSE(looks.is_waiting());
 }
