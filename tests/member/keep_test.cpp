@@ -1,6 +1,5 @@
 // Programs that keep state by key, and hand it over: Cluster::keep() in a simulated cluster.
 #include <algorithm>
-#include <cstdlib>
 #include <map>
 #include <memory>
 #include <optional>
@@ -11,6 +10,7 @@
 #include <gtest/gtest.h>
 
 #include "membership/world.hpp"
+#include "tests/support/rounds.hpp"
 
 namespace memberd::test {
 namespace {
@@ -18,13 +18,8 @@ namespace {
 using namespace std::chrono_literals;
 
 // The long form: KEEP_FAULTS=50 KEEP_KEYS=5000.
-int number_from(const char* name, int usual) {
-    const char* const text = std::getenv(name);  // NOLINT(concurrency-mt-unsafe)
-    return text == nullptr ? usual : std::atoi(text);
-}
-
-const int kKeys = number_from("KEEP_KEYS", 500);
-const int kFaults = number_from("KEEP_FAULTS", 15);
+const int kKeys = static_cast<int>(number_from("KEEP_KEYS", 500));
+const int kFaults = static_cast<int>(number_from("KEEP_FAULTS", 15));
 
 // A store that keeps two copies of each key. What others would ask over the network, they call.
 class Stores {

@@ -9,12 +9,13 @@ bool is_sanitized() {
     return !std::string_view(MEMBERD_SANITIZE).empty();
 }
 
-std::uint64_t rounds(const char* variable, std::uint64_t usual) {
-    const char* const text = std::getenv(variable);  // NOLINT(concurrency-mt-unsafe)
-    if (text != nullptr) {
-        return std::strtoull(text, nullptr, 10);
-    }
+std::uint64_t rounds(std::uint64_t usual) {
     return is_sanitized() ? (usual + 3) / 4 : usual;
+}
+
+std::uint64_t number_from(const char* variable, std::uint64_t usual) {
+    const char* const text = std::getenv(variable);  // NOLINT(concurrency-mt-unsafe)
+    return text == nullptr ? usual : std::strtoull(text, nullptr, 10);
 }
 
 }  // namespace memberd::test

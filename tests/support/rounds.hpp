@@ -8,8 +8,11 @@ namespace memberd::test {
 // The program was built with a sanitizer, which makes it about four times as slow.
 bool is_sanitized();
 
-// The number in this variable of the environment, or else `usual`. With a sanitizer it is a quarter
-// of that: the first rounds show its faults, and the CI runs all rounds without it too.
-std::uint64_t rounds(const char* variable, std::uint64_t usual);
+// `usual`, or with a sanitizer a quarter of it: the first rounds show its faults, and the CI runs
+// all rounds without it too.
+std::uint64_t rounds(std::uint64_t usual);
+
+// The number in this variable of the environment, or else `usual`.
+std::uint64_t number_from(const char* variable, std::uint64_t usual);
 
 }  // namespace memberd::test

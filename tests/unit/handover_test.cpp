@@ -7,7 +7,6 @@
 #include "membership/handover.hpp"
 
 #include <algorithm>
-#include <cstdlib>
 #include <functional>
 #include <initializer_list>
 #include <map>
@@ -571,19 +570,14 @@ class Game {
     int names_ = 0;
 };
 
-std::uint64_t number_from(const char* name, std::uint64_t usual) {
-    const char* const text = std::getenv(name);  // NOLINT(concurrency-mt-unsafe)
-    return text == nullptr ? usual : std::strtoull(text, nullptr, 10);
-}
-
 class Handovers : public testing::TestWithParam<std::size_t> {};
 
 TEST_P(Handovers, LoseNoAcknowledgedWrite) {
-    const std::uint64_t only = number_from("MEMBERD_HANDOVER", 0);
-    const std::uint64_t last = only != 0 ? only : number_from("MEMBERD_HANDOVERS", 1);
+    const std::uint64_t only = test::number_from("MEMBERD_HANDOVER", 0);
+    const std::uint64_t last = only != 0 ? only : test::number_from("MEMBERD_HANDOVERS", 1);
     for (std::uint64_t seed = only != 0 ? only : 1; seed <= last; ++seed) {
         SCOPED_TRACE("MEMBERD_HANDOVER=" + std::to_string(seed));
-        Game(seed, GetParam()).play(static_cast<int>(test::rounds("MEMBERD_FAULTS", 20)));
+        Game(seed, GetParam()).play(static_cast<int>(test::rounds(20)));
         if (HasFailure()) {
             return;
         }

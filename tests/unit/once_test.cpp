@@ -4,7 +4,6 @@
 //
 // MEMBERD_DUE_TIMES=10000 tries more than a few.
 #include <algorithm>
-#include <cstdlib>
 #include <iostream>
 #include <string>
 #include <vector>
@@ -12,6 +11,7 @@
 #include <gtest/gtest.h>
 
 #include "detector/random.hpp"
+#include "tests/support/rounds.hpp"
 #include "tests/unit/support/failover_town.hpp"
 
 namespace memberd::failover {
@@ -21,7 +21,7 @@ using std::chrono::milliseconds;
 using std::chrono::minutes;
 using std::chrono::seconds;
 
-constexpr Duration kStep = milliseconds(100);
+constexpr Duration kOnceStep = milliseconds(100);
 
 struct Night {
     int begun = 0;
@@ -61,7 +61,7 @@ Night run_night(Random& random, Instant& now, MemoryStore& store) {
             const std::string name = "m" + std::to_string(workers.size());
             workers.emplace_back().machine = &town.add(name, job);
         }
-        town.pass(kStep);
+        town.pass(kOnceStep);
         night.has_ended = workers.size() == 5;
         for (Worker& worker : workers) {
             FakeMachine& machine = *worker.machine;
@@ -97,8 +97,7 @@ Night run_night(Random& random, Instant& now, MemoryStore& store) {
 }
 
 TEST(Once, ExactlyOneMachineFinishesEachJob) {
-    const char* const more = std::getenv("MEMBERD_DUE_TIMES");  // NOLINT(concurrency-mt-unsafe)
-    const int nights = more == nullptr ? 80 : std::atoi(more);
+    const auto nights = static_cast<int>(test::number_from("MEMBERD_DUE_TIMES", test::rounds(80)));
     Random random(7);
     Instant now{seconds(100'000)};
     MemoryStore store;

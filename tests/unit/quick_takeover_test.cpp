@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
-#include <cstdlib>
 #include <iostream>
 #include <map>
 #include <optional>
@@ -13,6 +12,7 @@
 #include <gtest/gtest.h>
 
 #include "detector/random.hpp"
+#include "tests/support/rounds.hpp"
 #include "tests/unit/support/failover_town.hpp"
 
 namespace memberd::failover {
@@ -240,8 +240,7 @@ class Everyday {
 
 // MEMBERD_HOURS=4 takes longer. Then one false stop is allowed.
 TEST_F(QuickTakeover, ShortPausesAndBusyAgentsStopNothing) {
-    const char* const more = std::getenv("MEMBERD_HOURS");  // NOLINT(concurrency-mt-unsafe)
-    const std::chrono::hours hours(more == nullptr ? 0 : std::atoi(more));
+    const std::chrono::hours hours(static_cast<int>(test::number_from("MEMBERD_HOURS", 0)));
     Everyday everyday(town, machines);
     const FakeMachine* first = active();
     int stops = 0;

@@ -267,7 +267,7 @@ class KeyTown {
 };
 
 TEST(RotationTown, AlwaysEndsWithOneKeyAndLocksNobodyOut) {
-    const std::uint64_t towns = test::rounds("MEMBERD_ROTATIONS", 300);
+    const std::uint64_t towns = test::rounds(300);
     for (std::uint64_t seed = 1; seed <= towns; ++seed) {
         SCOPED_TRACE(seed);
         KeyTown town(seed);

@@ -560,7 +560,7 @@ int count_takeovers(std::uint64_t seed, bool is_hot) {
 }
 
 TEST(Supervisor, NeverLetsTwoServeWhateverFails) {
-    const std::uint64_t towns = test::rounds("MEMBERD_TURMOILS", 8);
+    const std::uint64_t towns = test::number_from("MEMBERD_TURMOILS", test::rounds(8));
     int takeovers = 0;
     for (std::uint64_t seed = 1; seed <= towns; ++seed) {
         SCOPED_TRACE("seed " + std::to_string(seed));
