@@ -145,6 +145,7 @@ TEST_F(DrivenTest, AChildHasASilentDescriptor) {
     Cluster cluster = join(options());
     const pid_t child = fork();
     if (child == 0) {
+        alarm(20);  // It hangs if another thread had a lock of AddressSanitizer during fork().
         pollfd readable{cluster.fd(), POLLIN, 0};
         const int woken = poll(&readable, 1, 1500);
         cluster.turn();

@@ -181,8 +181,11 @@ TEST_F(JoinTest, AnotherNameAtTheSameAddressIsAnotherMember) {
 
     const auto blue = start("blue", port);
 
-    // "dead" if that was known before.
-    const auto has_gone = [&] { return state("red") == "left" || state("red") == "dead"; };
+    // If its death was known before, it is dead, or forgotten since another has its address.
+    const auto has_gone = [&] {
+        const std::string now = state("red");
+        return now == "left" || now == "dead" || (now.empty() && state("blue") == "alive");
+    };
     ASSERT_TRUE(eventually(5s, [&] { return state("blue") == "alive" && has_gone(); }))
         << state("blue") << ", " << state("red");
     std::this_thread::sleep_for(3s);
@@ -260,6 +263,7 @@ TEST_F(JoinTest, AChildKeepsTheAnswersAndIsNoMember) {
     ASSERT_TRUE(eventually(5s, [&] { return state("program") == "alive"; }));
     const pid_t child = fork();
     if (child == 0) {
+        alarm(20);  // It hangs if another thread had a lock of AddressSanitizer during fork().
         const bool is_right = joined.service("cache").owner("key") == mine &&
                               joined.view().members().size() == 3 && !joined.is_current() &&
                               joined.problem().text.find("child") != std::string::npos;
@@ -305,6 +309,7 @@ TEST(JoinDeathTest, AProgramMayExitInAFunction) {
     EXPECT_EXIT(
         {
             Cluster alone = join({.name = "alone", .listen = local(free_port())});
+            // NOLINTNEXTLINE(concurrency-mt-unsafe)
             alone.on_events([](const Batch& /*batch*/) { std::exit(3); });
             std::this_thread::sleep_for(20s);
         },
