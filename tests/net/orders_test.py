@@ -126,7 +126,7 @@ def check_limits(machines):
     expect(order("--member", "oak", "--force").returncode == 0, "unless somebody insists")
     for name in ("birch", "cedar", "oak"):
         ash.ctl("maintenance", "off", "--member", name)
-    expect(ash.ctl("maintenance", "on", "--member", "cedar", "--for", "3s").returncode == 0, "a short order")
+    expect(ash.ctl("maintenance", "on", "--member", "cedar", "--for", "8s").returncode == 0, "a short order")
     expect_out(machines, "cedar", "it counts")
     expect_back(machines, "cedar", "it ends by itself")
 
