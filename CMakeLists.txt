@@ -76,12 +76,26 @@ endif()
 
 # The preset release compiles with -O1, which takes half as long as -O2. Use this for code that runs for each message or key. In
 # debug builds it is there for the simulator, which runs the protocol core for hours of virtual time. With sanitizers,
-# -O1 inlines too little.
+# -O1 inlines too little. UNLESS_DEBUG is for code that the simulator hardly runs.
+if(MEMBERD_SANITIZE)
+  set(MEMBERD_SPEED -O2)
+else()
+  set(MEMBERD_SPEED $<IF:$<CONFIG:Debug>,-O1,-O2>)
+endif()
 function(memberd_compile_for_speed target)
-  if(MEMBERD_SANITIZE)
-    target_compile_options(${target} PRIVATE -O2)
-  else()
-    target_compile_options(${target} PRIVATE $<IF:$<CONFIG:Debug>,-O1,-O2>)
+  if(NOT (ARGN STREQUAL "UNLESS_DEBUG" AND CMAKE_BUILD_TYPE STREQUAL "Debug"))
+    target_compile_options(${target} PRIVATE ${MEMBERD_SPEED})
+  endif()
+endfunction()
+
+# Of a template that several objects contain, the linker keeps the first. In a debug build that would be one without optimisation,
+# also for optimised code, which then is slow. So a program that uses the optimised libraries gets their objects first.
+function(memberd_link_for_speed program)
+  if(CMAKE_BUILD_TYPE STREQUAL "Debug")
+    foreach(part detector gossip ${ARGN})
+      target_sources(${program} PRIVATE $<TARGET_OBJECTS:memberd_${part}>)
+    endforeach()
+    target_sources(${program} PRIVATE $<FILTER:$<TARGET_OBJECTS:memberd_client>,INCLUDE,/ring/>)
   endif()
 endfunction()
 

@@ -6,6 +6,7 @@ pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 # The agent only checks service files; memberctl follows them.
 add_executable(memberd memberd.cpp memberd_flags.cpp store/store_address.cpp service_files/offer.cpp service_files/service_file.cpp)
 target_link_libraries(memberd PRIVATE memberd_servers memberd_guards)
+memberd_link_for_speed(memberd)
 
 # Each folder has one job; the order of tests/layers.py says who may include whom.
 file(GLOB MEMBERD_CTL_SOURCES CONFIGURE_DEPENDS */*.cpp)

@@ -10,7 +10,7 @@ memberd_compile_for_speed(memberd_gossip)
 target_link_libraries(memberd_gossip PUBLIC memberd_detector PRIVATE PkgConfig::XXHASH)
 
 add_library(memberd_transport STATIC ${MEMBERD_TRANSPORT_SOURCES})
-memberd_compile_for_speed(memberd_transport)
+memberd_compile_for_speed(memberd_transport UNLESS_DEBUG)
 target_link_libraries(memberd_transport PUBLIC memberd_gossip cppzmq Threads::Threads)
 
 # What only our own programs may have.

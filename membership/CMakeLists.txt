@@ -33,7 +33,11 @@ if(NOT PROJECT_IS_TOP_LEVEL)
     return()
   endif()
 endif()
-memberd_compile_for_speed(memberd_client)
+memberd_compile_for_speed(memberd_client UNLESS_DEBUG)
+file(GLOB ring CONFIGURE_DEPENDS ring/*.cpp)
+if(CMAKE_BUILD_TYPE STREQUAL "Debug")
+  set_source_files_properties(${ring} ${MEMBERD_CLIENT_BELOW} PROPERTIES COMPILE_OPTIONS ${MEMBERD_SPEED})
+endif()
 target_link_libraries(memberd_client PRIVATE $<BUILD_INTERFACE:memberd_options>)
 
 # A file of its own, because it changes often.
