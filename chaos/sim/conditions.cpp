@@ -28,15 +28,15 @@ void Topology::set_default(const Conditions& conditions) {
     ++version_;
 }
 
-Topology::Place& Topology::place(ProcessId process) {
-    if (process >= places_.size()) {
-        places_.resize(process + 1);
+Topology::Location& Topology::location(ProcessId process) {
+    if (process >= locations_.size()) {
+        locations_.resize(process + 1);
     }
-    return places_[process];
+    return locations_[process];
 }
 
 void Topology::set_zone(ProcessId process, std::uint32_t zone) {
-    place(process).zone = zone;
+    location(process).zone = zone;
     ++version_;
 }
 
@@ -61,14 +61,14 @@ void Topology::set_pair(ProcessId from, ProcessId to, const Override& layer) {
 }
 
 void Topology::set_group(ProcessId process, std::uint32_t group) {
-    place(process).group = group;
-    has_groups_ = std::any_of(places_.begin(), places_.end(),
-                              [](const Place& each) { return each.group != 0; });
+    location(process).group = group;
+    has_groups_ = std::any_of(locations_.begin(), locations_.end(),
+                              [](const Location& each) { return each.group != 0; });
     ++version_;
 }
 
 void Topology::clear() {
-    for (Place& each : places_) {
+    for (Location& each : locations_) {
         each.group = 0;
     }
     has_groups_ = false;
@@ -88,11 +88,11 @@ Conditions Topology::resolve(ProcessId from, ProcessId to) const {
     if (is_uniform()) {
         return conditions;
     }
-    const auto place_of = [this](ProcessId process) {
-        return process < places_.size() ? places_[process] : Place{};
+    const auto location_of = [this](ProcessId process) {
+        return process < locations_.size() ? locations_[process] : Location{};
     };
-    const Place here = place_of(from);
-    const Place there = to == kNone ? here : place_of(to);
+    const Location here = location_of(from);
+    const Location there = to == kNone ? here : location_of(to);
     apply(zone_pairs_, std::pair(here.zone, there.zone), conditions);
     apply(egress_, from, conditions);
     apply(ingress_, to, conditions);

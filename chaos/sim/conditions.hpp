@@ -84,15 +84,15 @@ class Topology {
     [[nodiscard]] Conditions resolve(ProcessId from, ProcessId to) const;
 
   private:
-    struct Place {
+    struct Location {
         std::uint32_t zone = 0;
         std::uint32_t group = 0;
     };
 
-    Place& place(ProcessId process);
+    Location& location(ProcessId process);
 
     Conditions default_;
-    std::vector<Place> places_;
+    std::vector<Location> locations_;
     bool has_groups_ = false;
     std::map<std::pair<std::uint32_t, std::uint32_t>, Override> zone_pairs_;
     std::map<ProcessId, Override> egress_;

@@ -34,14 +34,14 @@ std::optional<double> number(std::string_view text) {
     return value;
 }
 
-// These put the value of an option into its place, which stays as it is if the option isn't given.
+// These put the value of an option into its target, which stays as it is if the option isn't given.
 
-template <typename Place>
+template <typename Target>
 Status read_whole_number(std::string_view option,
                          const std::optional<std::string>& word,
                          std::uint32_t min,
                          std::uint32_t max,
-                         Place& place) {
+                         Target& target) {
     if (!word) {
         return {};
     }
@@ -50,12 +50,12 @@ Status read_whole_number(std::string_view option,
         return wrong_usage(fmt::format("{} must be a whole number from {} to {}, not '{}'", option,
                                        min, max, *word));
     }
-    place = static_cast<std::uint32_t>(*value);
+    target = static_cast<std::uint32_t>(*value);
     return {};
 }
 
-template <typename Place>
-Status read_time(std::string_view option, const std::optional<std::string>& word, Place& place) {
+template <typename Target>
+Status read_time(std::string_view option, const std::optional<std::string>& word, Target& target) {
     if (!word) {
         return {};
     }
@@ -64,19 +64,19 @@ Status read_time(std::string_view option, const std::optional<std::string>& word
         return wrong_usage(
             fmt::format("{} must be a time such as 30s, 10m or 1h, not '{}'", option, *word));
     }
-    place = *value;
+    target = *value;
     return {};
 }
 
 // How long ago a moment was. It is given as such a time, or as a clock time.
 Status read_age(std::string_view option,
                 const std::optional<std::string>& word,
-                std::optional<Duration>& place) {
+                std::optional<Duration>& target) {
     if (!word) {
         return {};
     }
     if (const auto ago = parse_duration(*word); ago && *ago >= Duration::zero()) {
-        place = ago;
+        target = ago;
         return {};
     }
     const WallTime now = wall_now();
@@ -86,7 +86,7 @@ Status read_age(std::string_view option,
             "{} must be a time in the past, such as 1h, 14:30 or '2026-01-02 14:30', not '{}'",
             option, *word));
     }
-    place = now - *moment;
+    target = now - *moment;
     return {};
 }
 

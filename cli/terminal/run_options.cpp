@@ -30,22 +30,22 @@ std::optional<Number> whole(std::string_view text) {
     return value;
 }
 
-// Puts the value into its place.
-template <typename Place>
-Status set_duration(std::string_view option, const std::string& text, Place& place) {
+// Puts the value into its target.
+template <typename Target>
+Status set_duration(std::string_view option, const std::string& text, Target& target) {
     const auto result = parse_duration(text);
     if (!result) {
         return wrong_usage(
             fmt::format("{} must be a time such as 500ms, 5s or 10m, not '{}'", option, text));
     }
-    place = *result;
+    target = *result;
     return {};
 }
 
 // The same, if the option was given.
-template <typename Place>
-Status set_given_duration(std::string_view option, const std::string& text, Place& place) {
-    return text.empty() ? Status() : set_duration(option, text, place);
+template <typename Target>
+Status set_given_duration(std::string_view option, const std::string& text, Target& target) {
+    return text.empty() ? Status() : set_duration(option, text, target);
 }
 
 Status set_service(RunOptions& options, const RawRunOptions& raw) {
