@@ -156,6 +156,7 @@ class Turns(unittest.TestCase):
         active, other = self.active_and_other()
         active.must("sh", "-c", "kill -STOP $(systemctl show --property MainPID --value memberd-unit@cache)")
         self.expect_on(other)
+        self.assertIn("Watchdog timeout", active.must("journalctl", "--no-pager", "--unit", "memberd-unit@cache"))
 
     def test_7b_nobody_can_start_it_while_it_is_killed(self):
         active, other = self.active_and_other()
@@ -305,6 +306,26 @@ class Turns(unittest.TestCase):
         finally:
             self.oak.must("systemctl", "start", "memberd-store")
         until(60, "the store is back", lambda: other.run("memberctl", "store")[0] == 0)
+
+    def test_7m_an_alias_counts_while_it_exists(self):
+        active, other = self.active_and_other()
+        file = other.root / "etc/memberd/services/cache.toml"
+        file.write_text(FILE.replace('"redis-server"', '"redis"'))
+        other.must("systemctl", "reload", "memberd")
+        until(20, "it waits", lambda: f"it runs on {active.name}" in other.run("memberctl", "services", "cache")[1])
+        active.must("memberctl", "move", "cache", "--to", other.name)
+        self.expect_on(other)
+        other.must("systemctl", "disable", UNIT)  # This removes the alias.
+        time.sleep(3)
+        self.assertTrue(self.runs(other), "it keeps the turn that it has")
+        other.must("memberctl", "move", "cache", "--to", active.name)
+        self.expect_on(active)
+        expected = f"cache doesn't run on {other.name}: systemd has no unit redis"
+        until(20, "all know", lambda: expected in " ".join(self.oak.must("memberctl", "members").split()))
+        other.must("systemctl", "enable", UNIT)
+        file.write_text(FILE)
+        other.must("systemctl", "reload", "memberd")
+        until(20, "it waits again", lambda: f"it runs on {active.name}" in other.run("memberctl", "services", "cache")[1])
 
     def test_8_a_machine_without_power_and_its_boot(self):
         active, other = (self.ash, self.elm) if self.runs(self.ash) else (self.elm, self.ash)
