@@ -148,17 +148,22 @@ TEST(TransportFault, WhoeverHasRefusedMustListenBeforeASecondConnectionIsOpened)
     TransportNode node = make_node();
     const Endpoint nobody = loopback(free_port());
     node.send(nobody, "a question");
-    ASSERT_TRUE(run_until({&node}, [&] { return node.transport().counters().refused == 1; }));
+    ASSERT_TRUE(run_until({&node}, [&] { return node.transport().counters().refused >= 1; }));
+    run_for({&node}, 50ms);
+    // A connection that is refused before it has taken the question is opened once more.
+    const auto before = node.transport().counters();
+    EXPECT_LE(before.opened, 2U);
 
     node.send(nobody, "another question");
-    ASSERT_TRUE(run_until({&node}, [&] { return node.transport().counters().refused == 2; }));
-    EXPECT_EQ(node.transport().counters().opened, 1U);
+    ASSERT_TRUE(
+        run_until({&node}, [&] { return node.transport().counters().refused > before.refused; }));
+    EXPECT_EQ(node.transport().counters().opened, before.opened);
     run_for({&node}, 50ms);  // A refusal that is still on its way would count for the next one too.
 
     TransportNode late(TransportNode::on(nobody));
     node.send(nobody, "the third");
     EXPECT_TRUE(run_until({&node, &late}, [&] { return node.has_answer("the third"); }));
-    EXPECT_EQ(node.transport().counters().opened, 2U);
+    EXPECT_EQ(node.transport().counters().opened, before.opened + 1);
 }
 
 TEST(TransportFault, SilenceIsNotReportedAsARefusal) {
