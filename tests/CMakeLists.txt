@@ -109,11 +109,14 @@ memberd_add_groups(unit_tests unit 4 "*" LABELS unit COST 80)  # Long ones begin
 memberd_add_groups(sim_tests sim 4 "*" LABELS sim COST 90)
 # These load the whole machine, or expect something of it within a second. So nothing else may run beside them.
 set(alone "BusyMachine.*:Why.*")
-memberd_add_groups(net_tests net 8 "-${alone}" LABELS net COST 100)
+set(left_out "${alone}")
 set(guarded "*")
 if(MEMBERD_SANITIZE STREQUAL "thread")
   set(guarded "-ScarcityTest.*")  # With this sanitizer, members have no guards around libzmq.
+  # It makes a fork() of each vfork(), so no process waits as if for a disk.
+  string(APPEND left_out ":MadeUpControlGroup.NamesWhoCantBeKilledAndWhatItWaitsFor:Survivors.AreKnownToAnotherRunUntilTheyEnd")
 endif()
+memberd_add_groups(net_tests net 8 "-${left_out}" LABELS net COST 100)
 memberd_add_groups(member_tests member 2 "${guarded}" LABELS net COST 60)
 memberd_add_groups(net_tests net-alone 1 "${alone}" LABELS net RUN_SERIAL ON)
 
