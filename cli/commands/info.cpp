@@ -218,6 +218,19 @@ std::string disk_warning(const Document& info) {
                                text_at(info, "name"), error);
 }
 
+// Agents before 0.5.0 don't say `ready`. They report the problem "alone" while no seed answers.
+int tell_readiness(Session& session, const Document& info) {
+    const bool is_ready = info.contains("ready")
+                              ? true_at(info, "ready")
+                              : true_at(info, "joined") || text_at(info, "problem_kind") != "alone";
+    session.print(Document{{"ready", is_ready}}, is_ready ? "ready\n" : "");
+    if (is_ready) {
+        return kExitDone;
+    }
+    const std::string problem = text_at(info, "problem");
+    return session.refuse(problem.empty() ? "the agent hasn't found its cluster yet" : problem);
+}
+
 }  // namespace
 
 std::string missing_servers(const Document& info) {
@@ -259,8 +272,12 @@ Document version_document(const Document& agent) {
 
 int run_info(Session& session) {
     const Result<Document> info = session.ask("info", Document::value_t::object);
-    return info ? session.print(*info, info_text(*info, session.console().look()))
-                : session.fail(info.error());
+    if (!info) {
+        return session.fail(info.error());
+    }
+    return session.options().asks_if_ready
+               ? tell_readiness(session, *info)
+               : session.print(*info, info_text(*info, session.console().look()));
 }
 
 // Succeeds even without an agent, because the version of memberctl is known.

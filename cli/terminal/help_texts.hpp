@@ -35,7 +35,7 @@ Examples
 )";
 
 inline constexpr std::string_view kInfo =
-    R"(Usage: memberctl info
+    R"(Usage: memberctl info [--ready]
 
 Shows facts about this agent. Some of them need an explanation:
 
@@ -48,6 +48,9 @@ Shows facts about this agent. Some of them need an explanation:
                  does not accuse other members
   ring digest    a hash of the ring; equal on all members that agree on the owners of all keys
   agreement      how many of the other members have the same ring digest
+
+An agent is ready once it has found another member, or if it has no seed but itself. It then stays
+ready, even in a network partition.
 
 Examples
   memberctl info

@@ -29,6 +29,10 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
          "keeps the table up to date until you press Ctrl-C. If the output is not a terminal, "
          "prints the table once, then a line for each change"},
 
+        {"info", "--ready", "", &options.asks_if_ready,
+         "only tells whether the agent has found its cluster: exits with 0 if so, else with 1. For "
+         "readiness probes"},
+
         {"events", "--type", "T", &options.types,
          "only events of this type. If repeated, any of them"},
         {"events", "--snapshot", "", &options.snapshot,

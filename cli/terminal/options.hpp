@@ -77,6 +77,7 @@ struct Options {
     bool waits_for_agent = false;  // events, watch: at the start too
     bool force = false;            // keys retire; maintenance on, drain: with `member`
     bool take_back = false;        // join --forget
+    bool asks_if_ready = false;    // info --ready
 
     bool wide = false;                          // members
     bool verbose = false;                       // why

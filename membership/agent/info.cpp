@@ -77,6 +77,7 @@ Document Agent::info_document() const {
                   {"started", rfc3339(core_.started.wall)},
                   {"clock_behind_s", seconds(core_.engine.clock_behind(core_.now))},
                   {"joined", status.joined},
+                  {"ready", member_.bootstrap.is_ready()},
                   {"expects_others", member_.bootstrap.has_seeds() || !core_.saved.peers.empty()},
                   {"members", member_counts(view.members())},
                   {"local_health", status.local_health},

@@ -69,6 +69,7 @@ TEST(Http, ShowsTheClusterAndItsFailures) {
     };
     EXPECT_TRUE(has("/metrics", "\nmemberd_members{state=\"alive\"} 3\n"));
     EXPECT_THAT(get(port, "/healthz"), StartsWith("HTTP/1.1 200 OK\r\n"));
+    EXPECT_THAT(get(port, "/readyz"), StartsWith("HTTP/1.1 200 OK\r\n"));
     EXPECT_THAT(get(port, "/"), HasSubstr("<!doctype html>"));
     EXPECT_EQ(json_of(get(port, "/v1/info"))["name"], "a0");
     EXPECT_EQ(json_of(get(port, "/v1/members")).size(), 3U);

@@ -23,6 +23,24 @@ class ClusterSearchTest : public ::testing::Test {
     Bootstrap bootstrap{rig.core, own_address};
 };
 
+// The name of a headless Service stands for the first pod alone, and later for more pods.
+TEST_F(ClusterSearchTest, IsReadyFromTheMomentAtWhichItIsItsOnlySeed) {
+    const HostPort name{"members", 1000};
+    const Endpoint other = *parse_endpoint("192.0.2.7:1000");
+    rig.core.config.seeds = {name};
+    bootstrap.renew();
+    EXPECT_FALSE(bootstrap.is_ready());
+    bootstrap.on_resolved({name, std::vector{other, rig.core.address()}});
+    EXPECT_FALSE(bootstrap.is_ready());
+
+    bootstrap.on_resolved({name, std::vector{rig.core.address()}});
+    EXPECT_TRUE(bootstrap.is_ready());
+
+    bootstrap.on_resolved({name, std::vector{other, rig.core.address()}});
+    EXPECT_TRUE(bootstrap.waits_for_seed());
+    EXPECT_TRUE(bootstrap.is_ready());
+}
+
 TEST_F(ClusterSearchTest, AJoinEndsWhenTheMemberIsThereAndIsSaved) {
     join("127.0.0.1:7");
     bootstrap.advance();

@@ -52,6 +52,7 @@ void Bootstrap::contact() {
     }
     address_.prepare_for(others);
     core_.engine.join(core_.now, others, core_.out);
+    was_ready_ = is_ready();  // Every change of the seeds passes here.
 }
 
 // Also keeps the seeds that a running join asks.

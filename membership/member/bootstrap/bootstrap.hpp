@@ -58,6 +58,10 @@ class Bootstrap {
     // True if it has seeds, but none has ever let it in.
     [[nodiscard]] bool waits_for_seed() const;
 
+    // True from the first moment at which this member has found its cluster, or all its seeds are
+    // itself. It stays true: otherwise a network partition would take every pod out of service.
+    [[nodiscard]] bool is_ready() const { return was_ready_ || !waits_for_seed(); }
+
     // Why one of its seeds can't let this agent in, without a full stop. Empty if nobody knows.
     [[nodiscard]] std::string obstacle() const;
 
@@ -93,6 +97,7 @@ class Bootstrap {
     Seeds seeds_;
     Refusals refusals_;
     std::map<Endpoint, Reason> reasons_;  // until it has joined
+    bool was_ready_ = false;
     std::string obstacle_;
     std::string logged_refusal_;
     Instant next_refusal_log_ = Instant::min();

@@ -53,7 +53,9 @@ void SelfCheck::tick() {
 
 void SelfCheck::announce() {
     const View& view = core_.recorder.view();
-    if (view.seq() == looked_at_ && core_.now < next_look_) {
+    const bool has_become_ready = !is_ready_ && bootstrap_.is_ready();
+    is_ready_ = is_ready_ || has_become_ready;
+    if (view.seq() == looked_at_ && core_.now < next_look_ && !has_become_ready) {
         return;
     }
     if (const QuorumCount now = majority(); now.state != view.majority()) {

@@ -32,7 +32,7 @@ class SelfCheck {
     void tick();
     // Makes an event if the problem or the majority is another one than programs have heard last.
     // Call this before programs get events or an answer. It looks only if the members have changed,
-    // after a notice, and once a second.
+    // after a notice, when this member has become ready, and once a second.
     void announce();
 
     // The notices Joined, DoubtBegan, DoubtEnded, Alone and HeldBack.
@@ -61,6 +61,7 @@ class SelfCheck {
     const OwnProfile& profile_;
     LossWatch losses_;
     bool is_removed_ = false;
+    bool is_ready_ = false;
     std::optional<Instant> doubted_at_;  // the last time; empty if that is over for kCalm
     std::uint64_t looked_at_ = 0;        // the number of the last event at the last look
     Instant next_look_ = Instant::min();

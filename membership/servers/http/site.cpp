@@ -11,6 +11,7 @@
 
 #include "membership/agent/services/service_overview.hpp"
 #include "membership/agent/status/status.hpp"
+#include "membership/local_protocol.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/servers/http/metrics.hpp"
 #include "membership/servers/http/prometheus_targets.hpp"
@@ -26,6 +27,7 @@ constexpr const char* kContents =
     "/            the cluster as a picture\n"
     "/metrics     for Prometheus\n"
     "/healthz     200 if the agent works\n"
+    "/readyz      200 once the agent has found its cluster\n"
     "/v1/status   what is wrong, and what runs where\n"
     "/v1/members  who is in the cluster\n"
     "/v1/info     this agent\n"
@@ -51,6 +53,14 @@ HttpResponse from_answer(const Answer& answer) {
 HttpResponse metrics_page(const Snapshot& snapshot) {
     return {200, "text/plain; version=0.0.4; charset=utf-8",
             shared_text(metrics_text(snapshot, process_usage()))};
+}
+
+HttpResponse readiness_page(const Snapshot& snapshot) {
+    if (snapshot.info.value("ready", false)) {
+        return {200, "text/plain; charset=utf-8", shared_text("ok\n")};
+    }
+    const std::string problem = text_at(snapshot.info, "problem");
+    return http_error(503, problem.empty() ? "the agent hasn't found its cluster yet" : problem);
 }
 
 // An error is better than an empty list: Prometheus then keeps the one that it has.
@@ -134,6 +144,9 @@ HttpReply Site::answer(const HttpRequest& request) {
     }
     if (request.path == "/healthz") {
         return HttpResponse{200, "text/plain; charset=utf-8", shared_text("ok\n")};
+    }
+    if (request.path == "/readyz") {
+        return readiness_page(*snapshot);
     }
     if (request.path == "/v1/targets/agents" || request.path == "/v1/targets/services") {
         return HttpWork([snapshot, request, port = port_] {
