@@ -459,10 +459,17 @@ class Setup {
             return {};
         }
         const std::string keys = folder_ / "keys";
+        if (Status shared = share_key_files(keys); !shared) {
+            return shared;
+        }
+        if (run_to_end({"dpkg-statoverride", "--list", keys}, 20s).exit_code == 0) {
+            return {};  // The administrator has chosen the folder's owner and mode.
+        }
         const bool has_user = run_to_end({"getent", "passwd", "memberd"}, 20s).exit_code == 0;
-        for (const auto& command : {std::vector<std::string>{"chgrp", "-R", "memberd", keys},
-                                    {"chown", has_user ? "memberd" : "root", keys},
-                                    std::vector<std::string>{"chmod", "-R", "g+rX,o-rwx", keys}}) {
+        for (const auto& command :
+             {std::vector<std::string>{"chown", has_user ? "memberd:memberd" : "root:memberd",
+                                       keys},
+              std::vector<std::string>{"chmod", "g+rx,o-rwx", keys}}) {
             const Ran ran = run_to_end(command, 20s);
             if (ran.exit_code != 0) {
                 return Error{ErrorCode::System, ran.output};

@@ -5,14 +5,12 @@
 #include <cerrno>
 #include <dirent.h>
 #include <fcntl.h>
-#include <fstream>
 #include <grp.h>
 #include <memory>
 #include <optional>
 #include <pwd.h>
 #include <string_view>
 #include <sys/stat.h>
-#include <system_error>
 #include <unistd.h>
 #include <utility>
 #include <vector>
@@ -21,13 +19,13 @@
 
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/runtime_dir.hpp"
+#include "membership/os/untrusted_folder.hpp"
 
 namespace memberd {
 namespace {
 
 constexpr std::string_view kKeySuffix = ".key";
 constexpr std::string_view kKeyPrefix = "memberd-key ";  // begins the only line of a key file
-constexpr std::size_t kKeyFileBytesMax = 256;
 constexpr std::size_t kFolderFileBytesMax = 4096;
 constexpr std::string_view kInUseName = "in-use";
 constexpr std::array<std::string_view, 3> kStoreNames{"store-ca.pem", "store-ca-key.pem",
@@ -35,29 +33,8 @@ constexpr std::array<std::string_view, 3> kStoreNames{"store-ca.pem", "store-ca-
 constexpr mode_t kKeyFileMode = 0640;
 constexpr mode_t kKeyFolderMode = 0750;
 
-// Closes the file when it goes out of scope.
-class OpenFile {
-  public:
-    explicit OpenFile(int fd) : fd_(fd) {}
-
-    OpenFile(const OpenFile&) = delete;
-    OpenFile& operator=(const OpenFile&) = delete;
-
-    ~OpenFile() {
-        if (fd_ >= 0) {
-            close(fd_);
-        }
-    }
-
-    [[nodiscard]] int fd() const { return fd_; }
-
-  private:
-    int fd_;
-};
-
 Error key_error(const std::string& what, int number) {
-    return Error{ErrorCode::BadInput,
-                 fmt::format("{}: {}", what, std::generic_category().message(number))};
+    return Error{ErrorCode::BadInput, fmt::format("{}: {}", what, open_error_text(number))};
 }
 
 // Nothing if no agent was ever installed on this machine.
@@ -108,28 +85,35 @@ struct KeyFile {
     mode_t mode = 0;
 };
 
-Result<KeyFile> read_key_file(const std::string& path) {
-    const OpenFile file(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+// Every read of a file in the keyring goes through here.
+Result<KeyFile> read_with_mode(const std::string& path, std::size_t bytes_max) {
+    const std::size_t name = path.rfind('/') + 1;  // 0 without a folder
+    const OwnedFd file =
+        open_below(name == 0 ? "." : path.substr(0, name), path.substr(name), O_RDONLY);
 
     struct stat status {};
 
-    if (file.fd() < 0 || fstat(file.fd(), &status) != 0) {
+    if (file.get() < 0 || fstat(file.get(), &status) != 0) {
         return unreadable("key file", path, errno);
     }
-    std::array<char, kKeyFileBytesMax> bytes{};
-    const ssize_t size = read(file.fd(), bytes.data(), bytes.size());
-    if (size < 0) {
-        return key_error("the key file " + path + " can't be read", errno);
+    Result<std::string> text = read_regular_file(file, path, bytes_max);
+    if (!text) {
+        return Error{ErrorCode::BadInput, text.error().text};
     }
-    std::string text(bytes.data(), static_cast<std::size_t>(size));
-    while (!text.empty() && (text.back() == '\n' || text.back() == '\r' || text.back() == ' ')) {
-        text.pop_back();
+    return KeyFile{*std::move(text), status.st_mode};
+}
+
+// For a file of one line, which it returns without its end.
+Result<KeyFile> read_key_line(const std::string& path) {
+    Result<KeyFile> file = read_with_mode(path, kFolderFileBytesMax);
+    if (file) {
+        file->text.erase(file->text.find_last_not_of("\r\n ") + 1);
     }
-    return KeyFile{std::move(text), status.st_mode};
+    return file;
 }
 
 Result<ClusterKey> read_key(const std::string& path, std::uint32_t id) {
-    const Result<KeyFile> file = read_key_file(path);
+    const Result<KeyFile> file = read_key_line(path);
     if (!file) {
         return file.error();
     }
@@ -206,9 +190,9 @@ Status make_key_folder(const std::string& directory) {
     if (Status made = make_directories(directory, kKeyFolderMode); !made) {
         return made;
     }
-    const OpenFile folder(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    if (folder.fd() < 0 ||
-        !share_with_group(folder.fd(), kKeyFolderMode, agent_user().value_or(0))) {
+    const OwnedFd folder(open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (folder.get() < 0 ||
+        !share_with_group(folder.get(), kKeyFolderMode, agent_user().value_or(0))) {
         return key_error("the folder " + directory + " can't be prepared", errno);
     }
     return Status();
@@ -221,7 +205,7 @@ Result<std::uint32_t> chosen_key(const std::string& directory,
         return ids.front();
     }
     const std::string path = in_use_path(directory);
-    const Result<KeyFile> file = read_key_file(path);
+    const Result<KeyFile> file = read_key_line(path);
     if (!file && access(path.c_str(), F_OK) == 0) {
         return file.error();
     }
@@ -255,18 +239,14 @@ Result<KeyFolder> read_key_folder(const std::string& directory) {
     KeyFolder files;
     for (const std::string& name : names) {
         const std::string path = directory + '/' + name;
-        std::ifstream file(path, std::ios::binary);
-        std::string text(kFolderFileBytesMax + 1, '\0');
-        file.read(text.data(), static_cast<std::streamsize>(text.size()));
-        text.resize(static_cast<std::size_t>(file.gcount()));
-        if (text.size() > kFolderFileBytesMax) {
-            return Error{ErrorCode::BadInput, path + " is too large"};
+        if (access(path.c_str(), F_OK) != 0) {
+            continue;
         }
-        if (!text.empty()) {
-            files.emplace(name, std::move(text));
-        } else if (access(path.c_str(), F_OK) == 0) {
-            return unreadable("key file", path, errno);
+        Result<std::string> text = read_key_file(path, kFolderFileBytesMax);
+        if (!text || text->empty()) {
+            return text ? Error{ErrorCode::BadInput, path + " is empty"} : text.error();
         }
+        files.emplace(name, *std::move(text));
     }
     return files;
 }
@@ -315,6 +295,33 @@ Status write_key_folder(const std::string& directory, const KeyFolder& files) {
         }
     }
     return remove_next_key(directory);
+}
+
+Result<std::string> read_key_file(const std::string& path, std::size_t bytes_max) {
+    Result<KeyFile> file = read_with_mode(path, bytes_max);
+    return file ? Result<std::string>(std::move(file->text)) : file.error();
+}
+
+Status share_key_files(const std::string& directory) {
+    const std::optional<gid_t> group = key_group();
+    const std::unique_ptr<DIR, int (*)(DIR*)> folder(opendir(directory.c_str()), closedir);
+    if (!group || folder == nullptr) {
+        return group ? unreadable("folder of keys", directory, errno) : Status();
+    }
+    while (const dirent* entry = readdir(folder.get())) {  // NOLINT(concurrency-mt-unsafe)
+        const OwnedFd file(openat(dirfd(folder.get()), entry->d_name,
+                                  O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+
+        struct stat status {};
+
+        if (fstat(file.get(), &status) == 0 && S_ISREG(status.st_mode) &&
+            !share_with_group(file.get(), (status.st_mode & 0770U) | S_IRGRP, status.st_uid)) {
+            return key_error(
+                fmt::format("the group of {}/{} can't be changed", directory, entry->d_name),
+                errno);
+        }
+    }
+    return Status();
 }
 
 Status write_key_file(const std::string& path, const std::string& text) {

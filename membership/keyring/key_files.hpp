@@ -7,6 +7,7 @@
 // The functions check who may read the files. No error contains a secret.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -64,6 +65,14 @@ Result<KeyFolder> read_key_folder(const std::string& directory);
 // Makes the folder if there is none. Once all files are there, removes all other keys. Refuses
 // files with other names.
 Status write_key_folder(const std::string& directory, const KeyFolder& files);
+
+// Reads a file of the folder. Use nothing else for that: the folder belongs to the agent's user, so
+// root must not follow every link in it (untrusted_folder.hpp).
+Result<std::string> read_key_file(const std::string& path, std::size_t bytes_max);
+
+// For root: lets the group read the folder's files, and closes them to other users. Leaves out
+// symbolic links.
+Status share_key_files(const std::string& directory);
 
 // Writes a file that only root and the group may read. A reader sees the old or the new one.
 Status write_key_file(const std::string& path, const std::string& text);

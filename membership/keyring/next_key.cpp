@@ -2,7 +2,8 @@
 
 #include <cerrno>
 #include <charconv>
-#include <fstream>
+#include <cstddef>
+#include <sstream>
 #include <string_view>
 #include <system_error>
 #include <unistd.h>
@@ -13,6 +14,7 @@
 namespace memberd {
 namespace {
 
+constexpr std::size_t kNextFileBytesMax = std::size_t{4} << 20U;
 constexpr std::string_view kBegan = "began ";
 constexpr std::string_view kMissing = "missing ";
 constexpr std::string_view kTrusted = "trusted ";
@@ -24,7 +26,8 @@ std::string next_path(const std::string& directory) {
 }  // namespace
 
 std::optional<NextKey> read_next_key(const std::string& directory) {
-    std::ifstream file(next_path(directory));
+    const Result<std::string> whole = read_key_file(next_path(directory), kNextFileBytesMax);
+    std::istringstream file(whole ? *whole : "");
     std::string line;
     std::getline(file, line);
     const auto id = parse_key_id(line);

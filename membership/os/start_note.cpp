@@ -57,7 +57,8 @@ void StartNote::remove() {
 }
 
 std::string read_start_note(const std::string& runtime_dir) {
-    const int file = open(note_path(runtime_dir).c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    const int file =
+        open(note_path(runtime_dir).c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     if (file < 0) {
         return "";
     }

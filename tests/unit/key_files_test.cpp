@@ -95,6 +95,44 @@ TEST_F(KeyFiles, AFileThatAnybodyCanReadIsRefusedWithTheCommandThatMendsIt) {
     EXPECT_EQ(error(), "");
 }
 
+TEST_F(KeyFiles, TheLinksOfAKubernetesSecretAreFollowed) {
+    const auto id = generate_key(folder_ + "/..2026");
+    ASSERT_TRUE(id);
+    std::filesystem::create_symlink(folder_ + "/..2026", folder_ + "/..data");
+    std::filesystem::create_symlink("..data/" + key_id_text(*id) + ".key", file_of(*id));
+
+    EXPECT_EQ(error(), "");
+}
+
+TEST_F(KeyFiles, RootFollowsNoLinkOfAnotherUser) {
+    if (geteuid() != 0) {
+        GTEST_SKIP() << "only root can make a link of another user";
+    }
+    ASSERT_TRUE(generate_key(folder_));
+    std::ofstream(root_ + "/private") << "0123abcd\n";
+    std::filesystem::create_symlink("../private", folder_ + "/next");
+    std::filesystem::create_symlink("..", folder_ + "/above");
+    std::filesystem::create_symlink("above/private", folder_ + "/store-ca.pem");
+    ASSERT_TRUE(read_key_folder(folder_));
+    ASSERT_TRUE(read_next_key(folder_));
+
+    ASSERT_EQ(lchown((folder_ + "/next").c_str(), 65534, 65534), 0);
+    ASSERT_EQ(lchown((folder_ + "/above").c_str(), 65534, 65534), 0);
+
+    EXPECT_FALSE(read_key_folder(folder_));
+    EXPECT_FALSE(read_next_key(folder_));
+}
+
+TEST_F(KeyFiles, AFifoBlocksNoReader) {
+    ASSERT_TRUE(generate_key(folder_));
+    for (const char* name : {"/next", "/store-ca.pem"}) {
+        ASSERT_EQ(mkfifo((folder_ + name).c_str(), 0640), 0);
+    }
+
+    EXPECT_EQ(error(), "");
+    EXPECT_FALSE(read_key_folder(folder_));
+}
+
 TEST_F(KeyFiles, AProgramStartsWithoutAFileThatIsWrongUnlessItIsTheKeyInUse) {
     const auto used = generate_key(folder_);
     const auto next = generate_key(folder_);

@@ -52,10 +52,25 @@ class MaintainerScripts(unittest.TestCase):
             mkdir -p /etc/systemd/system/db.service.d
             echo '# Written by memberd, because of a test' >/etc/systemd/system/db.service.d/memberd.conf
             ./prerm remove; ./postrm remove
-            cat /var/lib/memberd/masked-units; rm /tmp/calls; ./postinst configure 0.2.0; {CALLS}""")
+            cat /var/lib/memberd/masked-units; rm /tmp/calls; ./postinst configure 0.2.0; grep unmask /tmp/calls; {CALLS}""")
         self.assertIn("db.service\n", said)
+        self.assertIn("unmask db.service\n", said)
         self.assertIn("start memberd-store.service\n", said)
         self.assertIn("start memberd.service\n", said)
+
+    def test_root_neither_writes_through_a_link_of_the_user_memberd_nor_obeys_its_notes(self):
+        said = self.run_scripts("""./postinst configure; echo other.service >/tmp/of-root
+            for note in start-again start-store-again masked-units; do ln -s /tmp/of-root /var/lib/memberd/$note; done
+            chown -h memberd /var/lib/memberd/*; ./prerm remove; ./postinst configure 0.4.0
+            echo other.service >/var/lib/memberd/masked-units; chown memberd /var/lib/memberd/*; ./postinst configure 0.4.0
+            echo found:; cat /tmp/of-root; grep unmask /tmp/calls || true""")
+        self.assertTrue(said.endswith("found:\nother.service\n"), said)
+
+    def test_the_keyring_goes_to_the_user_memberd_unless_dpkg_statoverride_names_its_owner(self):
+        said = self.run_scripts("""mkdir -p /etc/memberd/keys; ./postinst configure 0.3.0; first=$(stat -c %U /etc/memberd/keys)
+            dpkg-statoverride --update --add root memberd 750 /etc/memberd/keys
+            ./postinst configure 0.4.0; echo $first $(stat -c %U /etc/memberd/keys)""")
+        self.assertEqual(said.splitlines()[-1], "memberd root")
 
     def test_a_new_machine_has_the_folder_for_service_files(self):
         self.assertEqual(self.run_scripts("./postinst configure; stat -c %A /etc/memberd/services").splitlines()[-1], "drwxr-xr-x")

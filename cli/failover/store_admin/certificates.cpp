@@ -124,6 +124,10 @@ std::string alternative_names(const std::vector<std::string>& addresses) {
     return result;
 }
 
+Bio memory_with(const std::string& text) {
+    return Bio(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
+}
+
 Error not_made() {
     return {ErrorCode::System, "OpenSSL can't make a certificate"};
 }
@@ -159,8 +163,11 @@ Status make_authority(const std::string& key_folder) {
 Result<std::string> make_machine_certificate(const std::string& key_folder,
                                              const std::vector<std::string>& addresses) {
     const CertificateFiles files(key_folder);
-    const Bio certificate_file(BIO_new_file(files.authority.c_str(), "r"));
-    const Bio key_file(BIO_new_file(files.authority_key.c_str(), "r"));
+    constexpr std::size_t kPemBytesMax = 65'536;
+    const Result<std::string> certificate_text = read_key_file(files.authority, kPemBytesMax);
+    const Result<std::string> key_text = read_key_file(files.authority_key, kPemBytesMax);
+    const Bio certificate_file = certificate_text ? memory_with(*certificate_text) : Bio();
+    const Bio key_file = key_text ? memory_with(*key_text) : Bio();
     const Certificate certificate(
         certificate_file ? PEM_read_bio_X509(certificate_file.get(), nullptr, nullptr, nullptr)
                          : nullptr);

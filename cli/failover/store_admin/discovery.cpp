@@ -18,6 +18,7 @@
 #include "cli/terminal/document.hpp"
 #include "cli/terminal/text.hpp"
 #include "membership/client.hpp"
+#include "membership/keyring/key_files.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/worker.hpp"
 
@@ -139,8 +140,13 @@ Status check_access(const Found& found, const std::string& key_folder) {
                         other)};
     }
     const std::string certificate = CertificateFiles(key_folder).client;
-    if (!found.has_tls || access(certificate.c_str(), R_OK) == 0) {
+    if (!found.has_tls) {
         return {};
+    }
+    if (access(certificate.c_str(), R_OK) == 0) {
+        constexpr std::size_t kCertificateBytesMax = 65'536;
+        const Result<std::string> text = read_key_file(certificate, kCertificateBytesMax);
+        return text ? Status() : Error{ErrorCode::Conflict, text.error().text};
     }
     return Error{
         ErrorCode::Conflict,
