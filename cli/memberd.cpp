@@ -58,9 +58,10 @@ void choose_helper(const Flags& flags, const AgentOptions& file, AgentConfig& co
                      config.runtime_dir, "service-files"};
     if (flags.config_file) {
         const std::string data_dir = config.data_dir.value_or(config.runtime_dir);
-        config.helper.push_back(service_folder(*flags.config_file));
+        config.service_folder = service_folder(*flags.config_file);
+        config.helper.push_back(config.service_folder);
         config.helper.push_back(data_dir + "/right-service-files");
-        config.has_service_files = fs::is_directory(service_folder(*flags.config_file), error);
+        config.has_service_files = fs::is_directory(config.service_folder, error);
         if (config.consul && file.consul_register.value_or(false)) {
             config.consul_register = data_dir + "/consul";
         }

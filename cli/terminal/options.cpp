@@ -21,6 +21,7 @@
 #include "gossip/zmq/cluster_keys.hpp"
 #include "membership/config/duration.hpp"
 #include "membership/config/version.hpp"
+#include "membership/config/words.hpp"
 
 namespace memberd::ctl {
 namespace {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
-#include <numeric>
 #include <utility>
 
 #include "membership/msgpack_scan.hpp"
@@ -87,29 +86,6 @@ std::size_t columns_of(const Character& character) {
 }
 
 }  // namespace
-
-std::string nearest(std::string_view word, const std::vector<std::string>& known) {
-    std::string best;
-    std::size_t least = 1 + std::min<std::size_t>(2, word.size() / 3);
-    for (const std::string& other : known) {
-        // The fewest insertions, deletions and replacements (Levenshtein).
-        std::vector<std::size_t> row(other.size() + 1);
-        std::iota(row.begin(), row.end(), std::size_t{0});
-        for (std::size_t i = 0; i < word.size(); ++i) {
-            std::size_t diagonal = std::exchange(row[0], i + 1);
-            for (std::size_t k = 0; k < other.size(); ++k) {
-                const std::size_t replaced = diagonal + (word[i] == other[k] ? 0 : 1);
-                diagonal = row[k + 1];
-                row[k + 1] = std::min({replaced, diagonal + 1, row[k] + 1});
-            }
-        }
-        if (row.back() < least) {
-            least = row.back();
-            best = other;
-        }
-    }
-    return best;
-}
 
 std::string printable(std::string_view text) {
     std::string result;

@@ -29,8 +29,4 @@ std::string shortened(std::string_view text, std::size_t columns);
 // first by `begin`; the caller prints something before the first. Cuts words that are too long.
 std::string wrapped(std::string_view text, std::size_t begin, std::size_t end);
 
-// What the user probably meant: the known word from which `word` differs by the fewest letters.
-// Empty if it differs too much from all.
-std::string nearest(std::string_view word, const std::vector<std::string>& known);
-
 }  // namespace memberd::ctl

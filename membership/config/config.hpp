@@ -67,7 +67,8 @@ struct AgentConfig {
     std::vector<std::string> roster;        // their names
     // The command that follows service files, and runs checks; empty: nobody does
     std::vector<std::string> helper;
-    bool has_service_files = false;
+    std::string service_folder;        // empty: there is no configuration file
+    bool has_service_files = false;    // that folder exists
     bool do_complaints_drain = false;  // of members whose requests to services here fail
     std::string consul_register;  // what clients register through --consul; empty: they only read
     // What this machine doesn't have yet, such as the address of a host name. Empty if nothing is

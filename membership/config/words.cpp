@@ -2,10 +2,23 @@
 
 #include <algorithm>
 #include <cmath>
+#include <numeric>
+#include <utility>
 
 #include <fmt/format.h>
 
 namespace memberd {
+namespace {
+
+std::string in_lower_case(std::string_view text) {
+    std::string lower(text);
+    for (char& c : lower) {
+        c = c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+    }
+    return lower;
+}
+
+}  // namespace
 
 std::string duration_text(Duration duration) {
     const double all = std::max(0.0, seconds(duration));
@@ -41,6 +54,61 @@ std::string few_of(std::vector<std::string> words, std::size_t most) {
         words.push_back(fmt::format("{} others", more));
     }
     return enumeration(words);
+}
+
+std::string shell_word(std::string_view text) {
+    constexpr std::string_view kPlain = "abcdefghijklmnopqrstuvwxyz0123456789-_.,:/@%+=";
+    if (!text.empty() && in_lower_case(text).find_first_not_of(kPlain) == std::string::npos) {
+        return std::string(text);
+    }
+    std::string word = "'";
+    for (const char c : text) {
+        word += c == '\'' ? std::string("'\\''") : std::string(1, c);
+    }
+    return word + '\'';
+}
+
+std::string nearest(std::string_view word, const std::vector<std::string>& known) {
+    std::string best;
+    std::size_t least = 1 + std::min<std::size_t>(2, word.size() / 3);
+    for (const std::string& other : known) {
+        // The fewest insertions, deletions and replacements (Levenshtein).
+        std::vector<std::size_t> row(other.size() + 1);
+        std::iota(row.begin(), row.end(), std::size_t{0});
+        for (std::size_t i = 0; i < word.size(); ++i) {
+            std::size_t diagonal = std::exchange(row[0], i + 1);
+            for (std::size_t k = 0; k < other.size(); ++k) {
+                const std::size_t replaced = diagonal + (word[i] == other[k] ? 0 : 1);
+                diagonal = row[k + 1];
+                row[k + 1] = std::min({replaced, diagonal + 1, row[k] + 1});
+            }
+        }
+        if (row.back() < least) {
+            least = row.back();
+            best = other;
+        }
+    }
+    return best;
+}
+
+std::string known_spelling(const std::string& name, const std::vector<std::string>& known) {
+    const std::string lower = in_lower_case(name);
+    const auto is_alike = [&lower](const std::string& other) {
+        return in_lower_case(other) == lower;
+    };
+    return std::count_if(known.begin(), known.end(), is_alike) == 1
+               ? *std::find_if(known.begin(), known.end(), is_alike)
+               : name;
+}
+
+std::string suggestion_for(std::string_view name, const std::vector<std::string>& known) {
+    constexpr std::size_t kBytesMax = 80;  // No name is that long, and nearest() is quadratic.
+    std::vector<std::string> lower(known.size());
+    std::transform(known.begin(), known.end(), lower.begin(), in_lower_case);
+    const std::string meant = nearest(in_lower_case(name.substr(0, kBytesMax)), lower);
+    const auto index =
+        static_cast<std::size_t>(std::find(lower.begin(), lower.end(), meant) - lower.begin());
+    return index == known.size() ? "" : fmt::format("; did you mean {}?", known[index]);
 }
 
 }  // namespace memberd

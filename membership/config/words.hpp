@@ -23,4 +23,18 @@ std::string enumeration(const std::vector<std::string>& words, std::string_view 
 // The same with at most `most` words: "ash, birch and 7 others".
 std::string few_of(std::vector<std::string> words, std::size_t most = 5);
 
+// The text as one word of a shell command: in single quotes, unless it needs none.
+std::string shell_word(std::string_view text);
+
+// What the user probably meant: the known word from which `word` differs by the fewest letters.
+// Empty if it differs too much from all.
+std::string nearest(std::string_view word, const std::vector<std::string>& known);
+
+// The known name that differs from `name` at most in letter case, as in DNS. `name` itself if it is
+// known, or if no such name or several exist.
+std::string known_spelling(const std::string& name, const std::vector<std::string>& known);
+
+// "; did you mean birch?", for the end of a sentence about an unknown name. May be empty.
+std::string suggestion_for(std::string_view name, const std::vector<std::string>& known);
+
 }  // namespace memberd

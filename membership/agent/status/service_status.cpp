@@ -188,7 +188,8 @@ ServiceStatuses service_statuses(const StatusSources& sources) {
 std::optional<Fault> find_outage(const std::string& service,
                                  const ServiceStatus& service_status,
                                  WallTime now) {
-    if (service_status.is_served() || !service_status.drains.empty()) {
+    if (service_status.is_served() || service_status.is_switched_off ||
+        !service_status.drains.empty()) {
         return std::nullopt;
     }
     const std::string& since = service_status.unserved_since;

@@ -36,7 +36,8 @@ struct ServiceStatus {
     std::vector<Failure> failures;
 
     bool is_in_turns = false;
-    std::string unserved_since;  // RFC 3339, UTC; empty if it is served, or that isn't known
+    bool is_switched_off = false;  // by `memberctl stop`, so it needs no instance
+    std::string unserved_since;    // RFC 3339, UTC; empty if it is served, or that isn't known
 
     [[nodiscard]] bool is_served() const { return !runs.empty(); }
 };
