@@ -1,5 +1,6 @@
 // memberd: the agent. Reads flags, configuration file and random numbers, and starts the agent. See
 // membership/agent/agent.hpp.
+#include <cstdint>
 #include <cstdio>
 #include <cstdlib>
 #include <fcntl.h>
@@ -74,9 +75,15 @@ Result<AgentConfig> read_config(const Flags& flags, const SystemDefaults& defaul
     if (!file) {
         return file.error();
     }
-    auto config = make_config(merge(*file, flags.options), defaults);
-    if (config) {
-        choose_helper(flags, *file, *config);
+    auto config = make_config(merge(*file, flags.options), defaults,
+                              flags.lifeline ? kProgramWording : kAgentWording);
+    if (!config) {
+        return config;
+    }
+    choose_helper(flags, *file, *config);
+    config->lifeline = flags.lifeline;
+    if (flags.lifeline) {
+        advertise_loopback_if_offline(*config);
     }
     return config;
 }
@@ -132,12 +139,29 @@ int check_config(const Flags& flags) {
     return 0;
 }
 
+// For `python -m memberd keys`: the wheel has no memberctl.
+int add_new_key(const std::string& folder) {
+    const Result<std::uint32_t> id = generate_key(folder);
+    const Result<ClusterKeys> keys = id ? load_keys(folder) : id.error();
+    if (!keys) {
+        return end_with(ExitCode::Usage, keys.error().text);
+    }
+    fmt::print("made the key {} in {}; the key in use is {}\n", key_id_text(*id), folder,
+               key_id_text(keys->id_in_use()));
+    return 0;
+}
+
 // Starts the agent as soon as this machine has what it needs, and runs it.
+//
+// With --lifeline, a program waits for the agent and reports its failures. So the agent doesn't
+// wait for what is missing, and each failure ends with a line "memberd: ...".
 int start(const Flags& flags) {
     const auto wait = std::make_shared<StartWait>();
     const auto read = [flags, wait] {
         SystemDefaults defaults = system_defaults();
-        defaults.resolve = [wait](const HostPort& name) { return wait->resolve(name); };
+        if (!flags.lifeline) {
+            defaults.resolve = [wait](const HostPort& name) { return wait->resolve(name); };
+        }
         return read_config(flags, defaults);
     };
     // Another thread calls this, perhaps still when this function has ended. It may wait for names.
@@ -159,6 +183,9 @@ int start(const Flags& flags) {
             if (agent) {
                 wait->end();
                 const ExitCode exit_code = (*agent)->run();
+                if (flags.lifeline && !(*agent)->failure().empty()) {
+                    output->write(STDERR_FILENO, last_words((*agent)->failure()));
+                }
                 if (!(*agent)->starts_again()) {
                     return static_cast<int>(exit_code);
                 }
@@ -169,6 +196,10 @@ int start(const Flags& flags) {
                 return static_cast<int>(exit_code_of(agent.error()));
             }
             missing = agent.error().text;
+        }
+        if (flags.lifeline) {
+            output->write(STDERR_FILENO, last_words(missing));
+            return static_cast<int>(ExitCode::FailedRunning);
         }
         wait->wait(missing, runtime_dir, *log);
         config = read();
@@ -183,6 +214,9 @@ int run(int count, char** arguments) {
     }
     if (flags.message) {
         return end_with(ExitCode::Usage, *flags.message + "; see memberd --help");
+    }
+    if (flags.new_key_folder) {
+        return add_new_key(*flags.new_key_folder);
     }
     return flags.only_check ? check_config(flags) : start(flags);
 }

@@ -90,6 +90,10 @@ Flags parse_flags(int count, char** arguments) {
     }
     // Older versions had a choice. Hidden from --help, because it has no effect now.
     app.add_option("--detection", unused)->group("");
+    app.add_option("--lifeline", flags.lifeline,
+                   "FIFO; leave the cluster when no program has it open for writing");
+    app.add_option("--generate-key", flags.new_key_folder,
+                   "Add a new encryption key to this folder and exit");
     app.add_flag("--check-config", flags.only_check, "Check the configuration and exit");
     try {
         app.parse(count, arguments);

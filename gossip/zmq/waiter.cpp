@@ -14,6 +14,10 @@ void Waiter::add(int fd) {
     items_.push_back({fd, POLLIN, 0});
 }
 
+void Waiter::remove(int fd) {
+    std::erase_if(items_, [fd](const pollfd& item) { return item.fd == fd; });
+}
+
 std::vector<int> Waiter::fds() const {
     std::vector<int> fds;
     for (const pollfd& item : items_) {

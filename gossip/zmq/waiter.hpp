@@ -19,6 +19,8 @@ class Waiter {
     // The socket must stay where it is, and outlive the waiter's use.
     void add(const ZmqSocket& socket);
     void add(int fd);
+    // For a descriptor that stays readable for good.
+    void remove(int fd);
 
     // Returns true if there is something to read. A signal may end the wait early.
     bool wait(std::chrono::milliseconds timeout);

@@ -89,6 +89,7 @@ void Agent::run_once(Instant planned) {
     }
     watch_.enter("signals", os_now());
     serve_signals();
+    serve_lifeline();
     watch_.enter("names and timers", os_now());
     serve_names();
     keys_.log_refusals();
@@ -202,6 +203,13 @@ void Agent::serve_signals() {
         } else {
             member_.departure.take_signal(*signal);
         }
+    }
+}
+
+void Agent::serve_lifeline() {
+    if (machine_.lifeline.has_ended()) {
+        waiter_.remove(machine_.lifeline.fd());
+        member_.departure.leave_unless_stopping();
     }
 }
 

@@ -18,6 +18,7 @@
 #include <cstddef>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include <spdlog/logger.h>
@@ -43,6 +44,7 @@
 #include "membership/member/keyring/key_rotation.hpp"
 #include "membership/member/keyring/keys_in_use.hpp"
 #include "membership/os/inbox.hpp"
+#include "membership/os/lifeline.hpp"
 #include "membership/os/log_output.hpp"
 #include "membership/os/resolver.hpp"
 #include "membership/os/runtime_dir.hpp"
@@ -69,10 +71,14 @@ class Agent {
     // True if run() has returned only because this process must create a new agent.
     [[nodiscard]] bool starts_again() const { return member_.departure.starts_again(); }
 
+    // Why run() has failed, as a sentence. Empty if the agent has left or is to restart.
+    [[nodiscard]] const std::string& failure() const { return core_.failure; }
+
   private:
     // What the loop waits for and locks on this machine.
     struct Machine {
         Signals signals;
+        Lifeline lifeline;
         RuntimeDir runtime_dir;
         std::optional<LockFile> data_lock;
         ZmqContext context;
@@ -125,6 +131,7 @@ class Agent {
     void carry_out();
     void serve_requests();
     void serve_signals();
+    void serve_lifeline();
     void serve_names();
     void tick();
     void finish_turn();

@@ -91,6 +91,16 @@ Result<Stored> open_data_dir(const std::string& directory, spdlog::logger& log) 
     return stored;
 }
 
+Result<UsableKeys> open_keyring(const std::string& directory, spdlog::logger& log) {
+    Result<UsableKeys> keys = load_usable_keys(directory);
+    if (keys) {
+        for (const std::string& reason : keys->left_out) {
+            log.error("{}; the agent starts without this key", reason);
+        }
+    }
+    return keys;
+}
+
 std::int64_t unix_seconds() {
     return os_wall_time().nanoseconds / 1'000'000'000;
 }
@@ -145,7 +155,8 @@ Result<Agent::Opened> Agent::open(const AgentConfig& config,
                                   Instant now,
                                   const std::shared_ptr<spdlog::logger>& log,
                                   std::shared_ptr<LogOutput> output) {
-    Result<RuntimeDir> directory = RuntimeDir::acquire(config.runtime_dir);
+    Result<Lifeline> lifeline = config.lifeline ? Lifeline::open(*config.lifeline) : Lifeline();
+    auto directory = lifeline ? RuntimeDir::acquire(config.runtime_dir) : lifeline.error();
     if (!directory) {
         return directory.error();
     }
@@ -153,12 +164,9 @@ Result<Agent::Opened> Agent::open(const AgentConfig& config,
     if (!stored) {
         return stored.error();
     }
-    Result<UsableKeys> keys = config.keys ? load_usable_keys(*config.keys) : UsableKeys{};
+    Result<UsableKeys> keys = config.keys ? open_keyring(*config.keys, *log) : UsableKeys{};
     if (!keys) {
         return keys.error();
-    }
-    for (const std::string& reason : keys->left_out) {
-        log->error("{}; the agent starts without this key", reason);
     }
     begin_generation(*stored, entropy.instance);
     // Only from here on do signals wait for the loop. So SIGTERM ends an agent whose disk hangs.
@@ -179,10 +187,7 @@ Result<Agent::Opened> Agent::open(const AgentConfig& config,
         return transport.error();
     }
     Result<Publisher> publisher = Publisher::create(*context, *directory);
-    if (!publisher) {
-        return publisher.error();
-    }
-    Result<ControlServer> control = ControlServer::create(*context, *directory);
+    auto control = publisher ? ControlServer::create(*context, *directory) : publisher.error();
     if (!control) {
         return control.error();
     }
@@ -196,16 +201,17 @@ Result<Agent::Opened> Agent::open(const AgentConfig& config,
     if (!resolver || !inbox) {
         return resolver ? inbox.error() : resolver.error();
     }
-    return Opened{{*std::move(signals), *std::move(directory), std::move(stored->lock),
-                   *std::move(context), *std::move(transport), *std::move(control),
-                   *std::move(resolver), *std::move(inbox), std::move(output), ServiceNotifier()},
-                  {std::move(stored->state),
-                   std::move(stored->file),
-                   std::move(stored->error),
-                   *std::move(keys),
-                   *std::move(publisher),
-                   *std::move(services),
-                   {}}};
+    return Opened{
+        {*std::move(signals), *std::move(lifeline), *std::move(directory), std::move(stored->lock),
+         *std::move(context), *std::move(transport), *std::move(control), *std::move(resolver),
+         *std::move(inbox), std::move(output), ServiceNotifier()},
+        {std::move(stored->state),
+         std::move(stored->file),
+         std::move(stored->error),
+         *std::move(keys),
+         *std::move(publisher),
+         *std::move(services),
+         {}}};
 }
 
 Result<std::unique_ptr<Agent>> Agent::create(const AgentConfig& config,
@@ -306,8 +312,8 @@ Agent::Agent(const AgentConfig& config,
       next_tick_(now) {
     machine_.transport->add_to(waiter_);
     machine_.control.add_to(waiter_);
-    for (const int fd :
-         {machine_.signals.fd(), machine_.resolver->fd(), machine_.inbox->fd(), services_.fd()}) {
+    for (const int fd : {machine_.signals.fd(), machine_.lifeline.fd(), machine_.resolver->fd(),
+                         machine_.inbox->fd(), services_.fd()}) {
         waiter_.add(fd);
     }
     member_.view.begin();

@@ -319,6 +319,14 @@ Result<AgentConfig> make_config(const AgentOptions& options,
     return config;
 }
 
+void advertise_loopback_if_offline(AgentConfig& config) {
+    if (config.is_advertise_found && !config.advertise) {
+        config.advertise = parse_endpoint("127.0.0.1:1");
+        config.advertise->port = config.bind.port;
+        config.missing.clear();
+    }
+}
+
 SystemDefaults system_defaults() {
     SystemDefaults defaults;
     std::array<char, 256> name{};

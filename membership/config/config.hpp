@@ -50,6 +50,8 @@ struct AgentConfig {
     TimingProfile profile = TimingProfile::Lan;
     std::string runtime_dir;
     std::optional<std::string> data_dir;
+    // Set if a program has started this agent, as join() does in Python: see os/lifeline.hpp.
+    std::optional<std::string> lifeline;
     bool is_insecure = false;
     LogLevel log_level = LogLevel::Info;
     LogFormat log_format = LogFormat::Text;
@@ -95,6 +97,10 @@ SystemDefaults system_defaults();
 Result<AgentConfig> make_config(const AgentOptions& options,
                                 const SystemDefaults& defaults,
                                 const Wording& wording = kAgentWording);
+
+// For join(), which doesn't wait for the machine to get an address. Until it has one, only programs
+// on this machine can reach the member.
+void advertise_loopback_if_offline(AgentConfig& config);
 
 // Returns an Error if other machines could read a server at this address, but mustn't. `setting` is
 // its flag.

@@ -65,6 +65,10 @@ void Departure::start_again() {
 
 void Departure::serve_leave(const Requester& requester, const local::Request& /*request*/) {
     requesters_.push_back(requester);
+    leave_unless_stopping();
+}
+
+void Departure::leave_unless_stopping() {
     if (!core_.is_stopping) {
         begin(Kind::Leave);
     }

@@ -36,6 +36,8 @@ class Departure {
     void take_signal(int signal);
     // Announces a restart, after which the caller creates a new agent in this process.
     void start_again();
+    // Begins to leave the cluster, unless the agent is ending already.
+    void leave_unless_stopping();
     // The request `leave`.
     void serve_leave(const Requester& requester, const local::Request& request);
     // So many other members know that this one leaves or restarts.

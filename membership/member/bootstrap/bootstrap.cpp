@@ -145,11 +145,12 @@ void Bootstrap::note_key_refusal(const Endpoint& from) {
         return;  // It has just ended.
     }
     const bool has_keys = core_.config.keys.has_value();
+    const bool is_of_program = core_.is_in_program || core_.config.lifeline.has_value();
     const std::string reason =
         to_string(from) +
         (has_keys ? fmt::format(" accepts no key of {}, uses none itself, or is no member",
                                 core_.config.wording.self)
-         : core_.is_in_program
+         : is_of_program
              ? " uses keys: set .keys to a copy of its folder /etc/memberd/keys, and .cluster to "
                "the name of its cluster"
              : " uses keys: start this agent with --keys");
@@ -159,7 +160,7 @@ void Bootstrap::note_key_refusal(const Endpoint& from) {
     refusal.code = static_cast<std::uint8_t>(RefuseCode::OtherCluster);
     refusal.peer = from;
     // An agent has other work too. But a program would own all keys, as each of its kind does.
-    if (core_.is_in_program && !has_keys && is_final(refusal)) {
+    if (is_of_program && !has_keys && is_final(refusal)) {
         core_.failure = reason;
     } else if (core_.now >= next_key_log_) {
         next_key_log_ = core_.now + kStrangerLogInterval;

@@ -54,12 +54,7 @@ Result<AgentConfig> config_of(const JoinOptions& options) {
         return config;
     }
     config->name = options.name;
-    if (config->is_advertise_found && !config->advertise) {
-        // Only programs on this machine can reach it, until it has another address.
-        config->advertise = parse_endpoint("127.0.0.1:1");
-        config->advertise->port = config->bind.port;
-        config->missing.clear();
-    }
+    advertise_loopback_if_offline(*config);
     return config->missing.empty() ? std::move(config)
                                    : Error{ErrorCode::Unavailable, config->missing};
 }
