@@ -9,8 +9,6 @@ import pathlib
 import re
 import subprocess
 
-import setuptools
-
 HERE = pathlib.Path(__file__).resolve().parent
 
 
@@ -32,4 +30,7 @@ def version() -> str:
     return re.findall(r"project\(memberd VERSION ([0-9.]+)", (HERE / "CMakeLists.txt").read_text(encoding="utf-8"))[0] + commit_time()
 
 
-setuptools.setup(version=version())
+if __name__ == "__main__":  # cli/packaging/wheel only calls version().
+    import setuptools
+
+    setuptools.setup(version=version())

@@ -68,8 +68,10 @@ install(CODE [[
 ]] COMPONENT python3-memberd)
 install(DIRECTORY ${here}/python/memberd DESTINATION lib/\${python}/dist-packages COMPONENT python3-memberd
         FILES_MATCHING PATTERN "*.py" PATTERN "py.typed")
+install(FILES ${here}/python/pytest_memberd.py DESTINATION lib/\${python}/dist-packages COMPONENT python3-memberd)
 
 # With this, pip knows that the module is there. Otherwise it would look for a project's dependency "memberd" on PyPI.
 file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/memberd.dist-info/METADATA
      CONTENT "Metadata-Version: 2.1\nName: memberd\nVersion: ${MEMBERD_VERSION}\n")
+file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/memberd.dist-info/entry_points.txt CONTENT "[pytest11]\nmemberd = pytest_memberd\n")
 install(DIRECTORY ${PROJECT_BINARY_DIR}/memberd.dist-info DESTINATION lib/\${python}/dist-packages COMPONENT python3-memberd)

@@ -173,6 +173,7 @@ memberd_add_script(net clients ${MEMBERD_PYTHON} ${here}/net/clients_test.py $<T
                    $<TARGET_FILE:libraries_example>)
 memberd_add_script(net member-page ${MEMBERD_PYTHON} ${here}/net/member_page_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>
                    $<TARGET_FILE:member_example_1> $<TARGET_FILE:member_example_2>)
+memberd_add_script(net join ${MEMBERD_PYTHON} ${here}/net/join_test.py $<TARGET_FILE:memberd>)
 memberd_add_script(net guests ${MEMBERD_PYTHON} ${here}/net/guests_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:guest>)
 memberd_add_script(net services ${MEMBERD_PYTHON} ${here}/net/services_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
 memberd_add_script(net keep ${MEMBERD_PYTHON} ${here}/net/keep_test.py $<TARGET_FILE:memberd>)

@@ -13,14 +13,14 @@ memberd_arm64_packages=("${memberd_arm64_packages[@]/#libevent-dev:arm64/libeven
 # Needed to build and run the tests.
 memberd_test_packages=(
     libgtest-dev libgmock-dev libnorm-dev libpgm-dev libkrb5-dev libbsd-dev libsodium-dev python3-zmq python3-msgpack python3-xxhash python3-gevent
-    python3-venv python3-setuptools python3-wheel adduser
+    python3-venv python3-setuptools python3-wheel python3-pytest adduser
 )
 memberd_python_packages=(flake8 mypy) # needed to check Python
 # Needed to check the format and style of C++. Other versions find other mistakes, so this happens on Debian 12 alone.
 memberd_style_packages=(clang-format-14 clang-tidy-14)
 # Only needed for the system tests: machines with systemd, networks, packages, the web page, alerts, DNS, HAProxy and failover.
 memberd_system_packages=(
-    mmdebstrap systemd systemd-container dbus procps dpkg-dev devscripts file binutils iproute2 nftables openssl curl
+    mmdebstrap systemd systemd-container dbus procps dpkg-dev devscripts file binutils patchelf iproute2 nftables openssl curl
     chromium prometheus bind9-dnsutils unbound haproxy etcd-server etcd-client patroni postgresql redis-server nginx python3-grpcio
     python3-uvicorn python3-hypercorn python3-gunicorn python3-fastapi python3-httpx
 )

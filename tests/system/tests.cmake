@@ -76,6 +76,8 @@ memberd_add_system_test(rolling-reboot 60 system/rolling_reboot_test.py ${member
 if(CMAKE_BUILD_TYPE MATCHES "Rel")
   memberd_add_system_test(packages 200 system/package_test.py ${CMAKE_BINARY_DIR})
   memberd_add_system_test(hardening 10 system/hardening_test.py ${CMAKE_BINARY_DIR})
+  memberd_add_system_test(wheel 30 system/wheel_test.py ${programs})
+  memberd_add_slow_script(wheel-debians 1800 system/wheel_test.py ${programs} --debians ${CMAKE_BINARY_DIR}/system/wheel)
   set_tests_properties(system:packages system:hardening PROPERTIES RESOURCE_LOCK cpack)
 endif()
 

@@ -2,7 +2,7 @@
 
     import memberd
 
-    cluster = memberd.connect()                 # the agent of this machine
+    cluster = memberd.connect()                 # the agent of this machine. Or join(), which starts one
     me = cluster.serve("cache", 7000)           # ends with this process, however that ends
     caches = cluster.service("cache")
 
@@ -25,6 +25,7 @@ from __future__ import annotations
 import copy as copying
 import os
 import threading
+import time
 import weakref
 from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
@@ -32,6 +33,7 @@ from typing import Any, TypeVar
 from .entries import Entries, Stale
 from .follower import NEWS_PATIENCE_S, Follower, View
 from .handoff_state import DEFAULT_LIMIT_S
+from .joining import SharedAgent, join_options
 from .keeping import WEIGHT_MAX, Elsewhere, Held, Keeping, Keys
 from .lease import Lease
 from .picking import Picked
@@ -40,7 +42,7 @@ from .registrar import CLOSED, Error, Registration, as_addresses, as_copies, as_
 from .ring import Instance, Move, key_hash
 from .service import InstanceChange, Service
 from .shard import Entry, Shard, V, refuse_shared_port
-from .shutdown import hand_over_at_sigterm
+from .shutdown import hand_over_at_sigterm, release_agents_at_sigterm
 
 __all__ = [
     "Cluster",
@@ -62,20 +64,24 @@ __all__ = [
     "Stale",
     "View",
     "connect",
+    "join",
     "key_hash",
 ]
 
 T = TypeVar("T", bound=Registration)
 
+AGENT_START_S, SEED_WAIT_S = 30, 3
+JOIN_TURN_S = 0.02
+
 
 class Cluster:
-    """The connection to the agent. connect() gives it. Use it with `with`, or keep it as long as the process runs."""
+    """The connection to the agent. connect() or join() gives it. Use it with `with`, or keep it as long as the process runs."""
 
-    def __init__(self, runtime_dir: str, patience: float) -> None:
+    def __init__(self, runtime_dir: str, patience: float, shared_agent: SharedAgent | None = None) -> None:
         self.runtime_dir = runtime_dir
         self._services: dict[str, Service] = {}
         self._is_closed = False
-        self._latest = Follower(runtime_dir, {}, self._services)
+        self._latest = Follower(runtime_dir, {}, self._services, shared_agent)
         clusters.add(self)
         self._latest.start()
         if patience > 0 and not self._latest.wait(patience):
@@ -111,6 +117,7 @@ class Cluster:
         """
         options: dict[str, Any] = {"weight": as_float("weight", weight), "tags": dict(tags or {}), "hold": as_float("hold", hold)}
         if check:
+            self._refuse_after_join("check")
             options["check"] = check
         if addresses := as_addresses(listens):
             options["listens"] = addresses
@@ -211,6 +218,7 @@ class Cluster:
         copies, limit = as_copies(copies), as_number("limit", limit)
         options: dict[str, Any] = {"weight": as_number("weight", weight, WEIGHT_MAX), "tags": dict(tags or {}), "hold": 0.0}
         if check:
+            self._refuse_after_join("check")
             options["check"] = check
         if addresses := as_addresses(listens):
             options["listens"] = addresses
@@ -250,7 +258,13 @@ class Cluster:
 
         once=20 * 3600 is for a nightly job that several machines start, and only one does. If another one has done it, is_held() is False.
         """
+        self._refuse_after_join("lease()")
         return Lease(name, self.runtime_dir, wait, on_end, once)
+
+    def _refuse_after_join(self, feature: str) -> None:
+        """memberctl runs health checks and holds leases, and the wheel has only the agent."""
+        if self._latest.shared_agent:
+            raise Error(f"{feature} needs an installed agent: use connect() instead of join()")
 
     def members(self) -> View:
         """All members by name, each as the map of LOCAL_API.md section 3."""
@@ -273,13 +287,31 @@ class Cluster:
         if self._is_closed:
             return Problem("silent", f"{CLOSED[0].upper()}{CLOSED[1:]}.")
         if not follower.is_current():
+            if failure := follower.shared_agent and follower.shared_agent.failure():
+                return Problem("silent", f"The agent can't run: {failure}.")
             return Problem("silent", f"The agent at {self.runtime_dir} doesn't answer.")
         return follower.problem
+
+    def _wait_for_seed(self, agent: SharedAgent) -> None:
+        follower, deadline = self._latest, time.monotonic() + AGENT_START_S
+        while True:
+            if failure := agent.failure():
+                raise Error(failure)
+            is_member = follower.is_current() and follower.view.get(follower.agent, {}).get("state") != "left"
+            if is_member:
+                deadline = min(deadline, time.monotonic() + SEED_WAIT_S)
+            is_late = time.monotonic() > deadline
+            if is_member and (is_late or follower.problem.kind != "alone"):
+                return
+            if is_late:
+                raise Error(f"the agent in {self.runtime_dir} hasn't answered within {AGENT_START_S} s")
+            time.sleep(JOIN_TURN_S)
 
     def close(self) -> None:
         """The instances of this process end, and the answers no longer change.
 
-        Waits until those who read moves() have handled the last ones, 5 s at most.
+        Waits until those who read moves() have handled the last ones, 5 s at most. After join(), the last process that uses
+        the agent also waits until that has left the cluster, 3 s at most.
         """
         self._close(threading.current_thread())
 
@@ -287,6 +319,8 @@ class Cluster:
         self._is_closed = True
         if self._latest.is_here[0]:
             self._latest.close(closer)
+        elif self._latest.shared_agent:
+            self._latest.shared_agent.release()
 
     def __enter__(self) -> Cluster:
         return self
@@ -298,7 +332,7 @@ class Cluster:
         """What this process knows. A child has no threads of its parent, so it begins here, when it first asks for something."""
         while not (self._latest.is_here[0] or self._is_closed):
             before = self._latest
-            new = Follower(self.runtime_dir, before.view, self._services)
+            new = Follower(self.runtime_dir, before.view, self._services, before.shared_agent)
             follower = vars(before).setdefault("successor", new)  # Another thread may have been faster.
             if follower is new:
                 for service in list(self._services.values()):
@@ -322,6 +356,52 @@ def connect(runtime_dir: str | os.PathLike[str] | None = None, patience: float =
             own = f"{os.environ['XDG_RUNTIME_DIR']}/memberd"
         runtime_dir = own if os.path.exists(f"{own}/events.sock") else "/run/memberd"
     return Cluster(str(runtime_dir), patience)
+
+
+def join(
+    cluster: str,
+    seeds: str | Iterable[str] = (),
+    *,
+    keys: str | os.PathLike[str] | None = None,
+    name: str | None = None,
+    listen: str | None = None,
+    advertise: str | None = None,
+    zone: str = "",
+    http: str | None = None,
+) -> Cluster:
+    """Joins the cluster of this name without an installed agent: starts the agent that the wheel contains, and connects to it.
+
+        cluster = memberd.join("game", seeds=["game-members:7748"], keys="/keys")
+
+    seeds      members, as "HOST:PORT". A name may have many addresses, and this member may be among them. Without any: a new cluster.
+    keys       the folder of the encryption keys, from `python -m memberd keys DIR`. Without it, any host that reaches the port can join.
+    name       unique in the cluster. By default HOST-PORT, such as ash-7748.
+    listen     "ADDRESS:PORT" for other members. By default port 7748 of all addresses.
+    advertise  where other members reach this one, if that differs, as behind NAT.
+    zone       the failure domain, such as a data centre.
+    http       "ADDRESS:PORT" for the web page, the metrics and /readyz. Any host that reaches it can read them.
+
+    Returns when a seed has let this member in, or after 3 s: then the agent keeps trying, and `problem.kind` is "alone". Raises Error for
+    what an operator must correct: an option, or a port or name that is in use.
+
+    All processes of a user that join the same cluster on the same port share one agent, and must give the same options. Any of them starts
+    it again if it dies. It leaves the cluster when the last one has ended or called close(). Its warnings go to the logger "memberd".
+    lease() and `check` aren't available.
+    """
+    options = join_options(cluster, seeds, keys=keys, name=name, listen=listen, advertise=advertise, zone=zone, http=http)
+    release_agents_at_sigterm()
+    agent, joined = SharedAgent(options), None
+    try:
+        agent.start(AGENT_START_S)
+        joined = Cluster(agent.folder, 0, agent)
+        joined._wait_for_seed(agent)
+    except BaseException:  # Ctrl-C too
+        if joined:
+            joined.close()
+        agent.release()
+        raise
+    agent.logs_failures = True
+    return joined
 
 
 def leave_parent() -> None:

@@ -2,7 +2,7 @@
 
     import memberd.aio
 
-    async with memberd.aio.connect() as cluster:
+    async with memberd.aio.connect() as cluster:                # or join(), which starts an agent
         me = await cluster.serve("cache", 7000)
         caches = cluster.service("cache")                       # answers from memory, as without asyncio
         async with cluster.lease("nightly-report") as lease:    # waits for the lease
@@ -388,6 +388,7 @@ class Cluster:
         """Waits for the lease, then holds it: see memberd.Cluster.lease(). If on_end is `async def`, the event loop runs it."""
 
         async def take() -> Lease:
+            self._cluster._refuse_after_join("lease()")
             lease = memberd.Lease.ask(name, self._cluster.runtime_dir, wait, finished_by_loop(on_end), once)
             try:
                 await in_thread(lease.wait_for_turn)
@@ -421,5 +422,26 @@ def connect(runtime_dir: str | os.PathLike[str] | None = None, patience: float =
 
     async def open_cluster() -> Cluster:
         return Cluster(await in_thread(memberd.connect, runtime_dir, patience, undo=memberd.Cluster.close))
+
+    return Opening(open_cluster(), Cluster.close)
+
+
+def join(
+    cluster: str,
+    seeds: str | Iterable[str] = (),
+    *,
+    keys: str | os.PathLike[str] | None = None,
+    name: str | None = None,
+    listen: str | None = None,
+    advertise: str | None = None,
+    zone: str = "",
+    http: str | None = None,
+) -> Opening[Cluster]:
+    """Joins a cluster without an installed agent: see memberd.join(). For `async with`, or `await`."""
+
+    async def open_cluster() -> Cluster:
+        memberd.release_agents_at_sigterm()
+        return Cluster(await in_thread(memberd.join, cluster, seeds, keys=keys, name=name, listen=listen, advertise=advertise, zone=zone,
+                                       http=http, undo=memberd.Cluster.close))
 
     return Opening(open_cluster(), Cluster.close)

@@ -18,6 +18,7 @@ from typing import Any, Generic, Protocol, TypeVar
 import msgpack
 
 from .handoff_state import PINS_TAG, Report, WireState
+from .joining import SharedAgent
 from .machine import MachineRequests
 from .problem import Problem
 from .registrar import Registrar, Registration
@@ -70,7 +71,7 @@ class Followed(Protocol):
 class Follower:
     """Belongs to one process. Its only thread follows the agent for ever, also when the agent restarts."""
 
-    def __init__(self, runtime_dir: str, view: View, services: Mapping[str, Followed]) -> None:
+    def __init__(self, runtime_dir: str, view: View, services: Mapping[str, Followed], shared_agent: SharedAgent | None = None) -> None:
         self.is_here = mark_of_process()
         self.changed = threading.Condition()  # Protects what follows. Notified after each change.
         self.changes = 0  # of any service, or of this process's own instances
@@ -91,6 +92,7 @@ class Follower:
         self._changed_services: set[str] | None = None  # since the last turn; None: any
         self._has_new_reports = False  # since the last turn
         self._services = services
+        self.shared_agent = shared_agent  # after join()
         # Only the thread uses these.
         self.events = ZmqStream(f"{runtime_dir}/events.sock", b"SUB")
         self.control = ZmqStream(f"{runtime_dir}/control.sock", b"DEALER")
@@ -200,6 +202,8 @@ class Follower:
             self._thread.join()
         self.registrar.end()
         self.drop()
+        if self.shared_agent:
+            self.shared_agent.release()
 
     def _has_key_takers(self, waiting: Any, changes: float = float("inf")) -> bool:
         with self.changed:
@@ -239,6 +243,8 @@ class Follower:
             if not self.is_here[0]:
                 stay_a_copy()
             try:
+                if self.shared_agent:
+                    self.shared_agent.turn()
                 self._turn()
                 self._wait()
             except Exception:  # The application needs this thread, whatever happens.
@@ -305,6 +311,8 @@ class Follower:
         for source in (*(stream.socket for stream in streams), self._waker and self._waker[1]):
             if source is not None:
                 poller.register(source, select.POLLIN)
+        if self.shared_agent and (agent_log := self.shared_agent.readable) is not None:
+            poller.register(agent_log, select.POLLIN)
         poller.poll(max(0, min(due) - time.monotonic()) * 1000 + 1)
         if self._waker:
             with contextlib.suppress(BlockingIOError):

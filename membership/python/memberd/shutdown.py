@@ -24,6 +24,7 @@ FINALIZER_PRIORITY = 100  # multiprocessing closes its pools and queues at 15 an
 
 log = logging.getLogger("memberd")
 keepings: weakref.WeakSet[Registration] = weakref.WeakSet()
+agent_releases: set[Callable[[], None]] = set()  # of join(): each lets an agent leave, so they come after the handoff
 
 
 def own_keepings() -> list[Registration]:
@@ -83,6 +84,12 @@ def hand_over_at_sigterm() -> None:
         precede_handler_of_loop()
 
 
+def release_agents_at_sigterm() -> None:
+    """For join(). A container ends with its first process, so SIGTERM must not end the program before its agent has left."""
+    if threading.current_thread() is threading.main_thread() and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
+        signal.signal(signal.SIGTERM, on_sigterm)
+
+
 def precede_handler_of_loop() -> None:
     """asyncio has no public way to read a handler. Where this finds none, as with uvloop, the handoff runs at the end of the loop."""
     try:
@@ -117,6 +124,8 @@ def on_sigterm(*_: Any) -> None:
     def end() -> None:
         for keeping in own:
             keeping.stop()
+        for release in list(agent_releases):
+            release()
         end_as_by_sigterm()
 
     threading.Thread(target=end, name="memberd").start()

@@ -1,0 +1,274 @@
+#!/usr/bin/python3
+"""memberd.join() in Python, with the agent from the PATH, and the agent's --lifeline. system/wheel_test.py tests the wheel.
+
+    join_test.py MEMBERD [TEST...]
+"""
+import asyncio
+import concurrent.futures
+import os
+import pathlib
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import unittest
+import urllib.request
+from unittest import mock
+
+from support.joined import LIMIT_S, JoinCase, agents_in
+
+MEMBERD = pathlib.Path(sys.argv[1]).resolve()
+LIBRARY = pathlib.Path(__file__).resolve().parents[2] / "membership/python"
+sys.path.insert(0, str(LIBRARY))
+os.environ.update(PATH=f"{MEMBERD.parent}:{os.environ['PATH']}", PYTHONPATH=str(LIBRARY))
+import memberd  # noqa: E402
+import memberd.aio  # noqa: E402
+
+# Joins, runs its argument, says so, and ends with its input.
+PROGRAM = """
+import os, signal, sys, time, memberd
+signal.signal(signal.SIGINT, signal.default_int_handler)
+{before}
+cluster = memberd.join("game", {seeds!r}, name="ash", listen={listen!r})
+{after}
+print(cluster.runtime_dir, flush=True)
+sys.stdin.read()
+"""
+KEEP = """
+def give(keys):
+    time.sleep(0.3)
+    print(cluster.members()["ash"]["state"], cluster.is_current(), flush=True)
+me = cluster.keep("room", 0, give=give)
+while not (me.is_settled() and all(one.weight > 0 for one in cluster.service("room").instances())):
+    time.sleep(0.02)
+"""
+FIXTURE_TESTS = """
+import sys
+
+def test_an_unused_fixture_imports_nothing():
+    assert "pytest_memberd" in sys.modules and "memberd" not in sys.modules
+
+def test_members(memberd_cluster):
+    import memberd
+    a, b = memberd_cluster(2)
+    assert set(a.members()) == set(b.members()) == {"member-1", "member-2"}
+    a.close()
+    [c] = memberd_cluster()
+    assert c.members()["member-2"]["state"] == "alive"
+    with memberd.connect() as cluster:
+        assert cluster.serve("cache", 0).member == "member-2"
+
+def test_another_test_has_another_cluster(memberd_cluster):
+    assert list(memberd_cluster(1)[0].members()) == ["member-1"]
+"""
+
+
+class Join(JoinCase):
+    def program(self, after="", before="", wait=True):
+        seeds = [self.seed_address] if hasattr(self, "seed_address") else []
+        process = self.start(self.python, "-c", PROGRAM.format(before=before, after=after, seeds=seeds, listen=self.listen), stderr=subprocess.PIPE)
+        if wait:
+            self.await_join(process)
+        return process
+
+    def await_join(self, process):
+        self.folder = process.stdout.readline().strip()
+        if not self.folder:
+            self.fail(process.stderr.read())
+
+    def join(self, *seeds, **options):
+        return self.enterContext(memberd.join("game", seeds, **{"name": "ash", "listen": self.listen, **options}))
+
+    def refusal(self, *seeds, **options):
+        with self.assertRaises(memberd.Error) as raised:
+            self.join(*seeds, **options)
+        return str(raised.exception)
+
+    def agent(self, folder=None):
+        [process] = agents_in(folder or self.folder)
+        return process
+
+    def make_keys(self, name):
+        subprocess.run([self.python, "-m", "memberd", "keys", name], cwd=self.root, stdout=subprocess.DEVNULL, check=True)
+        return self.root / name
+
+    def test_programs_that_start_at_once_share_an_agent_until_the_last_is_killed(self):
+        seed = self.seed()
+        programs = [self.program(f"cluster.serve('cache', {7000 + n})", wait=False) for n in range(3)]
+        for program in programs:
+            self.await_join(program)
+        agent = self.agent()
+        self.assertEqual(os.stat(self.folder).st_mode & 0o777, 0o700)
+        parent = int(pathlib.Path(f"/proc/{agent}/stat").read_text().split()[3])
+        programs.sort(key=lambda program: program.pid != parent)
+        self.until(lambda: len(seed.service("cache").instances()) == 3)
+
+        programs[0].kill()
+        programs[1].stdin.close()
+        self.assertEqual((programs[1].wait(LIMIT_S), programs[1].stderr.read()), (0, ""))
+        self.until(lambda: len(seed.service("cache").instances()) == 1)
+        self.assertEqual((self.agent(), self.state(seed)), (agent, "alive"))
+
+        os.kill(agent, signal.SIGKILL)  # The program that has started it is gone.
+        self.until(lambda: agents_in(self.folder) not in ([], [agent]))
+        with memberd.connect(self.folder) as again:
+            self.until(lambda: again.service("cache").instances())
+        self.until(lambda: self.state(seed) == "alive" and len(seed.service("cache").instances()) == 1)
+
+        programs[2].kill()
+        self.until(lambda: self.state(seed) == "left" and not agents_in(self.folder))
+
+    def test_the_keys_leave_then_the_agent_and_then_the_program_ends(self):
+        seed = self.seed()
+        seed.keep("room", 0)
+        endings = {0: lambda program: program.stdin.close(), -signal.SIGTERM: subprocess.Popen.terminate,
+                   -signal.SIGINT: lambda program: os.killpg(program.pid, signal.SIGINT)}  # Ctrl-C reaches the whole group.
+        for code, end in endings.items():
+            with self.subTest(code):
+                program = self.program(KEEP, before="memberd.joining.LEAVE_S = 60")
+                end(program)
+                self.assertEqual(program.wait(LIMIT_S), code)
+                self.assertEqual(agents_in(self.folder), [])
+                self.assertEqual(program.stdout.read(), "alive True\n")
+                self.until(lambda: self.state(seed) == "left")
+
+    def test_sigterm_to_program_and_agent_at_once_is_a_leave(self):
+        seed, program = self.seed(), self.program()
+        for process in self.agent(), program.pid:  # as systemd stops a unit
+            os.kill(process, signal.SIGTERM)
+        self.assertEqual((program.wait(LIMIT_S), program.stderr.read()), (-signal.SIGTERM, ""))
+        self.until(lambda: self.state(seed) == "left")
+
+    def test_a_program_waits_for_an_agent_that_is_leaving_and_may_have_other_options(self):
+        program = self.program()
+        old = self.agent()
+        os.kill(old, signal.SIGSTOP)
+        program.kill()
+        program.wait()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            joining = pool.submit(self.join, zone="b")
+            early = concurrent.futures.wait([joining], 0.5).done
+            os.kill(old, signal.SIGCONT)
+            self.assertFalse(early)
+            member = joining.result().members()["ash"]
+        self.assertEqual((member["state"], member["zone"]), ("alive", "b"))
+        self.assertNotEqual(self.agent(), old)
+
+    def test_a_forked_child_keeps_the_agent_and_starts_it_again(self):
+        seed = self.seed()
+        program = self.program("if os.fork():\n    sys.exit()\nos.closerange(3, 100)\ncluster.serve('cache', 7000)")
+        self.assertEqual(program.wait(LIMIT_S), 0)
+        for agent in self.until(lambda: agents_in(self.folder)):
+            os.kill(agent, signal.SIGKILL)
+        self.until(lambda: agents_in(self.folder) not in ([], [agent]))
+        with memberd.connect(self.folder) as again:
+            self.until(lambda: again.service("cache").instances() and len(again.members()) == 2)
+        program.stdin.close()
+        self.until(lambda: self.state(seed) == "left")
+
+    def test_threads_share_an_agent_and_other_options_are_refused(self):
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            first, *others = pool.map(lambda _: self.join(), range(4))
+        agent = self.agent(first.runtime_dir)
+        self.assertIn("zone=None, not 'b'", self.refusal(zone="b"))
+        for cluster in others:
+            cluster.close()
+        self.assertEqual((self.agent(first.runtime_dir), first.serve("cache", 0).member), (agent, "ash"))
+
+        shutil.rmtree(first.runtime_dir)  # as a cleaner of /tmp may
+        self.until(lambda: agents_in(first.runtime_dir) not in ([], [agent]) and os.path.exists(f"{first.runtime_dir}/events.sock"))
+        with memberd.connect(first.runtime_dir) as again:
+            self.until(lambda: again.service("cache").instances())
+
+    def test_a_later_failure_is_the_problem_and_in_the_log_until_it_is_mended(self):
+        keys = self.make_keys("keys")
+        cluster = self.join(keys=keys)
+        with self.assertLogs("memberd", "ERROR") as logs:
+            keys.rename(self.root / "away")
+            os.kill(self.agent(cluster.runtime_dir), signal.SIGKILL)
+            self.until(lambda: str(keys) in cluster.problem and logs.output)
+        self.assertEqual(cluster.problem.kind, "silent")
+        self.assertIn(str(keys), logs.output[0])
+        (self.root / "away").rename(keys)
+        self.until(lambda: not cluster.problem)
+
+    def test_with_the_wrong_key_it_returns_alone_and_logs_the_warning_of_the_agent(self):
+        seed = self.seed(keys=self.make_keys("keys"))
+        with self.assertLogs("memberd", "WARNING") as logs:
+            with memberd.join("game", self.seed_address, keys=self.make_keys("other"), listen=self.listen) as alone:
+                self.assertEqual(alone.problem.kind, "alone")
+                self.assertEqual(list(alone.members()), [f"{socket.gethostname()}-{self.listen.split(':')[1]}"[-64:]])
+                self.until(lambda: any("accepts no key" in line for line in logs.output))
+        self.assertIn("uses keys", self.refusal(self.seed_address))
+        self.assertIn("another name", self.refusal(self.seed_address, keys=self.root / "keys", name="seed"))
+        self.assertEqual(set(self.join(self.seed_address, keys=self.root / "keys").members()), {"ash", "seed"})
+        self.assertFalse(seed.problem)
+
+    def test_aio_joins_when_it_is_its_only_seed_and_serves_http(self):
+        http = self.address()
+
+        async def main():
+            async with memberd.aio.join("game", [self.listen], name="ash", listen=self.listen, http=http) as cluster:
+                self.assertFalse(cluster.problem)
+                self.assertEqual((await cluster.serve("cache", 0)).member, "ash")
+                with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{http}/metrics", timeout=LIMIT_S) as page:
+                    self.assertIn(b"memberd_", page.read())
+                for refused in cluster.lease("job"), cluster.serve("web", 7000, check="tcp"), cluster.keep("web", 7000, check="tcp"):
+                    with self.assertRaisesRegex(memberd.Error, "installed agent"):
+                        await refused
+
+        asyncio.run(main())
+
+    def test_wrong_options_are_refused_and_leave_nothing_behind(self):
+        descriptors = os.listdir("/proc/self/fd")
+        for cluster in "", None, 7:
+            self.assertRaises(memberd.Error, memberd.join, cluster, listen=self.listen)
+        for options in {"keys": ""}, {"keys": self.root / "none"}, {"listen": "127.0.0.1:0"}, {"listen": 7748}, {"name": "a\0"}, {"zone": 1}:
+            self.refusal(**options)
+        self.assertIn("seed", self.refusal(("host", 7748)))
+        self.assertIn("seeds must be HOST:PORT", self.refusal("no-port"))
+        with socket.create_server(("127.0.0.1", int(self.listen.split(":")[1]))):
+            self.assertIn("in use", self.refusal())
+        with mock.patch.dict(os.environ, PATH=str(self.root)):
+            self.assertIn("no memberd on the PATH", self.refusal())
+        self.until(lambda: len(os.listdir("/proc/self/fd")) <= len(descriptors))
+
+    def test_a_folder_that_is_not_private_or_too_long_is_not_used(self):
+        def folder():
+            chosen = memberd.joining.choose_folder({"cluster": f"../{self.root.name}" + "x" * 50, "listen": self.listen})
+            os.rmdir(chosen)
+            return pathlib.Path(chosen)
+
+        usual = folder()
+        self.assertEqual(usual.parent, self.root)
+        usual.symlink_to(self.root)
+        self.assertEqual(folder().parent, pathlib.Path("/tmp"))
+        usual.unlink()
+        usual.mkdir()
+        usual.chmod(0o777)
+        self.assertEqual(folder().parent, pathlib.Path("/tmp"))
+        if os.geteuid() == 0:
+            usual.chmod(0o700)
+            os.chown(usual, 65534, 65534)
+            self.assertEqual(folder().parent, pathlib.Path("/tmp"))
+        (self.root / ("x" * 60)).mkdir()
+        os.environ["TMPDIR"] = str(self.root / ("x" * 60))
+        self.assertEqual(folder().parent, pathlib.Path("/tmp"))
+
+    def test_an_agent_needs_a_fifo_with_a_writer(self):
+        os.mkfifo(self.root / "fifo")
+        for path, code in (self.root / "fifo", 0), (self.root / "none", 2), (__file__, 2):
+            done = subprocess.run([MEMBERD, "--bind", self.listen, "--runtime-dir", self.root / "run", "--lifeline", path], capture_output=True,
+                                  timeout=LIMIT_S, check=False)
+            self.assertEqual(done.returncode, code, done.stderr)
+
+    def test_the_fixture_gives_each_test_a_cluster_and_removes_it(self):
+        (self.root / "test_it.py").write_text(FIXTURE_TESTS)
+        done = subprocess.run([self.python, "-m", "pytest", "-p", "pytest_memberd", "-W", "error", "test_it.py"], cwd=self.root, text=True,
+                              env={**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}, capture_output=True, check=False)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        self.assertEqual(list(self.root.glob("memberd-*")), [])
+
+
+unittest.main(argv=[sys.argv[0], *sys.argv[2:]])
