@@ -9,9 +9,11 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
+import signal
 import socket
 import subprocess
 import tempfile
+import threading
 import time
 from typing import TYPE_CHECKING
 
@@ -85,4 +87,6 @@ def memberd_cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[..., l
     memberd.connect() reaches the first member, also in a subprocess; memberd.connect(b.runtime_dir) reaches another.
     """
     with contextlib.ExitStack() as cleanup:
+        if signal.getsignal(signal.SIGTERM) is signal.SIG_DFL and threading.current_thread() is threading.main_thread():
+            cleanup.callback(signal.signal, signal.SIGTERM, signal.SIG_DFL)  # join() installs a handler.
         yield PrivateCluster(cleanup, monkeypatch).add

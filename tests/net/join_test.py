@@ -27,9 +27,9 @@ import memberd.aio  # noqa: E402
 
 # Joins, runs its argument, says so, and ends with its input.
 PROGRAM = """
+{before}
 import os, signal, sys, time, memberd
 signal.signal(signal.SIGINT, signal.default_int_handler)
-{before}
 cluster = memberd.join("game", {seeds!r}, name="ash", listen={listen!r})
 {after}
 print(cluster.runtime_dir, flush=True)
@@ -43,8 +43,17 @@ me = cluster.keep("room", 0, give=give)
 while not (me.is_settled() and all(one.weight > 0 for one in cluster.service("room").instances())):
     time.sleep(0.02)
 """
+TERMINATE_CHILDREN = """
+import multiprocessing
+for _ in range(5):
+    child = multiprocessing.get_context("fork").Process(target=time.sleep, args=(20,))
+    child.start()
+    child.terminate()
+    child.join()
+    assert child.exitcode == -signal.SIGTERM, child.exitcode
+"""
 FIXTURE_TESTS = """
-import sys
+import signal, sys
 
 def test_an_unused_fixture_imports_nothing():
     assert "pytest_memberd" in sys.modules and "memberd" not in sys.modules
@@ -60,6 +69,7 @@ def test_members(memberd_cluster):
         assert cluster.serve("cache", 0).member == "member-2"
 
 def test_another_test_has_another_cluster(memberd_cluster):
+    assert signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
     assert list(memberd_cluster(1)[0].members()) == ["member-1"]
 """
 
@@ -126,12 +136,21 @@ class Join(JoinCase):
                    -signal.SIGINT: lambda program: os.killpg(program.pid, signal.SIGINT)}  # Ctrl-C reaches the whole group.
         for code, end in endings.items():
             with self.subTest(code):
-                program = self.program(KEEP, before="memberd.joining.LEAVE_S = 60")
+                program = self.program(KEEP, before="import memberd; memberd.joining.LEAVE_S = 60")
                 end(program)
                 self.assertEqual(program.wait(LIMIT_S), code)
                 self.assertEqual(agents_in(self.folder), [])
                 self.assertEqual(program.stdout.read(), "alive True\n")
                 self.until(lambda: self.state(seed) == "left")
+
+    def test_sigterm_ends_a_new_child_and_a_program_with_gevent(self):
+        gevent = "from gevent import monkey; monkey.patch_all()", "import gevent; gevent.spawn_later(0.2, print, 1, flush=True); time.sleep(600)"
+        for before, after in ("", TERMINATE_CHILDREN), ("", f"cluster.keep('room', 0){TERMINATE_CHILDREN}"), gevent:
+            with self.subTest(after):
+                program = self.program(after, before)
+                program.terminate()
+                self.assertEqual(program.wait(LIMIT_S), -signal.SIGTERM)
+                self.assertNotIn("Traceback", program.stderr.read())
 
     def test_sigterm_to_program_and_agent_at_once_is_a_leave(self):
         seed, program = self.seed(), self.program()

@@ -128,7 +128,33 @@ def on_sigterm(*_: Any) -> None:
             release()
         end_as_by_sigterm()
 
-    threading.Thread(target=end, name="memberd").start()
+    thread = threading.Thread(target=end, name="memberd", daemon=False)
+    if "gevent.monkey" in sys.modules:
+        _thread.start_new_thread(thread.start, ())  # start() waits, which gevent forbids in a handler.
+    else:
+        thread.start()
+
+
+def block_sigterm_for_fork() -> None:
+    """Python discards a signal that reaches a handler in a child's first moments. Process.terminate() right after start() would be lost."""
+    is_handled = signal.getsignal(signal.SIGTERM) is on_sigterm
+    forking.has_blocked = is_handled and signal.SIGTERM not in signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+
+
+def unblock_sigterm() -> None:
+    if getattr(forking, "has_blocked", False):
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
+
+
+def unblock_sigterm_in_child() -> None:
+    """The handler that only join() has installed is the parent's. With it, a worker in a long C function couldn't be terminated."""
+    if signal.getsignal(signal.SIGTERM) is on_sigterm and not keepings:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    unblock_sigterm()
+
+
+forking = threading.local()
+os.register_at_fork(before=block_sigterm_for_fork, after_in_parent=unblock_sigterm, after_in_child=unblock_sigterm_in_child)
 
 
 def end_as_by_sigterm(*_: Any) -> None:
