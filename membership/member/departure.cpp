@@ -39,6 +39,10 @@ void Departure::take_signal(int signal) {
     if (std::exchange(starts_again_, false)) {
         return;  // It ends anyway.
     }
+    // The kubelet sends SIGTERM after a preStop hook that has sent SIGUSR1. Both are one request.
+    if (std::exchange(last_signal_, signal) == SIGUSR1 && signal == SIGTERM) {
+        return;
+    }
     if (keys_leave_by_ != kNever) {
         keys_leave_by_ = core_.now;
         return;

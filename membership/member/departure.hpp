@@ -74,6 +74,7 @@ class Departure {
     Instant ends_ = kNever;
     std::optional<ExitCode> exit_code_;
     bool starts_again_ = false;
+    int last_signal_ = 0;
 };
 
 }  // namespace memberd

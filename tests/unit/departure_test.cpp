@@ -105,6 +105,15 @@ TEST_F(DepartureTest, AnnouncesNoRestartIfItsAddressIsLost) {
     EXPECT_EQ(departure.exit_code(), ExitCode::LeftCleanly);
 }
 
+TEST_F(DepartureTest, TheSigtermAfterAPreStopHookIsNoSecondSignal) {
+    departure.take_signal(SIGUSR1);
+    departure.take_signal(SIGTERM);
+    EXPECT_FALSE(departure.exit_code());
+
+    departure.take_signal(SIGTERM);
+    EXPECT_EQ(departure.exit_code(), ExitCode::FailedRunning);
+}
+
 TEST_F(DepartureTest, ASecondSignalEndsItAtOnce) {
     departure.take_signal(SIGTERM);
     departure.take_signal(SIGTERM);
