@@ -39,8 +39,9 @@ bool Endpoint::is_wildcard() const {
 }
 
 bool Endpoint::is_usable() const {
-    const bool multicast = is_ipv4() ? ip[12] >= 224 : ip[0] == 0xff;
-    return port != 0 && !multicast && !is_wildcard();
+    const bool multicast = is_ipv4() ? (ip[12] & 0xf0) == 224 : ip[0] == 0xff;
+    const bool broadcast = is_ipv4() && (ip[12] & ip[13] & ip[14] & ip[15]) == 0xff;
+    return port != 0 && !multicast && !broadcast && !is_wildcard();
 }
 
 std::string to_string(const Endpoint& endpoint) {

@@ -25,8 +25,8 @@ struct Endpoint {
     // NOLINTNEXTLINE(modernize-use-nullptr): a mistake of clang-tidy 14
     auto operator<=>(const Endpoint&) const = default;
 
-    // True if one can connect to it: the port is not 0, and the address is neither the wildcard nor
-    // multicast.
+    // True if one can connect to it: the port is not 0, and the address is unicast. That includes
+    // 240.0.0.0/4, which some Kubernetes clusters give to pods.
     [[nodiscard]] bool is_usable() const;
     [[nodiscard]] bool is_ipv4() const;
     [[nodiscard]] bool is_loopback() const;

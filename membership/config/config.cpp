@@ -38,6 +38,16 @@ bool names_password(const std::string& url) {
     return at != std::string::npos && url.find(':', url.find("://") + 3) < at;
 }
 
+// The wildcard address for "all interfaces". A listener for IPv6 takes IPv4 too, but the member
+// would then advertise its IPv6 address, which other members may not reach. So that is only for a
+// machine without IPv4.
+std::string all_interfaces(const SystemDefaults& machine) {
+    const auto leads_there = [&machine](std::string_view wildcard) {
+        return global_address(machine.interface_addresses, *parse_endpoint(wildcard)).has_value();
+    };
+    return !leads_there("0.0.0.0:1") && leads_there("[::]:1") ? "::" : "0.0.0.0";
+}
+
 // Reads HOST:PORT. The host is an address or a name; "" and "*" mean all interfaces. If the name
 // has no address yet, notes that in `missing` and returns a placeholder.
 Result<Endpoint> address_of(const std::string& setting,
@@ -51,7 +61,7 @@ Result<Endpoint> address_of(const std::string& setting,
     }
     std::string host = parts->host;
     if (host.empty() || host == "*") {
-        host = "0.0.0.0";
+        host = all_interfaces(defaults);
     } else if (host == "localhost") {
         host = "127.0.0.1";
     }
@@ -75,9 +85,13 @@ Result<Endpoint> address_of(const std::string& setting,
 Status read_addresses(const AgentOptions& options,
                       const SystemDefaults& defaults,
                       AgentConfig& config) {
-    auto bind =
-        address_of(std::string(config.wording.bind_flag),
-                   options.bind.value_or(std::string(kBindDefault)), defaults, config.missing);
+    std::string listen = options.bind.value_or(std::string(kBindDefault));
+    // By 0.0.0.0, operators mean all interfaces. But without encryption keys, they may rely on a
+    // firewall that covers only IPv4.
+    if (config.keys && listen.starts_with("0.0.0.0:")) {
+        listen.erase(0, listen.find(':'));
+    }
+    auto bind = address_of(std::string(config.wording.bind_flag), listen, defaults, config.missing);
     if (!bind) {
         return bind.error();
     }
@@ -93,9 +107,9 @@ Status read_addresses(const AgentOptions& options,
     }
     // Keys keep strangers out. Without them, only the name tells two clusters apart.
     if (!config.bind.is_loopback() && config.is_insecure && !options.cluster) {
-        warn(config,
-             "--insecure without --cluster NAME: two clusters that have neither keys nor a name "
-             "could become one by accident");
+        warn(config, fmt::format("{}: two clusters that have neither keys nor a name could become "
+                                 "one by accident",
+                                 config.wording.unnamed));
     }
     if (options.advertise) {
         auto advertise = address_of("--advertise", *options.advertise, defaults, config.missing);
@@ -112,8 +126,13 @@ Status read_addresses(const AgentOptions& options,
         config.is_advertise_found = true;
         if (!config.advertise) {
             config.missing =
-                "this machine has no address that others can reach; to name one, use --advertise "
-                "HOST:PORT";
+                all_interfaces(defaults) == "::"
+                    ? fmt::format(
+                          "this machine has only IPv6 addresses; to use them, set {} to "
+                          "\":{}\"",
+                          config.wording.bind_flag, config.bind.port)
+                    : "this machine has no address that others can reach; to name one, use "
+                      "--advertise HOST:PORT";
         }
     }
     return Status();

@@ -15,6 +15,7 @@ struct Wording {
     std::string_view join_flag;     // the seeds
     std::string_view restart;       // the advice to start this member again
     std::string_view readdress;     // the advice to make it use the machine's new address
+    std::string_view unnamed;       // this member has neither encryption keys nor a cluster name
 };
 
 inline constexpr Wording kAgentWording{.self = "this agent",
@@ -24,7 +25,8 @@ inline constexpr Wording kAgentWording{.self = "this agent",
                                        .bind_setting = "bind",
                                        .join_flag = "--join",
                                        .restart = "restart memberd",
-                                       .readdress = "run memberctl setup"};
+                                       .readdress = "run memberctl setup",
+                                       .unnamed = "--insecure without --cluster NAME"};
 
 // The settings are the fields of JoinOptions.
 inline constexpr Wording kProgramWording{.self = "this program",
@@ -34,6 +36,7 @@ inline constexpr Wording kProgramWording{.self = "this program",
                                          .bind_setting = "listen",
                                          .join_flag = "seeds",
                                          .restart = "restart the program",
-                                         .readdress = "restart the program"};
+                                         .readdress = "restart the program",
+                                         .unnamed = "join() without .cluster and .keys"};
 
 }  // namespace memberd

@@ -236,11 +236,12 @@ bool is_only_for_guests(const Endpoint& address) {
 
 bool is_public(const Endpoint& address) {
     const auto& ip = address.ip;
-    // RFC 1918, and RFC 6598 for networks of providers. For IPv6, RFC 4193.
+    // RFC 1918, RFC 6598 for networks of providers, and 240.0.0.0/4, which the internet doesn't
+    // route. For IPv6, RFC 4193.
     const bool is_private = address.is_ipv4()
                                 ? ip[12] == 10 || (ip[12] == 172 && (ip[13] & 0xf0) == 16) ||
                                       (ip[12] == 192 && ip[13] == 168) ||
-                                      (ip[12] == 100 && (ip[13] & 0xc0) == 64)
+                                      (ip[12] == 100 && (ip[13] & 0xc0) == 64) || ip[12] >= 240
                                 : (ip[0] & 0xfe) == 0xfc;
     return can_be_reached(address) && !is_private;
 }

@@ -23,6 +23,8 @@ namespace {
 using namespace std::chrono_literals;
 using Clock = std::chrono::steady_clock;
 
+constexpr const char* kCluster = "example";  // as in the examples
+
 std::string local(std::uint16_t port) {
     return "127.0.0.1:" + std::to_string(port);
 }
@@ -30,10 +32,18 @@ std::string local(std::uint16_t port) {
 // A cluster of two agents, and programs that join it.
 class JoinTest : public ::testing::Test {
   protected:
-    void SetUp() override { ASSERT_TRUE(agents.start_all()); }
+    void SetUp() override {
+        for (int i = 0; i < agents.size(); ++i) {
+            agents[i].more_arguments = {"--cluster", kCluster};
+        }
+        ASSERT_TRUE(agents.start_all());
+    }
 
     JoinOptions options(const std::string& name, std::uint16_t port = free_port()) {
-        return {.name = name, .seeds = {agents[0].address()}, .listen = local(port)};
+        return {.name = name,
+                .seeds = {agents[0].address()},
+                .listen = local(port),
+                .cluster = kCluster};
     }
 
     // Runs an example in a process of its own, so that it can be killed.

@@ -1,4 +1,5 @@
 // What join() says about keys: to who lacks them, and to who lets everybody in.
+#include <atomic>
 #include <chrono>
 #include <mutex>
 
@@ -153,6 +154,22 @@ TEST(Join, WithoutKeysAPeerFromTheInternetIsAWarning) {
     EXPECT_EQ(warnings_about("10.1.2.3:7748", ""), "");
 }
 
+// Such a cluster merges with another one that gets the address of a dead member.
+TEST(Join, ADefaultClusterNameWithoutKeysIsAWarning) {
+    const auto is_warned = [](JoinOptions options) {
+        std::atomic<bool> warned = false;
+        options.on_log = [&warned](LogLevel level, std::string_view line) {
+            warned = warned || (level == LogLevel::Warning && line.starts_with("join() without"));
+        };
+        join(options);
+        return warned.load();
+    };
+
+    EXPECT_TRUE(is_warned({}));
+    EXPECT_FALSE(is_warned({.cluster = "blue"}));
+    EXPECT_FALSE(is_warned({.listen = "127.0.0.1:" + std::to_string(free_port())}));
+}
+
 TEST(Join, ErrorsNameItsOptionsAndQuoteTheirValuesUnchanged) {
     const std::string rule = " must be HOST:PORT (IPv6 as [HOST]:PORT), not ";
 
@@ -183,7 +200,7 @@ TEST(Join, TheLogAndTheProblemSpeakOfAProgramAndLeaveNamesUnchanged) {
 TEST(Join, PrivateNetworksAreNotPublic) {
     for (const char* const address :
          {"10.1.2.3:1", "172.16.0.1:1", "172.31.255.1:1", "192.168.1.1:1", "100.64.0.1:1",
-          "127.0.0.1:1", "169.254.1.1:1", "[fd00::1]:1", "[fe80::1]:1", "[::1]:1"}) {
+          "240.1.2.3:1", "127.0.0.1:1", "169.254.1.1:1", "[fd00::1]:1", "[fe80::1]:1", "[::1]:1"}) {
         EXPECT_FALSE(is_public(*parse_endpoint(address))) << address;
     }
     for (const char* const address :

@@ -270,6 +270,32 @@ TEST(Config, AWildcardAddressAdvertisesTheFirstGlobalAddress) {
     EXPECT_EQ(to_string(*make_config(options, machine)->advertise), "192.0.2.9:8000");
 }
 
+TEST(Config, AllInterfacesMeansIpv6OnAMachineWithoutIpv4) {
+    SystemDefaults machine = test_machine();
+    for (const char* address : {"169.254.172.2:1", "[2001:db8::1]:1"}) {
+        machine.interface_addresses.push_back(*parse_endpoint(address));
+    }
+    AgentOptions options;
+    options.insecure = true;
+    options.bind = ":7000";
+    options.http = ":7780";
+    options.http_public = true;
+    EXPECT_EQ(to_string(*make_config(options, machine)->advertise), "[2001:db8::1]:7000");
+    EXPECT_EQ(to_string(*make_config(options, machine)->http->address), "[::]:7780");
+
+    // Only encryption keys make it safe to listen at more addresses than the operator has named.
+    options.bind = "0.0.0.0:7000";
+    options.http = "0.0.0.0:7780";
+    EXPECT_THAT(make_config(options, machine)->missing, HasSubstr("only IPv6"));
+    options.insecure = false;
+    options.keys = "/keys";
+    EXPECT_EQ(to_string(make_config(options, machine)->bind), "[::]:7000");
+    EXPECT_EQ(to_string(*make_config(options, machine)->http->address), "0.0.0.0:7780");
+
+    machine.interface_addresses.push_back(*parse_endpoint("240.1.2.3:1"));
+    EXPECT_EQ(to_string(*make_config(options, machine)->advertise), "240.1.2.3:7000");
+}
+
 TEST(Config, WarnsIfSharesCanNotBeEvenedOut) {
     AgentOptions options;
     options.even_shares = true;

@@ -43,6 +43,10 @@ TEST(Endpoint, KnowsWhichAddressesCanBeReached) {
     EXPECT_TRUE(parse_endpoint("[::]:1")->is_wildcard());
     EXPECT_FALSE(parse_endpoint("0.0.0.0:1")->is_usable());
     EXPECT_FALSE(parse_endpoint("224.0.0.1:1")->is_usable());
+    EXPECT_FALSE(parse_endpoint("239.255.255.255:1")->is_usable());
+    EXPECT_TRUE(parse_endpoint("240.0.0.1:1")->is_usable());
+    EXPECT_TRUE(parse_endpoint("255.255.255.254:1")->is_usable());
+    EXPECT_FALSE(parse_endpoint("255.255.255.255:1")->is_usable());
     EXPECT_FALSE(parse_endpoint("[ff02::1]:1")->is_usable());
     EXPECT_FALSE(parse_endpoint("10.0.0.1:1")->is_loopback());
 }

@@ -2,7 +2,7 @@
 // is needed.
 //
 //     cache ash 0.0.0.0:7748 7000                      the first
-//     cache birch 0.0.0.0:7748 7000 ash.example:7748   knows any member, or an agent
+//     cache birch 0.0.0.0:7748 7000 ash.example:7748   knows any member of the cluster "example"
 //
 // Then type `set KEY VALUE` and `get KEY`.
 #include <iostream>
@@ -17,8 +17,10 @@ int main(int count, char** arguments) {
         const std::lock_guard lock(mutex);
         std::erase_if(data, [&](const auto& entry) { return keys.contains(entry.first); });
     };
-    auto cluster = memberd::join(
-        {.name = words.at(0), .seeds = {words.begin() + 3, words.end()}, .listen = words.at(1)});
+    auto cluster = memberd::join({.name = words.at(0),
+                                  .seeds = {words.begin() + 3, words.end()},
+                                  .listen = words.at(1),
+                                  .cluster = "example"});
     // This example has no clients, so it only says that it listens on its port.
     const auto port = static_cast<std::uint16_t>(std::stoi(words.at(2)));
     const auto me =

@@ -11,8 +11,10 @@
 
 int main(int count, char** arguments) {
     const std::vector<std::string> words(arguments + 1, arguments + count);
-    auto cluster = memberd::join(
-        {.name = words.at(0), .seeds = {words.begin() + 2, words.end()}, .listen = words.at(1)});
+    auto cluster = memberd::join({.name = words.at(0),
+                                  .seeds = {words.begin() + 2, words.end()},
+                                  .listen = words.at(1),
+                                  .cluster = "example"});
     const auto me = cluster.keep("worker", 0, {});
     const std::array jobs{"mail", "backup", "report", "cleanup", "billing", "search"};
     for (std::string before; std::cout;) {

@@ -15,17 +15,6 @@ namespace {
 
 constexpr std::chrono::seconds kSeedTimeout{3};
 
-// All addresses of this machine. A listener for IPv6 takes IPv4 too, but others would then prefer
-// the IPv6 address, and may have none.
-std::string listen_default(const SystemDefaults& machine) {
-    const std::string v4 = "0.0.0.0:7748";
-    const std::string v6 = "[::]:7748";
-    const auto leads_there = [&](const std::string& listen) {
-        return global_address(machine.interface_addresses, *parse_endpoint(listen)).has_value();
-    };
-    return !leads_there(v4) && leads_there(v6) ? v6 : v4;
-}
-
 // For further programs of a machine. The agents' store and servers have some ports between these
 // and the first one.
 std::vector<std::uint16_t> other_ports() {
@@ -37,9 +26,10 @@ std::vector<std::uint16_t> other_ports() {
 Result<AgentConfig> config_of(const JoinOptions& options) {
     AgentOptions flags;
     flags.name = options.name.empty() ? "any" : options.name;
-    flags.cluster = options.cluster;
-    const SystemDefaults machine = system_defaults();
-    flags.bind = options.listen.empty() ? listen_default(machine) : options.listen;
+    if (options.cluster != JoinOptions().cluster) {
+        flags.cluster = options.cluster;
+    }
+    flags.bind = options.listen.empty() ? ":7748" : options.listen;
     if (!options.advertise.empty()) {
         flags.advertise = options.advertise;
     }
@@ -49,7 +39,7 @@ Result<AgentConfig> config_of(const JoinOptions& options) {
         flags.keys = options.keys;
     }
     flags.insecure = options.keys.empty();
-    auto config = make_config(flags, machine, kProgramWording);
+    auto config = make_config(flags, system_defaults(), kProgramWording);
     if (!config) {
         return config;
     }
@@ -80,6 +70,9 @@ __attribute__((no_sanitize("vptr"))) Cluster join(const JoinOptions& options) {
         if (options.on_log) {
             options.on_log(LogLevel::Error, reason + "; this key is not used");
         }
+    }
+    if (options.on_log && !config.warning.empty()) {
+        options.on_log(LogLevel::Warning, config.warning);
     }
     // Whoever names a port, or says where others reach it, means just that one.
     const bool may_choose_port = options.listen.empty() && options.advertise.empty();
