@@ -55,6 +55,7 @@ class OfferedInstance : public Offer {
     // What the library itself adds to the program's offer, which stays as it is.
     std::optional<std::pair<std::string, std::string>> library_tag;
     std::string obstacle;  // If set, the instance is unhealthy for this reason, with the weight 0.
+    std::vector<std::string> addresses;  // of this process's network interfaces, such as "10.0.0.9"
 
   private:
     [[nodiscard]] Offer wanted() const;

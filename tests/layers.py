@@ -117,7 +117,8 @@ OWNED = [
     (r"\bsystem_clock\s*::\s*now\b|\bCLOCK_REALTIME\b|\bgettimeofday\s*\(|\btime\s*\(\s*(?:nullptr|NULL|0)\s*\)",
      {"membership/os/os_clock.cpp", TSAN_HOOKS}, "people and NTP set the wall clock"),
     (r"\bgetaddrinfo\s*\(|\bgethostbyname\w*\s*\(", {"membership/os/resolver.cpp"}, "a name may take half a minute"),
-    (r"\bgetifaddrs\s*\(|\bRTM_GETADDR\b", {"membership/os/own_addresses.cpp"}, "an address may belong to another machine tomorrow"),
+    (r"\bgetifaddrs\s*\(|\bRTM_GETADDR\b", {"membership/os/own_addresses.cpp", "membership/client/port_checks.cpp"},
+     "an address may belong to another machine tomorrow"),  # The client library is installed without os/.
 ]
 
 # Exceptions for single files of the core.

@@ -12,8 +12,8 @@
 #include <fmt/format.h>
 
 #include "cli/checks/curl_transfer.hpp"
-#include "cli/checks/tcp_probe.hpp"
 #include "detector/check.hpp"
+#include "membership/os/connect_round.hpp"
 
 namespace memberd::checks {
 namespace {
@@ -47,7 +47,7 @@ std::string without_duration(std::string error) {
 }
 
 int before_connect(void*, curl_socket_t socket, curlsocktype) {
-    services::stay_unseen(socket);
+    stay_unseen(socket);
     return CURL_SOCKOPT_OK;
 }
 

@@ -1,8 +1,6 @@
 #include "cli/checks/tcp_probe.hpp"
 
 #include <cerrno>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/socket.h>
 #include <utility>
@@ -10,6 +8,7 @@
 #include "detector/time.hpp"
 #include "gossip/zmq/socket_address.hpp"
 #include "membership/os/bound_socket.hpp"
+#include "membership/os/connect_round.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/own_addresses.hpp"
 
@@ -20,13 +19,6 @@ namespace {
 constexpr Duration kTimeout = std::chrono::milliseconds(5);
 
 }  // namespace
-
-void stay_unseen(int socket) {
-    const int off = 0;
-    const linger reset{1, 0};
-    ::setsockopt(socket, IPPROTO_TCP, TCP_QUICKACK, &off, sizeof off);
-    ::setsockopt(socket, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
-}
 
 std::vector<Endpoint> answering_among(const std::vector<Endpoint>& addresses, Duration timeout) {
     std::vector<Endpoint> answering;

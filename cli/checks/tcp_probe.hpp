@@ -1,7 +1,4 @@
 // Connects to a port to see whether it answers, without the server's program noticing.
-//
-// Many servers log a connection that ends without a word, and MariaDB refuses the whole machine
-// after 100 of them.
 #pragma once
 
 #include <cstdint>
@@ -11,12 +8,6 @@
 #include "gossip/wire/endpoint.hpp"
 
 namespace memberd::services {
-
-// Call it before connect(), and close the socket at once when it is connected. The kernel then
-// doesn't confirm the connection but resets it, so the other one never hands it to its program.
-// HAProxy's checks do the same. Where a kernel can't hold the confirmation back, the program sees a
-// connection that ends at once.
-void stay_unseen(int socket);
 
 // Those that accept a connection within `timeout`. Waits for that long if one is silent.
 std::vector<Endpoint> answering_among(const std::vector<Endpoint>& addresses, Duration timeout);

@@ -72,6 +72,9 @@ Document OfferedInstance::serve() {
     if (!check.empty()) {
         line["check"] = check;
     }
+    if (!addresses.empty()) {
+        line["addresses"] = addresses;
+    }
     if (server) {
         line["process"] = *server;
     }

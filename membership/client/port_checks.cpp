@@ -1,8 +1,11 @@
 #include "membership/client/port_checks.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <filesystem>
+#include <ifaddrs.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <system_error>
@@ -73,6 +76,33 @@ bool has_closed_port(std::uint16_t port) {
         }
     }
     return !error;
+}
+
+std::vector<std::string> interface_addresses() {
+    constexpr std::size_t kAddressesMax = 8;
+    std::vector<std::string> addresses;
+    ifaddrs* list = nullptr;
+    if (::getifaddrs(&list) != 0) {
+        return addresses;
+    }
+    for (const ifaddrs* each = list; each != nullptr; each = each->ifa_next) {
+        const int family = each->ifa_addr == nullptr ? AF_UNSPEC : each->ifa_addr->sa_family;
+        const socklen_t size = family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6);
+        std::array<char, NI_MAXHOST> host{};
+        if ((family != AF_INET && family != AF_INET6) ||
+            ::getnameinfo(each->ifa_addr, size, host.data(), NI_MAXHOST, nullptr, 0,
+                          NI_NUMERICHOST) != 0) {
+            continue;
+        }
+        const std::string ip = host.data();
+        const bool is_local = ip.starts_with("127.") || ip.starts_with("169.254.") || ip == "::1" ||
+                              ip.starts_with("fe80:");
+        if (!is_local && addresses.size() < kAddressesMax) {
+            addresses.push_back(ip);
+        }
+    }
+    ::freeifaddrs(list);
+    return addresses;
 }
 
 }  // namespace memberd

@@ -1,4 +1,4 @@
-// What can be wrong with the port of an instance of Cluster::keep().
+// Where an instance takes requests, and what can be wrong with the port of one of Cluster::keep().
 #pragma once
 
 #include <cstdint>
@@ -24,5 +24,9 @@ std::string shared_port_text(const MemberInfo& member, const ServiceInstance& ri
 
 // True if this process has no socket that takes requests at the port. False if /proc doesn't say.
 bool has_closed_port(std::uint16_t port);
+
+// The first eight IP addresses of this process's network, except loopback and link-local ones. An
+// agent outside a pod can't see them. Empty if the kernel doesn't say.
+std::vector<std::string> interface_addresses();
 
 }  // namespace memberd

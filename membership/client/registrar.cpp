@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "membership/base/thread.hpp"
+#include "membership/client/port_checks.hpp"
 #include "membership/local_api/local_requests.hpp"
 #include "membership/local_protocol.hpp"
 
@@ -78,6 +79,9 @@ Place::Place(std::string service_name, std::uint16_t service_port, ServeOptions 
     hold_ms = to_milli(static_cast<double>(options.hold.count()) / 1000.0);
     check = options.check;
     listens = options.listens;
+    if (port != 0) {
+        addresses = interface_addresses();
+    }
 }
 
 Registrar::Registrar(const std::string& runtime_dir, std::function<void()> wake)

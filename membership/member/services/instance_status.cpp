@@ -19,7 +19,10 @@ namespace {
 constexpr std::size_t kProblemBytesMax = 160;
 
 const std::vector<Endpoint>& addresses_of(const InstanceStatus& status) {
-    return status.listens.empty() && status.seen ? *status.seen : status.listens;
+    if (!status.lacks_address()) {
+        return status.listens;
+    }
+    return status.seen && !status.seen->empty() ? *status.seen : status.pod;
 }
 
 // Members and programs accept only plain text, and a message has little room for it.
@@ -112,6 +115,12 @@ Word Word::from_saved(const Moment& now, const Document& saved) {
                      has_utc ? std::optional(WallTime{utc->get<std::int64_t>()}) : std::nullopt)};
     }
     return word;
+}
+
+bool InstanceStatus::lacks_address() const {
+    const auto is_wildcard = [](const Endpoint& address) { return address.is_wildcard(); };
+    return listens.empty() ||
+           (!pod.empty() && std::any_of(listens.begin(), listens.end(), is_wildcard));
 }
 
 const Endpoint* reachable_address(const std::vector<Endpoint>& listens, const Endpoint& member) {

@@ -78,13 +78,18 @@ struct InstanceStatus {
     std::string reported;           // why a check fails that a client reports; see ClientReports
     std::vector<Endpoint> listens;  // as whoever has registered it says; empty: he doesn't
     // The same, as the kernel says, if nobody else does; see ListenProbe. Empty: nobody listens.
-    // Nothing: the kernel can't tell either, so it counts as the member's address.
+    // Nothing: the kernel can't tell either, so it counts as the member's address, or the pod's.
     std::optional<std::vector<Endpoint>> seen;
+    // If the program has a network of its own that other machines reach: its addresses there.
+    std::vector<Endpoint> pod;
     bool has_listened = false;  // as the kernel said earlier
     // While it is starting, it is shown as ready; see LocalServices::presume_readiness().
     bool is_presumed_ready = false;
 
-    [[nodiscard]] bool is_silent() const { return listens.empty() && seen && seen->empty(); }
+    // True if `listens` leaves open where the program is. In a pod, a wildcard address does that.
+    [[nodiscard]] bool lacks_address() const;
+
+    [[nodiscard]] bool is_silent() const { return lacks_address() && seen && seen->empty(); }
 
     [[nodiscard]] bool is_starting() const { return is_silent() && !has_listened; }
 };

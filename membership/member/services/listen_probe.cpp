@@ -1,6 +1,7 @@
 #include "membership/member/services/listen_probe.hpp"
 
 #include <algorithm>
+#include <memory>
 #include <optional>
 #include <set>
 #include <span>
@@ -27,7 +28,7 @@ using Sockets = std::span<const ListeningSocket>;
 
 bool is_looked_at(const RegisteredService& registered) {
     return registered.port.number != 0 && registered.status.listens.empty() &&
-           !registered.has_ended();
+           registered.status.pod.empty() && !registered.has_ended();
 }
 
 std::uint32_t user_of(pid_t process) {
@@ -130,6 +131,72 @@ Instant next_look(Instant now, const RegisteredService& registered) {
     return now < ends ? std::min(next, ends) : next;
 }
 
+// The addresses at which other machines may reach a program that has a network of its own. Those of
+// the member's IP version come first.
+std::vector<Endpoint> pod_addresses(const Endpoint& member, const RegisteredService& registered) {
+    if (registered.addresses.empty() || registered.offered.port == 0) {
+        return {};
+    }
+    // Behind address translation, a connection from here shows nothing about other machines.
+    const std::vector<OwnAddress> own = own_addresses();
+    if (!is_among(member, own)) {
+        return {};
+    }
+    std::vector<Endpoint> pod;
+    for (Endpoint address : registered.addresses) {
+        if (!can_be_reached(address)) {
+            continue;
+        }
+        if (is_among(address, own)) {
+            return {};  // The program shares the agent's network.
+        }
+        address.port = registered.offered.port;
+        if (const auto way = address_towards(address); way && !is_only_for_guests(*way)) {
+            pod.push_back(address);
+        }
+    }
+    std::stable_partition(pod.begin(), pod.end(), [&member](const Endpoint& address) {
+        return address.is_ipv4() == member.is_ipv4();
+    });
+    return pod;
+}
+
+bool is_sought_in_pod(const RegisteredService& registered) {
+    const InstanceStatus& status = registered.status;
+    return !status.pod.empty() && status.lacks_address() && !registered.has_ended() &&
+           (!status.seen || status.seen->empty());
+}
+
+// Like see(), for a program in a pod.
+bool seek_in_pod(Instant now, const Endpoint& member, RegisteredService& registered) {
+    SeenPort& port = registered.port;
+    InstanceStatus& status = registered.status;
+    const auto before = status.seen;
+    status.seen.reset();
+    if (!status.has_listened && now < start_ends(port)) {
+        status.seen.emplace();
+    }
+    if (!port.round && now >= port.next_round) {
+        std::vector<Endpoint> addresses{{member.ip, port.number}};
+        addresses.insert(addresses.end(), status.pod.begin(), status.pod.end());
+        port.round = std::make_shared<ConnectRound>(now, addresses);
+    }
+    if (port.round && port.round->advance(now)) {
+        if (const auto winner = std::exchange(port.round, nullptr)->winner()) {
+            // The wildcard address stands for the member's, even after that has changed.
+            status.seen =
+                std::vector{winner->ip == member.ip ? Endpoint{.port = port.number} : *winner};
+            status.has_listened = true;
+        }
+        port.next_round = next_look(now, registered);
+    }
+    return status.seen != before;
+}
+
+Instant next_step_in_pod(Instant now, const SeenPort& port) {
+    return port.round ? now + kOftenest : port.next_round;
+}
+
 }  // namespace
 
 void ListenProbe::begin(Instant now, const Endpoint& member, RegisteredService& registered) {
@@ -139,6 +206,8 @@ void ListenProbe::begin(Instant now, const Endpoint& member, RegisteredService& 
         registered.status.seen.reset();
         registered.status.has_listened = false;
         poll(now, member, registered);
+    } else if (is_sought_in_pod(registered)) {  // Its `listens` may have changed.
+        next_ = now;
     }
 }
 
@@ -150,8 +219,15 @@ void ListenProbe::resume(Instant now, const Endpoint& member, RegisteredService&
 
 void ListenProbe::poll(Instant now, const Endpoint& member, RegisteredService& registered) {
     const pid_t process = registered.owner.pid;
-    if (process != 0 && is_in_this_network(process)) {
+    const bool is_visible = process != 0 && is_in_this_network(process);
+    registered.status.pod =
+        is_visible ? std::vector<Endpoint>() : pod_addresses(member, registered);
+    if (is_visible || !registered.status.pod.empty()) {
         registered.port.number = registered.offered.port;
+    }
+    if (is_sought_in_pod(registered)) {
+        seek_in_pod(now, member, registered);
+        next_ = std::min(next_, next_step_in_pod(now, registered.port));
     }
     if (is_looked_at(registered)) {
         if (const auto sockets = listening_sockets({registered.port.number})) {
@@ -177,6 +253,12 @@ void ListenProbe::advance(Instant now,
     }
     const auto sockets = ports.empty() ? std::nullopt : listening_sockets(ports);
     for (RegisteredService& registered : all) {
+        if (is_sought_in_pod(registered)) {
+            if (seek_in_pod(now, member, registered)) {
+                tell(registered);
+            }
+            next_ = std::min(next_, next_step_in_pod(now, registered.port));
+        }
         if (!is_looked_at(registered)) {
             continue;
         }

@@ -10,7 +10,12 @@
 //
 // Nobody may ever listen on the port of a program: a firewall can send its packets to another port,
 // and some programs need no socket of the kernel. So after 10 s without a listener, the program
-// counts as ready. Where the kernel can't tell, such as for a container, nothing is changed.
+// counts as ready.
+//
+// The kernel says nothing about the sockets of another network. If the program has told its
+// addresses there, as in a pod, this connects to the port at the member's address, where a
+// container engine may publish it, and at the program's. The first of these that accepts is
+// announced. For any other program whose sockets can't be seen, nothing is changed.
 #pragma once
 
 #include <functional>

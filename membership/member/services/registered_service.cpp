@@ -25,6 +25,9 @@ void RegisteredService::apply_status(Instant now, const Document& request) {
     if (request.contains("listens")) {
         status.listens = listens_in(request);
     }
+    if (request.contains("addresses")) {
+        addresses = addresses_in(request);
+    }
 }
 
 ServiceInstance RegisteredService::shown(const Endpoint& member,
@@ -68,6 +71,9 @@ Document RegisteredService::saved(const Moment& now,
     for (const Endpoint& address : status.listens) {
         entry["listens"].push_back(to_string(address));
     }
+    for (const Endpoint& address : addresses) {
+        entry["addresses"].push_back(split_host_port(to_string(address))->host);
+    }
     entry["has_listened"] = status.has_listened;
     entry["is_starting"] = status.is_starting();
     return entry;
@@ -90,6 +96,7 @@ std::optional<RegisteredService> RegisteredService::from_saved(const Moment& now
         return std::nullopt;
     }
     result.status.listens = listens_in(saved);
+    result.addresses = addresses_in(saved);
     result.status.has_listened = saved.value("has_listened", false);
     if (saved.value("is_starting", false)) {
         result.status.seen.emplace();

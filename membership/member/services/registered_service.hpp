@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -11,6 +12,7 @@
 #include "gossip/wire/endpoint.hpp"
 #include "membership/document.hpp"
 #include "membership/member/services/instance_status.hpp"
+#include "membership/os/connect_round.hpp"
 #include "membership/os/listening_sockets.hpp"
 #include "membership/os/service_owner.hpp"
 
@@ -24,11 +26,16 @@ struct SeenPort {
     std::vector<Endpoint> of_proxies;      // where other processes of its user or of root listen
     Instant begun_at{};
     Instant silent_since{};  // the last time when somebody listened, or the beginning
+    // For a program in a pod: the connection attempts in progress. Shared only by copies of this.
+    std::shared_ptr<ConnectRound> round;
+    Instant next_round = Instant::min();
 };
 
 struct RegisteredService {
     ServiceInstance offered;  // as the program has said it
     InstanceStatus status;
+    std::vector<Endpoint>
+        addresses;       // of the program's network interfaces, as it says; with port 0
     ServiceOwner owner;  // the process that serves; unknown if its `pid` is 0
     // Another process has registered it, so it needs both: the process that serves, if that is
     // known, and a connection that speaks for it.

@@ -7,6 +7,7 @@ namespace {
 
 constexpr double kSecondsMax = 4'000'000.0;
 constexpr std::size_t kPathBytesMax = 200;
+constexpr std::size_t kProgramAddressesMax = 8;
 
 }  // namespace
 
@@ -56,6 +57,20 @@ std::vector<Endpoint> listens_in(const Document& request) {
                                                : std::optional<Endpoint>();
         if (address) {
             addresses.push_back(*address);
+        }
+    }
+    return addresses;
+}
+
+std::vector<Endpoint> addresses_in(const Document& request) {
+    std::vector<Endpoint> addresses;
+    const Document* list = value_of(request, "addresses");
+    for (const Document& entry : list != nullptr && list->is_array() ? *list : Document::array()) {
+        const std::string ip = entry.is_string() ? entry.get<std::string>() : "";
+        const bool is_ipv6 = ip.find(':') != std::string::npos;
+        const auto address = parse_endpoint((is_ipv6 ? "[" + ip + "]" : ip) + ":1");
+        if (address && addresses.size() < kProgramAddressesMax) {
+            addresses.push_back({address->ip, 0});
         }
     }
     return addresses;

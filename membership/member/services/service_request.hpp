@@ -16,6 +16,8 @@ namespace memberd {
 std::uint32_t number_in(const Document& request, const char* key);
 std::optional<ServiceState> state_in(const Document& request);
 std::vector<Endpoint> listens_in(const Document& request);
+// The first eight IP addresses of the list `addresses`, with port 0.
+std::vector<Endpoint> addresses_in(const Document& request);
 
 // True if the request has no check, or one that needs no program: "tcp", "grpc" or a path for HTTP.
 bool has_valid_check(const Document& request);

@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from .interfaces import interface_addresses
 from .problem import Problem
 from .stream import Stream
 
@@ -95,6 +96,7 @@ class Registration:
     def __init__(self, registrar: Registrar, service: str, port: int, options: dict[str, Any]) -> None:
         self._registrar = registrar
         self.service, self.port, self.options = service, port, options
+        self._addresses = interface_addresses() if port else []
         self.name, self.member, self.number = "", "", 0
         self.refusal = ""  # why it isn't registered at present, as a sentence
         self.loss = ""  # why others get its requests or keys
@@ -119,6 +121,8 @@ class Registration:
     def _offer(self) -> dict[str, Any]:
         """The options for the agent. keep() may add `library_tags`, and an `obstacle` that makes the instance unhealthy with the weight 0."""
         offer = dict(self.options)
+        if self._addresses:
+            offer["addresses"] = self._addresses
         if tags := offer.pop("library_tags", None):
             offer["tags"] = {**(offer.get("tags") or {}), **tags}
         if obstacle := offer.pop("obstacle", None):

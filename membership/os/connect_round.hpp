@@ -1,0 +1,51 @@
+// Finds out which of some addresses accepts TCP connections, without waiting, and without the
+// server's program noticing.
+//
+// Many servers log a connection that ends without a word, and MariaDB refuses the whole machine
+// after 100 of them.
+#pragma once
+
+#include <chrono>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "detector/time.hpp"
+#include "gossip/wire/endpoint.hpp"
+#include "membership/os/bound_socket.hpp"
+
+namespace memberd {
+
+// Call it before connect(), and close the socket at once when it is connected. The kernel then
+// doesn't confirm the connection but resets it, so the other one never hands it to its program.
+// HAProxy's checks do the same. Where a kernel can't hold the confirmation back, the program sees a
+// connection that ends at once.
+void stay_unseen(int socket);
+
+// One connection attempt to each address. Meant for addresses on this machine and in its pods.
+class ConnectRound {
+  public:
+    // An address that hasn't answered within this time counts as refusing.
+    static constexpr Duration kTimeout = std::chrono::milliseconds(250);
+
+    // `addresses` are in the order of preference.
+    ConnectRound(Instant now, std::span<const Endpoint> addresses);
+
+    // Collects the answers so far. Returns true once winner() is final.
+    bool advance(Instant now);
+
+    // The most preferred address that has accepted.
+    [[nodiscard]] std::optional<Endpoint> winner() const;
+
+  private:
+    struct Attempt {
+        Endpoint address;
+        std::optional<OwnedFd> socket = {};  // until the address has answered
+        bool has_accepted = false;
+    };
+
+    std::vector<Attempt> attempts_;
+    Instant ends_;
+};
+
+}  // namespace memberd
