@@ -22,12 +22,12 @@ memberd_style_packages=(clang-format-14 clang-tidy-14)
 memberd_system_packages=(
     mmdebstrap systemd systemd-container dbus procps dpkg-dev devscripts file binutils patchelf iproute2 nftables openssl curl
     chromium prometheus bind9-dnsutils unbound haproxy etcd-server etcd-client patroni postgresql redis-server nginx python3-grpcio
-    python3-uvicorn python3-hypercorn python3-gunicorn python3-fastapi python3-httpx
+    python3-uvicorn python3-hypercorn python3-gunicorn python3-fastapi python3-httpx python3-yaml
 )
 # Only needed for the slow tests, which `tests/run --all` adds. 0.1.0 needs cpp-httplib.
 memberd_slow_packages=(
     debootstrap python3-consul2 libcpp-httplib-dev podman podman-compose runc containernetworking-plugins
-    golang-github-containernetworking-plugin-dnsname
+    golang-github-containernetworking-plugin-dnsname containerd busybox-static
 )
 # Only needed for the presets `asan`, `tsan` and `fuzz`, which use clang, and for `bench`.
 memberd_clang_packages=(clang libclang-rt-dev lld)

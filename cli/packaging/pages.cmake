@@ -3,7 +3,8 @@
 # Every page in docs/ is installed. They lie side by side there, so links between them lose their folders. A link to a file that isn't
 # installed becomes its text.
 file(GLOB_RECURSE pages CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/docs/*.md)
-list(APPEND pages cli/packaging/memberd.toml.example cli/packaging/image/kubernetes.yaml)
+list(APPEND pages cli/packaging/memberd.toml.example cli/packaging/image/kubernetes.yaml cli/packaging/image/kubernetes-join.yaml
+                  cli/packaging/image/kubernetes-sidecar.yaml cli/packaging/image/kustomization.yaml)
 set(folder ${PROJECT_BINARY_DIR}/pages)
 file(REMOVE_RECURSE ${folder})
 foreach(page ${pages})

@@ -26,8 +26,16 @@ def save(room: str, lines: list[str], old: int, new: int) -> None:
         raise memberd.Stale
 
 
+def find_cluster() -> memberd.Cluster:
+    """With $SEED, as in KUBERNETES.md, this process is a member itself. Otherwise it uses the agent of its machine or pod."""
+    if "SEED" not in os.environ:
+        return memberd.connect()
+    address = f"[{os.environ['POD_IP']}]"
+    return memberd.join("chat", [os.environ["SEED"]], keys="/keys", listen=f"{address}:7748", http=f"{address}:7780")
+
+
 sql("CREATE TABLE IF NOT EXISTS rooms (name TEXT PRIMARY KEY, lines TEXT, version BIGINT)")
-rooms = memberd.connect().shard("chat", int(os.environ["PORT"]), load=load, save=save)
+rooms = find_cluster().shard("chat", int(os.environ["PORT"]), load=load, save=save)
 app, peers = fastapi.FastAPI(), httpx.AsyncClient(headers={"x-forwarded": "1"}, trust_env=False)
 
 

@@ -1,9 +1,10 @@
 #!/usr/bin/python3
-"""Five containers of the image are a cluster, as cli/packaging/image/compose.yaml starts them. The manifest for Kubernetes follows its schema.
+"""Five containers of the image are a cluster, as cli/packaging/image/compose.yaml starts them. The image of the chat example makes
+encryption keys, and serves a room as a member. The manifests for Kubernetes follow their schema.
 
     image_test.py BUILD_DIR
 
-Docker can't run everywhere, so podman takes its place. The image stands on a Debian 13 from mmdebstrap, and has the packages of this build.
+Docker can't run everywhere, so podman takes its place. The images stand on a Debian 13 from mmdebstrap, and have the packages of this build.
 """
 import os
 import pathlib
@@ -37,14 +38,16 @@ network_backend = "cni"
 """
 
 
-def build_image(folder):
+def build_images(folder):
     (folder / "built/packages").mkdir(parents=True)
     packages = pack(BUILD, folder / "built/packages")
+    must(SOURCES / "cli/packaging/wheel", BUILD / "bin", folder / "built/packages")
     root = clean_debian(BUILD, "trixie", packages)
     must("sh", "-c", f"tar -C {root} --exclude=./var/cache/apt/archives -c . | podman import - debian")
     # The folder takes the place of the stage that builds the packages.
-    must("podman", "build", "--network=host", "--build-arg=BASE=debian", f"--build-context=build={folder}/built", "--tag=memberd",
-         "--file", IMAGE / "Dockerfile", "--ignorefile", IMAGE / "Dockerfile.dockerignore", SOURCES)
+    for tag, name in ("memberd", "Dockerfile"), ("chat", "Dockerfile.chat"):
+        must("podman", "build", "--network=host", "--build-arg=BASE=debian", f"--build-context=build={folder}/built", f"--tag={tag}",
+             "--file", IMAGE / name, "--ignorefile", IMAGE / f"{name}.dockerignore", SOURCES)
 
 
 def ask(*words):
@@ -73,28 +76,56 @@ def try_compose():
         run(*compose, "down")
 
 
-def check_manifest(folder):
+def try_chat(folder):
+    """In a network namespace of its own. The container has the user and the read-only root of kubernetes-join.yaml."""
+    def answer(path, data=None):
+        try:
+            with urllib.request.urlopen(f"http://127.0.0.1:{path}", data, timeout=10) as response:
+                return response.read()
+        except OSError:
+            return None
+
+    folder.mkdir()
+    os.chown(folder, 65532, 65532)
+    container = "podman", "run", "--network=host", "--read-only", f"--volume={folder}:/data"
+    must(*container, "--rm", "--workdir=/data", "chat", "python3", "-m", "memberd", "keys", "chat-keys")
+    must(*container, "--detach", "--name=chat", f"--volume={folder}/chat-keys:/keys:ro", "--env=SEED=127.0.0.1:7748",
+         "--env=POD_IP=127.0.0.1", "chat")
+    try:
+        deadline = time.monotonic() + 120
+        while answer("8000/rooms/lobby") is None:
+            expect(time.monotonic() < deadline, f"the chat example serves\n{run('podman', 'logs', 'chat')[1]}")
+            time.sleep(0.5)
+        answer("8000/rooms/lobby?text=hello", b"")
+        expect(answer("8000/rooms/lobby") == b'["hello"]', "the room has the message")
+        expect(answer("7780/readyz"), "the member is ready")
+    finally:
+        run("podman", "rm", "--force", "chat")
+
+
+def check_manifests(folder):
     must("python3", "-m", "venv", folder / "venv")
     must(folder / "venv/bin/pip", "install", "--quiet", "kubernetes-validate")
-    print(must(folder / "venv/bin/kubernetes-validate", "--strict", IMAGE / "kubernetes.yaml"), end="")
+    print(must(folder / "venv/bin/kubernetes-validate", "--strict", *IMAGE.glob("kubernetes*.yaml")), end="")
 
 
 def main():
     if len(sys.argv) > 2:
         try_compose()
+        try_chat(pathlib.Path(sys.argv[2]))
         return
     if os.geteuid() != 0 or not shutil.which("podman-compose") or not shutil.which("mmdebstrap"):
         print("Needs root, podman, podman-compose and mmdebstrap.")
         sys.exit(SKIPPED)
     with tempfile.TemporaryDirectory(prefix="image-test-", dir=BUILD) as name:
         folder = pathlib.Path(name)
-        check_manifest(folder)
+        check_manifests(folder)
         (folder / "storage.conf").write_text(STORAGE.format(folder))
         (folder / "containers.conf").write_text(CONTAINERS)
         os.environ.update(CONTAINERS_STORAGE_CONF=f"{folder}/storage.conf", CONTAINERS_CONF=f"{folder}/containers.conf")
         try:
-            build_image(folder)
-            inside = ["unshare", "--net", "--mount", sys.executable, __file__, BUILD, "inside"]
+            build_images(folder)
+            inside = ["unshare", "--net", "--mount", sys.executable, __file__, BUILD, folder / "chat"]
             sys.exit(subprocess.run(inside, stdin=subprocess.DEVNULL, check=False).returncode)
         finally:
             run("umount", "--lazy", folder / "images/overlay")

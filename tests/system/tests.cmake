@@ -10,7 +10,7 @@ set(haproxy_servers ${PROJECT_SOURCE_DIR}/cli/packaging/examples/haproxy-servers
 
 # What the preset `system` builds.
 add_custom_target(system_test_programs)
-add_dependencies(system_test_programs memberd memberctl memberd_testing end_unit lease_holder)
+add_dependencies(system_test_programs memberd memberctl memberd_testing end_unit lease_holder pod_server)
 
 # `seconds` is about how long it takes. The longest begin first.
 function(memberd_add_system_test name seconds script)
@@ -48,6 +48,7 @@ memberd_add_system_test(switches 60 system/switches_test.py ${memberd})
 memberd_add_system_test(new-machine 60 system/new_machine_test.py ${memberd} ${memberctl})
 memberd_add_system_test(each-death 70 net/each_test.py ${memberd} ${memberctl} --machines 5 --lines 100 --kills 20)
 memberd_add_system_test(chat 70 system/chat_test.py ${memberd})
+memberd_add_system_test(pods 30 system/pods_test.py ${programs} $<TARGET_FILE:pod_server>)
 memberd_add_system_test(zones 25 system/zones_test.py ${memberd} ${memberctl})
 memberd_add_system_test(icmp 20 net/icmp_test.py ${memberd})
 memberd_add_system_test(addresses 20 net/services_test.py ${memberd} ${memberctl} --addresses)
@@ -125,6 +126,7 @@ memberd_add_slow_script(arm64 3600 system/arm64_test.py ${CMAKE_BINARY_DIR})
 # These need other languages or registries. etcd has the versions of Debian 13 and of its latest release, and is upgraded between them.
 memberd_add_slow_script(store-v3.5.16 1800 system/store_test.py ${programs} ${CMAKE_BINARY_DIR}/etcd v3.5.16 v3.6.17)
 memberd_add_slow_script(store-v3.6.17 1800 system/store_test.py ${programs} ${CMAKE_BINARY_DIR}/etcd v3.6.17)
+memberd_add_slow_script(kubernetes 1800 system/kubernetes_test.py ${programs} ${CMAKE_BINARY_DIR}/kubernetes)
 memberd_add_slow_script(bucket-servers 900 system/bucket_servers_test.py ${memberctl} ${memberd})
 memberd_add_slow_script(pip-online 300 net/pip_test.py ${PROJECT_VERSION} --online)
 memberd_add_slow_script(follow 300 system/follow_test.py ${memberd})
@@ -132,4 +134,4 @@ memberd_add_slow_script(consul 3600 system/consul_test.py ${memberd})
 memberd_add_slow_script(consul-api 3600 system/consul_api_test.py ${memberd} ${CMAKE_BINARY_DIR}/consul-api)
 
 set_tests_properties(system:readme system:debian13 system:image system:store-v3.5.16 system:store-v3.6.17 system:bucket-servers
-                     PROPERTIES RUN_SERIAL ON)
+                     system:kubernetes PROPERTIES RUN_SERIAL ON)

@@ -7,7 +7,7 @@ name: memberd
 
 x-member: &member
   image: memberd
-  command: [--cluster, try, --insecure, --bind, "0.0.0.0:7747", --join, "ash:7747", --join, "birch:7747", --http, "0.0.0.0:7780", --http-public]
+  command: [--cluster, try, --insecure, --bind, ":7747", --join, "ash:7747", --join, "birch:7747", --http, ":7780", --http-public]
 
 services:
   ash:

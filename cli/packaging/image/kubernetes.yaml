@@ -1,7 +1,6 @@
-# One agent on each node. The agents know each other by the names and addresses of their nodes.
+# One agent on each node, for all pods there. See KUBERNETES.md.
 #
 #     memberctl keys generate keys && kubectl create secret generic memberd-keys --from-file keys
-#     kubectl apply -f kubernetes.yaml
 #
 # A container that follows the cluster mounts /run/memberd of its node. To offer services as well, it needs the group 7747.
 apiVersion: v1
@@ -24,6 +23,7 @@ spec:
   template:
     metadata:
       labels: {app: memberd}
+      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "7780"}
     spec:
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
@@ -31,26 +31,30 @@ spec:
       containers:
         - name: memberd
           image: memberd
+          imagePullPolicy: IfNotPresent
           args:
+            - --cluster=default # Choose a name before the first start. Agents with another name can't join a running cluster.
             - --name=$(NODE)
-            - --bind=$(ADDRESS):7747
+            - --bind=[$(ADDRESS)]:7747
             - --join=memberd:7747
             - --keys=/keys
+            - --http=[$(ADDRESS)]:7780
+            - --http-public
           env:
             - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: ADDRESS, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
+          ports: [{name: metrics, containerPort: 7780}]
           # The folders of the node belong to root.
           securityContext:
             runAsUser: 0
             runAsGroup: 7747
             allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          # Tells the others that it will be back at once. So an upgrade moves no keys.
-          lifecycle:
-            preStop:
-              exec: {command: [sh, -c, kill -USR1 1]}
           readinessProbe:
-            exec: {command: [memberctl, info]}
+            exec: {command: [memberctl, info, --ready]}
+            periodSeconds: 5
+            timeoutSeconds: 5
           resources:
             requests: {cpu: 20m, memory: 32Mi}
           volumeMounts:
