@@ -306,8 +306,8 @@ std::optional<ReplicaSet> Keeper::admit(std::uint64_t key_hash, std::uint32_t to
     return ReplicaSet();
 }
 
-// Only a hold that sends a write needs a sequence number. If reads used them up, a replica would
-// take the next write for an old one.
+// Only a hold that sends a write needs a sequence number. If reads used them up, writes would share
+// numbers sooner.
 std::uint32_t Keeper::token_of(const Held& held) {
     if (place_->process != ::getpid()) {
         return held.token_;

@@ -1,5 +1,8 @@
 #include "membership/handoff/write_order.hpp"
 
+#include <algorithm>
+#include <chrono>
+
 namespace memberd::handoff {
 namespace {
 
@@ -9,6 +12,12 @@ constexpr std::uint32_t kSpreadInverse = 0x0e8b2f51;
 static_assert(kSpread * kSpreadInverse == 1);
 
 constexpr std::uint32_t kSequenceCount = 0x10000;
+
+// A token bucket: a key's number rises by 256 a second, after a burst of 1024. So it rises by less
+// than half the cycle while a write is under way and the replica then remembers it.
+constexpr auto kSequenceInterval = std::chrono::nanoseconds(std::chrono::seconds(1)) / 256;
+constexpr std::chrono::seconds kSequenceBurst{4};
+static_assert((2 * kWriteMemory + kSequenceBurst) / kSequenceInterval + 3 < kSequenceCount / 2);
 
 // Serial number arithmetic, RFC 1982.
 bool is_before(std::uint16_t sequence, std::uint16_t other) {
@@ -26,13 +35,14 @@ std::optional<std::uint16_t> sequence_in(std::uint32_t token, std::uint32_t fing
 std::uint32_t WriteOrder::next_token(Time now, std::uint64_t key_hash, std::uint32_t fingerprint) {
     forget_old_writes(now);
     Latest& latest = sent_[key_hash];
-    latest.at = now;
-    while (true) {
-        const std::uint32_t token = fingerprint ^ (++latest.sequence * kSpread);
-        if (token != 0 && latest.sequence != 0) {
-            return token;
-        }
+    if (latest.at <= now + kSequenceBurst) {
+        latest.at = std::max(latest.at, now) + kSequenceInterval;
+        ++latest.sequence;
     }
+    while (latest.sequence == 0 || latest.sequence * kSpread == fingerprint) {
+        ++latest.sequence;
+    }
+    return fingerprint ^ (latest.sequence * kSpread);
 }
 
 WriteOrder::Verdict WriteOrder::begin_write(Time now,

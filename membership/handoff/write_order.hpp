@@ -5,6 +5,10 @@
 // sequence number of 16 bits for the key. Sequence number 0 is the bare fingerprint, as an owner of
 // 0.4.0 sends it, and has no order.
 //
+// The owner can't know which tokens the program sends. A replica would take a number that is half
+// the cycle ahead for an old one, so the owner limits how fast a key's number rises. Beyond that
+// rate, the holds of up to 4 ms share a number, and the replica accepts their writes in any order.
+//
 // Part of the client package.
 #pragma once
 
@@ -40,7 +44,7 @@ class WriteOrder {
 
   private:
     struct Latest {
-        Time at;
+        Time at;  // On the owner: ahead of the clock while the number rises quickly.
         std::uint16_t sequence = 0;
         std::uint32_t fingerprint = 0;
         std::uint32_t open_count = 0;

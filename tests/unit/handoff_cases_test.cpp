@@ -206,5 +206,37 @@ TEST(WriteOrder, ATokenWithASmallErrorBelongsToNoReplicaSet) {
     EXPECT_FALSE(sequence_in(token + 1, 4711));
 }
 
+TEST(WriteOrder, AReplicaAcceptsTheLatestWriteHoweverManyTokensWereNeverSent) {
+    for (const Time::duration pause : {0ms, 1ms, 3ms}) {
+        WriteOrder order;
+        Time now{1h};
+        ASSERT_EQ(order.begin_write(now, 1, 4711, order.next_token(now, 1, 4711)),
+                  WriteOrder::Verdict::Apply);
+        order.end_write(1);
+
+        for (int reads = 0; reads < 50'000; ++reads, now += pause) {
+            const std::uint32_t token = order.next_token(now, 1, 4711);
+            if (reads % 1000 == 0) {
+                ASSERT_EQ(WriteOrder(order).begin_write(now, 1, 4711, token),
+                          WriteOrder::Verdict::Apply)
+                    << reads;
+            }
+        }
+    }
+}
+
+TEST(WriteOrder, TheWritesOfABusyKeyAreOrderedIfTheyAreFourMillisecondsApart) {
+    WriteOrder order;
+    const Time now{1h};
+    std::uint32_t earlier = 0;
+    for (int reads = 0; reads < 5000; ++reads) {
+        earlier = order.next_token(now, 1, 4711);
+    }
+
+    EXPECT_EQ(order.begin_write(now, 1, 4711, order.next_token(now + 4ms, 1, 4711)),
+              WriteOrder::Verdict::Apply);
+    EXPECT_EQ(order.begin_write(now, 1, 4711, earlier), WriteOrder::Verdict::Overtaken);
+}
+
 }  // namespace
 }  // namespace memberd::handoff

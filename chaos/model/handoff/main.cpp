@@ -2,6 +2,7 @@
 // and tests the invariants of membership/handoff/README.md in each.
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <iostream>
@@ -236,9 +237,11 @@ class Checks {
         constexpr std::uint32_t kFingerprint = 4711;
         WriteOrder order;
         std::array<std::uint32_t, 4> tokens{};
+        Time now = kStart;
         for (std::size_t i = 0; i < earlier_count + tokens.size(); ++i) {
+            now += std::chrono::milliseconds(4);
             tokens.at(i < earlier_count ? 0 : i - earlier_count) =
-                order.next_token({}, 1, kFingerprint);
+                order.next_token(now, 1, kFingerprint);
         }
         const std::function<void(const WriteOrder&, Mask, Mask, std::size_t)> visit =
             [&](const WriteOrder& before, Mask arrived, Mask open, std::size_t stored) {
@@ -249,7 +252,7 @@ class Checks {
                         i < stored ? fail("invariant 2: a replica applies an overtaken write")
                                    : visit(after, arrived, open ^ bit(i), i);
                     } else if (!has_bit(arrived, i)) {
-                        const auto verdict = after.begin_write({}, 1, kFingerprint, tokens.at(i));
+                        const auto verdict = after.begin_write(now, 1, kFingerprint, tokens.at(i));
                         if (verdict == WriteOrder::Verdict::Apply) {
                             visit(after, arrived | bit(i), open | bit(i), stored);
                         } else if (open == 0 && arrived < bit(i)) {
@@ -259,6 +262,19 @@ class Checks {
                 }
             };
         visit(order, 0, 0, 0);
+    }
+
+    // Between two writes of a key, the owner draws tokens that it never sends.
+    void skip_tokens() {
+        WriteOrder order;
+        order.begin_write(kStart, 1, 1, order.next_token(kStart, 1, 1));
+        for (Time now = kStart; now < kStart + kWriteMemory && !has_failed;
+             now += std::chrono::milliseconds(1)) {
+            const std::uint32_t token = order.next_token(now, 1, 1);
+            if (WriteOrder(order).begin_write(now, 1, 1, token) == WriteOrder::Verdict::Overtaken) {
+                fail("invariant 3: a replica refuses the latest write");
+            }
+        }
     }
 
     std::size_t exhaustive_count = 0;
@@ -390,6 +406,7 @@ int run(const Words& words) {
     if (words.empty() || words == Words{"--quick"}) {
         checks.order_writes(0);
         checks.order_writes(0xfffd);  // The sequence number wraps.
+        checks.skip_tokens();
         for (const std::string& text : words.empty()
                                            ? full_searches()
                                            : Words(kQuickSearches.begin(), kQuickSearches.end())) {

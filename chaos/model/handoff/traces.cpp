@@ -74,21 +74,23 @@ void Processes::write_trace(std::uint32_t number, std::ostream& out) {
         << '\n';
 }
 
+// In the middle, the clock stands still, so that the keys exceed their rate.
 void write_order_trace(std::ostream& out) {
     Random random(1);
     WriteOrder order;
     Document calls = Document::array();
     std::vector<std::uint32_t> sent;
-    for (std::uint64_t i = 0, seconds = 0; i < 1000;
-         ++i, seconds += random.below(20) == 0 ? 50 : 0) {
+    for (std::uint64_t i = 0, seconds = 0; i < 5000;
+         ++i, seconds += (i < 1000 || i > 4800) && random.below(20) == 0 ? 50 : 0) {
         const Time now{std::chrono::seconds(seconds)};
         const std::uint64_t key = random.below(3);
-        const auto fingerprint = static_cast<std::uint32_t>(7 + i / 300);
+        const auto fingerprint =
+            static_cast<std::uint32_t>(7 + std::min<std::uint64_t>(i, 999) / 300);
         sent.push_back(order.next_token(now, key, fingerprint));
         const std::uint32_t token = sent[i - random.below(std::min<std::uint64_t>(i + 1, 3))];
         const auto verdict = order.begin_write(now, key, fingerprint, token);
         const bool ends =
-            verdict == WriteOrder::Verdict::Apply && (i < 950 || random.below(9) != 0);
+            verdict == WriteOrder::Verdict::Apply && (i < 4950 || random.below(9) != 0);
         if (ends) {
             order.end_write(key);
         }

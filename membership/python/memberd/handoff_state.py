@@ -27,6 +27,7 @@ SESSION_MARK, PLAIN_DIGIT, CONFIRMED_DIGIT, LIMIT_UNIT_MS, COPIES_DIGIT_MAX = 0x
 PIN_DIGITS_MAX, PINS_BYTES_MAX = 8, 400
 PINS_TAG_BYTES_MAX, INSTANCE_TAGS_MAX, INSTANCE_TAG_BYTES_MAX = 512, 62, 4096  # what the agent accepts
 SPREAD, SPREAD_INVERSE, SEQUENCE_COUNT = 0x9E3779B1, 0x0E8B2F51, 0x10000
+SEQUENCE_INTERVAL_S, SEQUENCE_BURST_S = 1 / 256, 4  # A key's number rises by less than half the cycle in two minutes.
 
 
 class Step(enum.IntEnum):
@@ -158,11 +159,11 @@ class WriteOrder:
         """On the owner. Never 0."""
         self._forget_old_writes(now)
         latest = self._sent.setdefault(key_hash, LatestWrite())
-        latest.at = now
-        while True:
+        if latest.at <= now + SEQUENCE_BURST_S:
+            latest.at, latest.sequence = max(latest.at, now) + SEQUENCE_INTERVAL_S, (latest.sequence + 1) % SEQUENCE_COUNT
+        while not (latest.sequence and (token := fingerprint ^ latest.sequence * SPREAD % 2**32)):
             latest.sequence = (latest.sequence + 1) % SEQUENCE_COUNT
-            if (token := fingerprint ^ latest.sequence * SPREAD % 2**32) and latest.sequence:
-                return token
+        return token
 
     def begin_write(self, now: float, key_hash: int, fingerprint: int, token: int) -> Verdict:
         """On a replica."""

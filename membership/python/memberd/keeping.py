@@ -68,7 +68,7 @@ class Held:
 
     @property
     def token(self) -> int:
-        """Only a hold that sends a write needs a sequence number. If reads used them up, a replica would take the next write for an old one."""
+        """Only a hold that sends a write needs a sequence number. If reads used them up, writes would share numbers sooner."""
         if self._needs_number and not self._keeping._is_inherited():
             with self._keeping._changed:
                 if self._needs_number:
