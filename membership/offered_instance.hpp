@@ -54,8 +54,16 @@ class OfferedInstance : public Offer {
 
     // What the library itself adds to the program's offer, which stays as it is.
     std::optional<std::pair<std::string, std::string>> library_tag;
-    std::string obstacle;  // If set, the instance is unhealthy for this reason, with the weight 0.
     std::vector<std::string> addresses;  // of this process's network interfaces, such as "10.0.0.9"
+
+    struct Obstacle {
+        std::string reason;        // If set, the instance is unhealthy.
+        bool is_off_ring = false;  // It has the weight 0.
+
+        bool operator==(const Obstacle&) const = default;
+    };
+
+    Obstacle obstacle;
 
   private:
     [[nodiscard]] Offer wanted() const;

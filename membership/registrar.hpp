@@ -116,7 +116,7 @@ class Registrar {
     void offer_handoff_state(Place& place,
                              const KeyReport& keys,
                              std::optional<std::pair<std::string, std::string>> tag,
-                             const std::string& obstacle);
+                             const OfferedInstance::Obstacle& obstacle);
     // Says this to the application, as if the agent had refused the instance.
     void complain(const Place& place, const std::string& problem);
 

@@ -19,6 +19,7 @@ constexpr auto kStoodStill = handoff::kStallMin - kLongTurn;
 constexpr auto kHear = 200ms;
 constexpr auto kAlone = 1s;  // An agent that has just started may not know the other members.
 constexpr auto kPause = 1s;  // before a function that has failed is called again
+constexpr std::size_t kFailuresTolerated = 1;  // After more in a row, the instance is unhealthy.
 constexpr std::chrono::milliseconds kMovedHoldTimeout = 1s;
 
 // Returns why it has failed, or nothing.
@@ -114,13 +115,9 @@ std::optional<Keeper::Milliseconds> Keeper::run_once() {
 Keeper::Milliseconds Keeper::advance(Clock::time_point now) {
     const auto [view, is_alone] = poll();
     std::unique_lock lock(mutex_);
-    std::vector<std::uint64_t> held;
-    for (const auto& [hash, thread] : inside_) {
-        held.push_back(hash);
-    }
-    const std::optional<handoff::Work> work = handoff_.advance(now, view, held);
-    for (const handoff::Notice& notice : handoff_.take_notices()) {
-        report(notice);
+    const std::optional<handoff::Work> work = handoff_.advance(now, view, held_hashes());
+    if (!work) {
+        failure_count_ = 0;
     }
     publish();
     const bool is_busy =
@@ -136,6 +133,15 @@ Keeper::Milliseconds Keeper::advance(Clock::time_point now) {
         end_if_done();
     }
     return pause;
+}
+
+// With the mutex locked.
+std::vector<std::uint64_t> Keeper::held_hashes() const {
+    std::vector<std::uint64_t> hashes;
+    for (const auto& [hash, thread] : inside_) {
+        hashes.push_back(hash);
+    }
+    return hashes;
 }
 
 std::pair<handoff::ServiceView, bool> Keeper::poll() {
@@ -181,14 +187,7 @@ Keeper::Milliseconds Keeper::run(const handoff::Work& work) {
     caller_ = std::this_thread::get_id();
     std::optional<Thread> watchdog;  // This thread can't notice that its own callback hangs.
     if (!core_->source->is_driven()) {
-        if (Result<Thread> started = Thread::start([this] {
-                std::unique_lock waiting(mutex_);
-                if (!changed_.wait_for(waiting, handoff_.own_limit(),
-                                       [this] { return caller_ == std::thread::id(); })) {
-                    handoff_.on_work_overdue();
-                    publish();
-                }
-            })) {
+        if (Result<Thread> started = Thread::start([this] { watch_callback(); })) {
             watchdog.emplace(*std::move(started));
         }
     }
@@ -207,6 +206,10 @@ Keeper::Milliseconds Keeper::run(const handoff::Work& work) {
     if (!error) {
         handoff_.on_work_done();
     }
+    failure_count_ = error ? failure_count_ + 1 : 0;
+    if (handoff_.is_stuck()) {  // Until its weight is back, all keys seem to be leaving.
+        retry_at_ = core_->source->now() + kHear;
+    }
     lock.unlock();
     changed_.notify_all();
     if (watchdog) {
@@ -217,6 +220,21 @@ Keeper::Milliseconds Keeper::run(const handoff::Work& work) {
         retry_at_ = core_->source->now() + kPause;
     }
     return 0ms;
+}
+
+void Keeper::watch_callback() {
+    const auto is_over = [this] { return caller_ == std::thread::id() || has_ended_; };
+    std::unique_lock lock(mutex_);
+    for (Milliseconds wait = handoff_.own_limit(); !changed_.wait_for(lock, wait, is_over);
+         wait = kShortTurn) {
+        lock.unlock();
+        const handoff::ServiceView view = poll().first;
+        lock.lock();
+        if (!is_over()) {
+            handoff_.on_work_overdue(core_->source->now(), view, held_hashes());
+            publish();
+        }
+    }
 }
 
 std::optional<std::string> Keeper::call(const char* name,
@@ -232,6 +250,9 @@ std::optional<std::string> Keeper::call(const char* name,
 
 // With the mutex locked. The status screen puts the machine's name before the colon.
 void Keeper::publish() {
+    for (const handoff::Notice& notice : handoff_.take_notices()) {
+        report(notice);
+    }
     std::string obstacle;
     if (handoff_.is_stuck()) {
         obstacle = "its handoff is stuck: " + std::string(callback_name_) + "() of " + name() +
@@ -239,13 +260,18 @@ void Keeper::publish() {
     } else if (!handoff_.refused_by().empty()) {
         obstacle = "its copies differ: " + name() + " has " + std::to_string(options_.copies) +
                    ", unlike " + handoff_.refused_by();
+    } else if (failure_count_ > kFailuresTolerated) {
+        obstacle = "its handoff is stuck: " + std::string(callback_name_) + "() of " + name() +
+                   " keeps failing";
     }
+    const bool is_off_ring = handoff_.is_stuck() || !handoff_.refused_by().empty();
     const handoff::WireState wire = handoff_.wire_state();
     std::optional<std::pair<std::string, std::string>> tag;
     if (!wire.pins_tag.empty()) {
         tag.emplace(handoff::kPinsTag, wire.pins_tag);
     }
-    core_->registrar->offer_handoff_state(*place_, wire.report, std::move(tag), obstacle);
+    core_->registrar->offer_handoff_state(*place_, wire.report, std::move(tag),
+                                          {std::move(obstacle), is_off_ring});
 }
 
 void Keeper::report(const handoff::Notice& notice) {
@@ -260,6 +286,10 @@ void Keeper::report(const handoff::Notice& notice) {
                 "has held a moving key beyond its limit: that key's unsaved changes are lost");
         case handoff::Notice::Kind::PeerTimedOut:
             return say("no longer waits for " + notice.peer + ": its latest changes may be lost");
+        case handoff::Notice::Kind::SkippedFlush:
+            return say(
+                "hands off its keys without give(), because a callback is stuck: what the new "
+                "owners can't fetch is lost");
     }
 }
 
@@ -276,9 +306,11 @@ void Keeper::ask_for_keys(const RingEpoch& ring, bool is_alone, Clock::time_poin
     const auto age = now - begun_at_;
     const bool listens =
         !(mine->state == ServiceState::Unhealthy && mine->reason.starts_with(kIsStarting));
-    const bool is_due =
-        ring.has_owners() ? handoff_.is_settled() && listens : age > kAlone && !is_alone;
-    if (is_due || age > options_.limit) {
+    const bool is_late = age > options_.limit;
+    const bool is_due = ring.has_owners() ? handoff_.is_settled() && (listens || is_late)
+                                          : (age > kAlone && !is_alone) || is_late;
+    // It first finds a hanging peer late. Otherwise the other peers would have to wait for both.
+    if (is_due || age - 2 * handoff::kLimitMargin > options_.limit) {
         core_->registrar->offer_keys(*place_, std::nullopt, weight_milli_);
         waits_for_keys_ = false;
     }

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
+#include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -17,6 +18,7 @@
 #include <sys/types.h>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include "membership/client/cluster_core.hpp"
 #include "membership/client/key_locks.hpp"
@@ -89,7 +91,9 @@ class Keeper : public std::enable_shared_from_this<Keeper> {
     // The second value is true if the agent has found no other member.
     std::pair<handoff::ServiceView, bool> poll();
     [[nodiscard]] handoff::AgentLink agent_link() const;
+    [[nodiscard]] std::vector<std::uint64_t> held_hashes() const;
     Milliseconds run(const handoff::Work& work);
+    void watch_callback();
     std::optional<std::string> call(const char* name,
                                     const std::function<void(const Keys&)>& callback,
                                     const Keys& keys);
@@ -127,6 +131,7 @@ class Keeper : public std::enable_shared_from_this<Keeper> {
     handoff::Handoff handoff_;
     handoff::WriteOrder write_order_;
     const char* callback_name_ = "";     // of the latest one
+    std::size_t failure_count_ = 0;      // of callbacks, in a row
     Clock::time_point suspended_until_;  // No callback begins before.
     // For each hold: the hash of its key, and the thread that called hold().
     std::multimap<std::uint64_t, std::thread::id> inside_;

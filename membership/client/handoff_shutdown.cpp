@@ -22,8 +22,10 @@ constexpr int kExitCodeOfSigterm = 128 + SIGTERM;  // as a shell reports a death
 constexpr auto kExitGrace = 3 * kNewsTimeout;
 // How long the end of main() may take from the last handle to the Cluster.
 constexpr std::chrono::seconds kUnwindMax{1};
-// A handle that ends sooner was discarded: its instance runs until the Cluster ends.
+// A handle that ends sooner was probably discarded, and its program goes on.
 constexpr std::chrono::seconds kDiscardedAgeMax{1};
+// As kUnwindMax, for such a handle. It delays the instance's first keys.
+constexpr std::chrono::milliseconds kDiscardedUnwindMax{250};
 
 // The keepers of this process that must hand off their keys before it ends.
 struct LivingKeepers {
@@ -174,22 +176,28 @@ void Keeper::on_last_handle_destroyed() {
 
 // A program that never called hold() may go on without a handle, or may be returning from main().
 // So the instance hands off while the state still exists, and joins again if the Cluster lives on.
+// An instance that has just begun has no changes, so it hands off only keys that it has fetched.
 void Keeper::suspend_callbacks() {
     std::unique_lock lock(mutex_);
-    if (caller_ == std::this_thread::get_id() || stops_by_ ||
-        Clock::now() < handle_created_at_ + kDiscardedAgeMax) {
+    if (caller_ == std::this_thread::get_id() || stops_by_) {
         return;
     }
-    const std::uint32_t weight_milli = weight_milli_;
-    lock.unlock();
-    give_up_keys();
-    lock.lock();
-    stops_by_.reset();
-    weight_milli_ = weight_milli;
-    waits_for_keys_ = true;
+    const bool may_have_fetched =
+        options_.take && !waits_for_keys_ && handoff_.ring().owners().size() > 1;
+    const bool must_hand_off =
+        may_have_fetched || Clock::now() >= handle_created_at_ + kDiscardedAgeMax;
+    if (must_hand_off) {
+        const std::uint32_t weight_milli = weight_milli_;
+        lock.unlock();
+        give_up_keys();
+        lock.lock();
+        stops_by_.reset();
+        weight_milli_ = weight_milli;
+        waits_for_keys_ = true;
+    }
     suspended_until_ = Clock::time_point::max();
     changed_.wait_for(lock, options_.limit, [this] { return caller_ == std::thread::id(); });
-    suspended_until_ = Clock::now() + kUnwindMax;
+    suspended_until_ = Clock::now() + (must_hand_off ? kUnwindMax : kDiscardedUnwindMax);
 }
 
 void Keeper::on_cluster_destroyed() {

@@ -14,10 +14,10 @@ Offer OfferedInstance::wanted() const {
         offer.tags.insert(std::lower_bound(offer.tags.begin(), offer.tags.end(), *library_tag),
                           *library_tag);
     }
-    if (!obstacle.empty()) {
-        offer.weight_milli = 0;
+    if (!obstacle.reason.empty()) {
+        offer.weight_milli = obstacle.is_off_ring ? 0 : offer.weight_milli;
         offer.state = ServiceState::Unhealthy;
-        offer.reason = obstacle;
+        offer.reason = obstacle.reason;
         offer.until.reset();
     }
     return offer;

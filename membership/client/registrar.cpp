@@ -260,14 +260,14 @@ void Registrar::offer_keys(Place& place,
 void Registrar::offer_handoff_state(Place& place,
                                     const KeyReport& keys,
                                     std::optional<std::pair<std::string, std::string>> tag,
-                                    const std::string& obstacle) {
+                                    const OfferedInstance::Obstacle& obstacle) {
     {
         const std::lock_guard lock(mutex_);
         if (place.keys == keys && place.library_tag == tag && place.obstacle == obstacle) {
             return;
         }
-        if (!obstacle.empty() && obstacle != place.obstacle) {
-            report(place, "is off the ring, because " + obstacle);
+        if (obstacle.is_off_ring && obstacle != place.obstacle) {
+            report(place, "is off the ring, because " + obstacle.reason);
         }
         place.keys = keys;
         place.library_tag = std::move(tag);

@@ -41,6 +41,13 @@ std::optional<Work> Handoff::advance(Time now,
                                      const std::vector<std::uint64_t>& held) {
     work_ranges_.clear();
     detect_absence(now, view.link);
+    stuck_ = Stuck::No;
+    return next_work(now, view, held);
+}
+
+std::optional<Work> Handoff::next_work(Time now,
+                                       const ServiceView& view,
+                                       const std::vector<std::uint64_t>& held) {
     if (view.link.contact != Contact::Current) {
         return flush_alone(now, held);
     }
@@ -50,9 +57,6 @@ std::optional<Work> Handoff::advance(Time now,
     const bool was_unwatched = !is_coordinated() && view.link.returns != link_.returns;
     link_ = view.link;
     returned_at_.reset();
-    if (std::exchange(is_stuck_, false)) {
-        limit_ = std::min(2 * own_limit(), kLimitMax);  // Else a slow `take` would never succeed.
-    }
     follow_view(now, view);
     if (was_unwatched || has_lost_witnesses() || is_superseded()) {
         discard_all();
@@ -253,7 +257,8 @@ std::optional<Work> Handoff::flush_unheld(const std::vector<std::uint64_t>& held
 }
 
 std::optional<Work> Handoff::run_round(Time now, const std::vector<std::uint64_t>& held) {
-    if (s_.step == Step::Draining && config_.has_give && is_any_due(Work::Kind::Give)) {
+    if (s_.step == Step::Draining && config_.has_give && !is_stuck() &&
+        is_any_due(Work::Kind::Give)) {
         return begin_work(Work::Kind::Give, held);
     }
     remember_flushed(s_.version);
@@ -304,7 +309,7 @@ std::optional<Work> Handoff::evict_and_finish(Time now, const std::vector<std::u
     if (must_confirm && !pass_barrier(now, Step::Confirmed)) {
         return std::nullopt;
     }
-    if (auto work = begin_work(Work::Kind::Forget, held)) {
+    if (auto work = begin_work(Work::Kind::Forget, held); work && !is_stuck()) {
         return work;
     }
     reach(now, Step::Evicted);
@@ -389,10 +394,10 @@ void Handoff::on_work_done() {
         if (work_kind_ == Work::Kind::Give) {
             // New owners fetch in `take`. A program without one reloads a key that comes back.
             range.is_flushed = true;
-            range.has = config_.has_take;
+            range.has = range.has && config_.has_take;
         } else if (work_kind_ != Work::Kind::Forget) {
             range.is_fetched = range.is_fetched || !range.has;
-            range.has = true;
+            range.has = s_.has_had_keys = true;
             range.is_flushed = range.must_refetch = false;
         }
     }
@@ -489,8 +494,12 @@ bool Handoff::await_peer(Time now, const std::string& name, Peer& peer, Step ste
     if (now < since + (peer.is_idle() ? kAnswerTimeout : peer.limit)) {
         return false;
     }
+    // An old owner may be healthy, and wait without a timeout for the fetch of a late instance.
+    const bool may_await_fetch =
+        peer.version == s_.version && peer.step == Step::Fetched &&
+        std::any_of(s_.peers.begin(), s_.peers.end(), [](auto& one) { return one.second.is_late; });
     peer.is_late = true;
-    if (has_moving_keys()) {
+    if (has_moving_keys() && !may_await_fetch) {
         notices_.push_back({Notice::Kind::PeerTimedOut, name});
     }
     return true;
@@ -539,15 +548,15 @@ bool Handoff::can_order_writes(const ReplicaSet& replicas) const {
            });
 }
 
-// The peers needn't wait for a stuck instance, so it publishes the limit 0.
+// An instance that has given up publishes the limit 0, so the peers find it late at once.
 WireState Handoff::wire_state() const {
     State state{.session = s_.id,
-                .limit = is_stuck_ ? Milliseconds(0) : limit_,
+                .limit = stuck_ == Stuck::Absent ? Milliseconds(0) : own_limit() + kLimitMargin,
                 .copies = published_copies(config_.copies)};
     if (is_coordinated()) {
         state.version = s_.version;
         state.round = s_.round;
-        state.step = s_.step;
+        state.step = is_stuck() && stuck_ != Stuck::Fetchable ? Step::Draining : s_.step;
         state.agreed = s_.agreed;
         state.support = s_.support;
         state.pins = s_.own_pins;

@@ -49,6 +49,8 @@ struct AgentLink {
     Contact contact = Contact::Current;
     std::uint64_t returns = 0;  // how often the cluster may have declared this machine dead
     std::uint64_t epoch = 0;    // changes when the agent restarts
+
+    bool operator==(const AgentLink&) const = default;
 };
 
 // The service, as the agent shows it.
@@ -80,6 +82,7 @@ struct Notice {
         DroppedOutgoing,
         AbandonedHeldKey,
         PeerTimedOut,
+        SkippedFlush,
     };
 
     Kind kind;
@@ -100,8 +103,9 @@ class Handoff {
     // The callback from the latest advance() has succeeded. After a failure, just advance again.
     void on_work_done();
 
-    // The callback from the latest advance() has been running for own_limit().
-    void on_work_overdue();
+    // Once a callback has been running for own_limit(), call this instead of advance() until the
+    // callback returns.
+    void on_work_overdue(Time now, const ServiceView& view, const std::vector<std::uint64_t>& held);
 
     // Decides on a request. `token` is 0 for a request to the owner, and the owner's token for a
     // write to a replica. `latest` may be newer than the ring that advance() got. Returns the key's
@@ -123,7 +127,7 @@ class Handoff {
     std::vector<Notice> take_notices() { return std::exchange(notices_, {}); }
 
     // While one of these two holds, the instance must have the weight 0.
-    [[nodiscard]] bool is_stuck() const { return is_stuck_; }
+    [[nodiscard]] bool is_stuck() const { return stuck_ != Stuck::No; }
 
     // The peer whose `copies` differ and prevail, or "".
     [[nodiscard]] const std::string& refused_by() const { return refused_by_; }
@@ -148,6 +152,14 @@ class Handoff {
 
   private:
     friend struct HandoffInspector;  // The model checker hashes the state.
+
+    // The stages of an instance whose callback is beyond the limit.
+    enum class Stuck : std::uint8_t {
+        No,
+        Awaited,    // The peers wait for the callback.
+        Fetchable,  // It takes part in rounds without callbacks, so that new owners can fetch.
+        Absent,     // The peers go on without it.
+    };
 
     struct Peer : State {
         Time changed_at;
@@ -176,6 +188,7 @@ class Handoff {
         bool was_settled = false;                       // on `ring`
         Time ring_changed_at;
         MovingKeys moving;
+        bool has_had_keys = false;
         std::map<std::string, Peer, std::less<>> peers;
         std::optional<Absence> absence;
 
@@ -200,6 +213,9 @@ class Handoff {
     };
 
     // In handoff.cpp: a round.
+    std::optional<Work> next_work(Time now,
+                                  const ServiceView& view,
+                                  const std::vector<std::uint64_t>& held);
     void follow_view(Time now, const ServiceView& view);
     void change_ring(Time now, std::shared_ptr<const RingEpoch> ring);
     void begin_round(Time now, std::uint32_t round);
@@ -245,6 +261,11 @@ class Handoff {
     [[nodiscard]] bool may_all_replicas_be_gone() const;
     [[nodiscard]] std::uint32_t support_of_ring() const;
 
+    // In stuck.cpp: a callback beyond the limit.
+    void renew_limit(Time now, const AgentLink& link);
+    void abandon_work();
+    void give_up();
+
     Config config_;
     std::string name_;
     Session s_;
@@ -252,7 +273,7 @@ class Handoff {
     std::optional<Time> advanced_at_;  // nothing before the first advance()
     std::optional<Time> returned_at_;
     Milliseconds limit_;  // doubles after each overdue callback, until the keys have arrived
-    bool is_stuck_ = false;
+    Stuck stuck_ = Stuck::No;
     bool has_copies_conflict_ = false;
     std::string refused_by_;
     Work::Kind work_kind_ = Work::Kind::Give;

@@ -33,13 +33,16 @@ void Handoff::detect_absence(Time now, const AgentLink& link) {
         s_.absence->may_be_declared_dead |= has_returned;
     }
     // The peers may have finished the round without this instance.
-    const bool may_be_left_out =
-        now >= s_.progress_at + own_limit() || (s_.absence && has_returned);
+    const bool may_be_left_out = now >= s_.progress_at + own_limit() ||
+                                 (s_.absence && has_returned) || stuck_ == Stuck::Absent;
     // A new replica of 0.4.0 may fetch from this instance alone, and would then have nothing.
     const bool may_drop = config_.copies == 1 || are_all_extended();
     if (may_be_left_out && may_drop && s_.ring->has_owners() && !s_.peers.empty()) {
         s_.progress_at = now;
         drop_outgoing();
+        if (stuck_ == Stuck::Awaited) {  // Its ring changes before it can look at their agreement.
+            remember_flushed(s_.version);
+        }
         for (MovingRange& range : s_.moving.ranges) {
             range.must_refetch |= range.is_fetched && config_.copies > 1;
         }
@@ -63,19 +66,15 @@ void Handoff::begin_absence() {
     }
 }
 
-void Handoff::on_work_overdue() {
-    is_stuck_ = true;
-    begin_absence();
-    s_.absence->is_long = true;
-}
-
 Milliseconds Handoff::stall_timeout() const {
-    return s_.step == Step::Evicted && s_.own_pins.empty() ? kStallMin : own_limit();
+    const bool is_idle = s_.step == Step::Evicted && s_.own_pins.empty();
+    return is_idle && stuck_ != Stuck::Awaited ? kStallMin : own_limit();
 }
 
 bool Handoff::is_current(Time now, const AgentLink& link) const {
-    return !s_.absence && link.contact == Contact::Current && link.returns == link_.returns &&
-           link.epoch == link_.epoch && advanced_at_ && now < *advanced_at_ + stall_timeout();
+    return !s_.absence && !is_stuck() && link.contact == Contact::Current &&
+           link.returns == link_.returns && link.epoch == link_.epoch && advanced_at_ &&
+           now < *advanced_at_ + stall_timeout();
 }
 
 bool Handoff::is_view_usable(Time now, const ServiceView& view) {

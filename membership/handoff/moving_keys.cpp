@@ -55,7 +55,7 @@ void MovingKeys::on_ring_changed(const RingEpoch& before,
         const ReplicaSet new_set = after.replicas(last);
         MovingRange range =
             known != nullptr ? *known : MovingRange{{}, false, includes_self(old_set)};
-        const bool must_evict = range.has || range.is_outgoing;
+        const bool must_evict = range.has || range.is_outgoing || range.must_refetch;
         range.first = first;
         range.last = last;
         range.is_outgoing = !includes_self(new_set);

@@ -19,6 +19,9 @@ constexpr Milliseconds kAnswerTimeout{3000};
 constexpr Milliseconds kStallMin = kAnswerTimeout - Milliseconds(500);
 // An instance never finds itself late sooner, whatever its limit: it only looks twice a second.
 constexpr Milliseconds kOwnLimitMin{1000};
+// The peers wait this much longer than an instance's limit. So an instance whose callback is stuck
+// can say so before they go on without it.
+constexpr Milliseconds kLimitMargin{2000};
 // 49 days: the longest limit that a report can carry.
 constexpr Milliseconds kLimitMax{4'294'967'100};
 // How long the old owner waits for requests before it hands off the other keys without theirs.

@@ -71,6 +71,10 @@ class Endings(Case):
     def test_cpp_hands_off_before_its_state_is_destroyed_although_it_never_held_a_key(self):
         self.assertEqual(self.check([*CPP, "idle"], ["give", "destroyed"]), "")
 
+    def test_cpp_calls_no_callback_on_the_destroyed_state_of_a_program_that_returns_at_once(self):
+        done = subprocess.run([*CPP, "at-once"], capture_output=True, text=True, timeout=LIMIT_S, check=True)
+        self.assertEqual(done.stdout.splitlines()[-1], "destroyed")
+
     def test_cpp_moves_other_keys_past_a_slow_request_and_reports_a_stuck_callback(self):
         self.assertIn("is off the ring", self.check([*CPP, "slow"], ["only the other key served", "recovered"]))
 
@@ -301,6 +305,9 @@ class Callbacks(Case):
 
     def test_cpp_exception_without_a_message_is_a_failure(self):
         self.check([*CPP, "empty-exception"], ["held", "give", "destroyed"])
+
+    def test_cpp_callback_that_keeps_failing_is_a_problem(self):
+        self.check([*CPP, "failing"], ["owner", "recovered"])
 
     def test_base_exception_is_a_failure(self):
         def give(_):

@@ -94,6 +94,10 @@ class KeepFaults(unittest.TestCase):
     def log(self, number):
         return pathlib.Path(f"{self.root}/{number}.log").read_text()
 
+    def screen(self, number):
+        command = [MEMBERCTL, "--runtime-dir", f"{self.root}/m{number}", "status"]
+        return " ".join(subprocess.run(command, capture_output=True, text=True, check=False).stdout.split())
+
     def test_an_absent_process_yields_to_one_that_has_restarted_meanwhile(self):
         absent, other = self.start_two(database=self.database)
         end(self.agents[0], signal.SIGTERM)
@@ -204,15 +208,71 @@ class KeepFaults(unittest.TestCase):
         until(lambda: "give() of m0/game/1" in status(stuck)["problem"], "its problem names the callback")
         self.assertEqual(step_all(other, newcomer, keys=healthy_keys), {2})
         step_all(other, newcomer)
-        command = [MEMBERCTL, "--runtime-dir", f"{self.root}/m1", "status"]
-        screen = subprocess.run(command, capture_output=True, text=True, check=False).stdout
-        self.assertIn("give() of m0/game/1", " ".join(screen.split()))
+        screen = self.screen(1)
+        self.assertIn("give() of m0/game/1", screen)
         self.assertNotRegex(screen + self.log(1) + self.log(2), r"(of|for) m[12]/game")
 
         call(stuck, "open_gate")
         settle(stuck, other, newcomer)
         self.assertEqual(status(stuck)["problem"], "")
         self.assertEqual(step_all(stuck, other, newcomer, keys=healthy_keys), {4})
+
+    def test_an_instance_keeps_its_unsaved_changes_if_its_callback_returns_late(self):
+        slow, other = self.start_two({"gate": "give", "limit": 4}, database=self.database)
+        newcomer = self.start(2, database=self.database)
+        until(lambda: "m0/game/1" not in status(other)["owners"], "it is off the ring")
+        self.assertEqual([key for key in KEYS[:5] if call(newcomer, "step", key)], [])
+
+        call(slow, "open_gate")
+        settle(slow, other, newcomer)
+        self.assertEqual(step_all(slow, other, newcomer), {2})
+
+    def test_new_owners_fetch_the_keys_of_a_stuck_instance(self):
+        stuck, other = self.start_two({"gate": "forget", "limit": 2})
+        newcomer = self.start(2)
+        until(lambda: "forget() of m0/game/1" in status(stuck)["problem"], "its problem names the callback")
+        self.assertEqual(step_all(other, newcomer), {2})
+
+        call(stuck, "open_gate")
+        settle(stuck, other, newcomer)
+        self.assertEqual(step_all(stuck, other, newcomer), {3})
+
+    def test_an_instance_whose_callback_keeps_failing_is_named_and_keeps_its_keys(self):
+        failing, other = self.start_two({"gate": "give", "gate_raises": True}, database=self.database)
+        newcomer = self.start(2, database=self.database)
+        until(lambda: "give() of m0/game/1" in status(failing)["problem"], "its problem names the callback")
+        until(lambda: "give() of m0/game/1" in self.screen(1), "the status screen names it")
+        self.assertIn("m0/game/1", status(other)["owners"])
+
+        call(failing, "open_gate")
+        settle(failing, other, newcomer)
+        until(lambda: not status(failing)["problem"], "its problem ends")
+        self.assertEqual(step_all(failing, other, newcomer), {2})
+
+    def test_a_flush_that_keeps_failing_costs_only_the_outgoing_keys(self):
+        failing, other = self.start_two({"gate": "give", "gate_raises": True, "limit": 2}, database=self.database)
+        before = set(call(failing, "everything"))
+        newcomer = self.start(2, database=self.database)
+        settle(failing, other, newcomer)
+
+        outgoing = before - set(call(failing, "everything"))
+        self.assertEqual(step_all(newcomer, keys=outgoing), {1})
+        self.assertEqual(step_all(failing, other, newcomer, keys=set(KEYS) - outgoing), {2})
+        self.assertIn("is lost", self.log(0))
+
+    def test_a_replica_that_returns_alone_yields_to_an_instance_that_began_meanwhile(self):
+        self.start_agent(0)
+        self.start_agent(1)
+        absent = self.start(0, copies=2)
+        self.assertEqual(step_all(absent), {1})
+        self.assertEqual(step_all(absent), {2})
+        end(self.agents[0])
+        other = self.start(1, copies=2, limit=2)
+        self.assertEqual(step_all(other), {1})
+
+        self.start_agent(0)
+        settle(absent, other)
+        self.assertEqual(step_all(absent, other), {2})
 
     def test_an_instance_with_other_copies_gets_no_keys(self):
         programs = self.start_two(copies=2)

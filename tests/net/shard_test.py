@@ -132,6 +132,14 @@ class WriteThrough(Case):
             room.value = []
         self.assertEqual((self.db.lines("a"), self.db.lines("b")), ([], ["inner"]))
 
+    def test_a_hold_inside_a_hold_of_another_key_is_no_transaction(self):
+        rooms = self.shard()
+        with self.assertRaises(OSError), rooms.hold("outer") as room:
+            room.value.append("one")
+            say(rooms, "inner", "one")
+            fail()
+        self.assertEqual((rooms.read("outer"), self.db.lines("inner")), ([], ["one"]))
+
     def test_after_a_failed_save_the_database_decides(self):
         rooms = self.shard()
         say(rooms, "a", "one")
@@ -260,6 +268,31 @@ class WriteBehind(Case):
         say(elm, keys[0], "three")
         self.cluster.close()
         self.assertEqual(self.db.lines(keys[0]), ["one", "two", "three"])
+
+    def test_a_hold_beyond_the_limit_costs_only_its_own_key(self):
+        ash, elm = self.pair(save_after=1000, limit=2)
+        slow, other = [key for key in KEYS if ash.owner(key) == ash][:2]
+        for key in slow, other:
+            say(ash, key, "one")
+        with self.assertRaises(memberd.Elsewhere), ash.hold(slow):
+            ash.set_weight(0)
+            until(lambda: elm.has(slow))
+            say(elm, slow, "two")
+            self.assertEqual(elm.read(other), ["one"])
+            elm.stop()
+        self.assertEqual(self.db.lines(slow), ["two"])
+
+    def test_a_save_that_hangs_delays_the_other_entries_and_loses_none(self):
+        rooms, gate = self.shard(save_after=0.1), threading.Event()
+        self.addCleanup(gate.set)
+        self.db.before = gate.wait
+        say(rooms, "a", "one")
+        until(lambda: self.db.saves["a"])
+        say(rooms, "b", "one")
+        time.sleep(0.5)
+        self.assertEqual((self.db.saves["b"], rooms.problem), (0, ""))
+        gate.set()
+        until(lambda: self.db.lines("a") == self.db.lines("b") == ["one"])
 
     def test_while_saves_fail_nothing_is_lost_and_holds_fail_too(self):
         rooms = self.shard(save_after=0.1)

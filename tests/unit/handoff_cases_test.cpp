@@ -24,9 +24,11 @@ class HandoffCases : public testing::Test {
         all_.emplace(machine, Handoff(config, static_cast<std::uint32_t>(machine) << 8U));
     }
 
+    void remove(char machine) { all_.erase(machine); }
+
     Handoff& on(char machine) { return all_.at(machine); }
 
-    std::optional<Work> advance(char machine) {
+    ServiceView view_of(char machine) {
         Members members;
         ServiceView view;
         Sessions sessions;
@@ -35,7 +37,7 @@ class HandoffCases : public testing::Test {
             member.name = std::string(1, name);
             ServiceInstance& instance = member.services.emplace_back();
             instance.service = "kv";
-            instance.weight_milli = weight_milli_;
+            instance.weight_milli = handoff.is_stuck() ? 0 : weight_milli_;
             members.emplace(member.name, member);
             const bool is_hidden = old_agent_ != 0 && (name == old_agent_ || machine == old_agent_);
             const WireState wire = is_hidden ? WireState() : handoff.wire_state();
@@ -43,9 +45,29 @@ class HandoffCases : public testing::Test {
             sessions[member.name + "/kv/1"] = wire.report.run;
         }
         view.name = std::string(1, machine) + "/kv/1";
+        view.link.contact = contact_;
         view.ring = std::make_shared<const RingEpoch>(
             ServiceTable().updated(View(1, 1, "", std::move(members)), "kv"), sessions, 1);
-        return on(machine).advance(now_, view, {});
+        return view;
+    }
+
+    std::optional<Work> advance(char machine) {
+        if (machine == overdue_) {
+            on(machine).on_work_overdue(now_, view_of(machine), {});
+            return std::nullopt;
+        }
+        return on(machine).advance(now_, view_of(machine), {});
+    }
+
+    // a and b have keys, c joins, and the callback that this asks of a hangs until its limit.
+    void hang_in_join(Config config) {
+        add('a', config);
+        add('b', config);
+        run("ab");
+        add('c', config);
+        ASSERT_EQ(advance('a').value().kind, Work::Kind::Give);
+        run("bc", 10s);
+        overdue_ = 'a';
     }
 
     // Lets these machines run for a while. Returns their callbacks.
@@ -71,6 +93,8 @@ class HandoffCases : public testing::Test {
 
     Time now_{1h};
     std::uint32_t weight_milli_ = 50;
+    Contact contact_ = Contact::Current;
+    char overdue_ = 0;    // Its callback is beyond the limit.
     char old_agent_ = 0;  // It predates handoff.
 
   private:
@@ -124,22 +148,134 @@ TEST_F(HandoffCases, ABusyInstanceIsAwaitedForItsOwnLimit) {
     add('c');
     ASSERT_EQ(advance('a').value().kind, Work::Kind::Give);
 
-    run("bc", 29s);
+    run("bc", 30s + kLimitMargin);
     EXPECT_FALSE(has_noticed('b', Notice::Kind::PeerTimedOut));
-    run("bc", 2s);
+    run("bc", 1s);
     EXPECT_TRUE(has_noticed('b', Notice::Kind::PeerTimedOut));
 }
 
 TEST_F(HandoffCases, AnOverdueCallbackDoublesTheLimitUntilTheKeysHaveArrived) {
     add('a');
     ASSERT_EQ(advance('a').value().kind, Work::Kind::Take);
-    on('a').on_work_overdue();
+    on('a').on_work_overdue(now_, view_of('a'), {});
     EXPECT_TRUE(on('a').is_stuck());
 
+    advance('a');  // Its view still shows the weight 0.
     ASSERT_TRUE(advance('a'));
     EXPECT_EQ(on('a').own_limit(), 20s);
     run("a");
     EXPECT_EQ(on('a').own_limit(), 10s);
+}
+
+TEST_F(HandoffCases, AnInstanceKeepsItsKeysIfItsCallbackReturnsWithinThreeTimesTheLimit) {
+    hang_in_join({.has_give = true});
+    run("abc", 19s);
+    EXPECT_TRUE(on('a').is_stuck());
+
+    overdue_ = 0;
+    on('a').on_work_done();
+    advance('a');
+    run("abc");
+    EXPECT_TRUE(on('a').is_settled());
+    EXPECT_TRUE(on('a').take_notices().empty());
+}
+
+TEST_F(HandoffCases, PeersGoOnWithoutAStuckInstanceWhoseKeysTheyCannotFetch) {
+    hang_in_join({.has_give = true, .has_take = true});
+    const auto is_asked = [this] {  // The fetch fails each time.
+        std::optional<Work> work;
+        for (const char machine : std::string("abcabcabc")) {
+            for (work = advance(machine); work && work->kind == Work::Kind::Give;
+                 work = advance(machine)) {
+                on(machine).on_work_done();
+            }
+        }
+        const auto sources = work ? work->keys.sources() : Keys::Sources();
+        return std::any_of(sources.begin(), sources.end(),
+                           [](const auto& source) { return source.first.member() == "a"; });
+    };
+    std::vector<int> asked_at;
+    for (int second = 10; second < 60; ++second, now_ += 1s) {
+        if (is_asked()) {
+            asked_at.push_back(second);
+        }
+    }
+
+    ASSERT_FALSE(asked_at.empty());
+    EXPECT_EQ(std::pair(asked_at.front(), asked_at.back()), std::pair(30, 49));
+    run("abc");
+    EXPECT_FALSE(on('b').has_moving_keys() || on('c').has_moving_keys());
+}
+
+// The peers' timeout began with the first attempt, so they have finished that round.
+TEST_F(HandoffCases, ACallbackThatFailsAndThenHangsCostsOnlyTheKeysThatWereLeaving) {
+    add('a');
+    add('b');
+    run("ab");
+    add('c');
+    ASSERT_TRUE(advance('a'));
+    run("bc", 5s);
+    ASSERT_TRUE(advance('a'));
+    run("bc", 10s);
+    ASSERT_TRUE(has_noticed('c', Notice::Kind::PeerTimedOut));
+    overdue_ = 'a';
+    run("abc", 5s);
+    const std::uint32_t session = on('a').wire_state().report.run;
+
+    overdue_ = 0;
+    on('a').on_work_done();
+    run("abc");
+    EXPECT_TRUE(has_noticed('a', Notice::Kind::DroppedOutgoing));
+    EXPECT_EQ(on('a').wire_state().report.run, session);
+    EXPECT_TRUE(on('a').is_settled());
+}
+
+TEST_F(HandoffCases, AStuckInstanceWithoutPeersKeepsWhatItsCallbackFetches) {
+    add('a', {.has_take = true});
+    add('b', {.has_take = true});
+    run("ab");
+    remove('b');
+    ASSERT_EQ(advance('a').value().kind, Work::Kind::Take);
+    now_ += 10s;
+    overdue_ = 'a';
+    run("a", 60s);
+
+    overdue_ = 0;
+    on('a').on_work_done();
+    EXPECT_TRUE(run("a").empty());
+    EXPECT_TRUE(on('a').is_settled());
+}
+
+TEST_F(HandoffCases, WhatAStuckFetchHasStoredIsEvictedAfterItReturns) {
+    for (const char machine : {'a', 'b', 'c'}) {
+        add(machine, {.has_take = true});
+    }
+    run("abc");
+    remove('c');
+    run("b");
+    const Keys stored = advance('a').value().keys;
+    now_ += 10s;
+    overdue_ = 'a';
+    run("ab", 21s);
+    ASSERT_FALSE(on('b').has_moving_keys());
+
+    overdue_ = 0;
+    const Work work = advance('a').value();
+    EXPECT_EQ(work.kind, Work::Kind::Forget);
+    for (int i = 0; i < 100; ++i) {
+        EXPECT_TRUE(!stored.contains(std::to_string(i)) || work.keys.contains(std::to_string(i)));
+    }
+}
+
+TEST_F(HandoffCases, TheOnlyInstanceFlushesWhenItsAgentDiesButOnlyWithinItsLimit) {
+    add('a');
+    run("a");
+    contact_ = Contact::AgentDied;
+
+    for (int second = 0; second < 12; ++second, now_ += 1s) {  // Each flush fails.
+        const auto work = advance('a');
+        EXPECT_EQ(work && work->kind == Work::Kind::Give, second < 10) << second;
+    }
 }
 
 TEST_F(HandoffCases, AnUpgradedAgentCostsNoKeys) {

@@ -15,7 +15,7 @@ from memberd import Instance, key_hash  # noqa: E402
 from memberd.handoff import Handoff  # noqa: E402
 from memberd.handoff_ranges import RingEpoch, fingerprint_of  # noqa: E402
 from memberd.handoff_state import Report, WireState, WriteOrder  # noqa: E402
-from memberd.handoff_types import AgentLink, Config, Contact, Kind, Notice, ServiceView  # noqa: E402
+from memberd.handoff_types import AgentLink, Config, Contact, Kind, Notice, ServiceView, Stuck  # noqa: E402
 from memberd.ring import Ring  # noqa: E402
 
 ADVANCE, WORK_DONE, WORK_OVERDUE, TICK = range(4)
@@ -41,15 +41,16 @@ def replay(trace):
     handoff, now = Handoff(Config(copies, limit_ms / 1000, has_give, has_take), random), 3600.0
     for number, call in enumerate(trace["calls"]):
         work = view = None
+        held = [key_hash(trace["keys"][0])] * call.get("view", [0])[-1]
         if call["call"] == ADVANCE:
             view = view_of(call, copies)
-            work = handoff.advance(now, view, [key_hash(trace["keys"][0])] * call["view"][-1])
+            work = handoff.advance(now, view, held)
         elif call["call"] == TICK:
             now += TICK_S
         else:
-            handoff.on_work_done() if call["call"] == WORK_DONE else handoff.on_work_overdue()
+            handoff.on_work_done() if call["call"] == WORK_DONE else handoff.on_work_overdue(now, view_of(call, copies), held)
         wire, notices = handoff.wire_state(), handoff.take_notices()
-        results = [work.kind if work else -1, [*wire.report, wire.pins_tag], len(notices), handoff.is_stuck or bool(handoff.refused_by),
+        results = [work.kind if work else -1, [*wire.report, wire.pins_tag], len(notices), bool(handoff.stuck or handoff.refused_by),
                    handoff.is_settled(), handoff.has_handed_off()]
         for key in trace["keys"]:
             replicas = view and handoff.admit(now, view.ring.ring, view.link, key_hash(key), None)
@@ -57,7 +58,7 @@ def replay(trace):
             results.append([handoff.has(key_hash(key)), bool(work and work.keys.contains(key)), sources, fingerprint_of(replicas) if replicas else 0])
         assert results == call["results"], f"call {number} of {trace['config']}: {call}\nPython has {results}"
         covered.update([notice for notice, _ in notices] + [work and work.kind.name] + ["pins"] * bool(wire.pins_tag) + ["calls"])
-        covered.update(["stuck"] * handoff.is_stuck + ["refused"] * bool(handoff.refused_by))
+        covered.update([handoff.stuck.name] + ["refused"] * bool(handoff.refused_by))
 
 
 def replay_writes(calls):
@@ -72,6 +73,6 @@ def replay_writes(calls):
 for line in subprocess.run([sys.argv[1], "--traces"], stdout=subprocess.PIPE, check=True).stdout.splitlines():
     trace = json.loads(line)
     replay_writes(trace["writes"]) if "writes" in trace else replay(trace)
-missing = [case for case in [*Notice, *(kind.name for kind in Kind), "pins", "stuck", "refused", "verdict 1", "verdict 2"] if not covered[case]]
+missing = [case for case in [*Notice, *(one.name for one in [*Kind, *Stuck]), "pins", "refused", "verdict 1", "verdict 2"] if not covered[case]]
 assert not missing, f"the traces never reach {missing}"
 print(f"{covered['calls']} calls have the same results")

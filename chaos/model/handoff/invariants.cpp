@@ -37,6 +37,22 @@ void Model::check_eviction(std::size_t i) {
     }
 }
 
+// The peers go on without an instance whose callback hangs. If that is the only fault, they may
+// lose only what needs `give`, and only after they have waited for the callback.
+void Model::check_stuck_loss(std::size_t i) {
+    const Machine& m = w_.machines[i];
+    const bool is_any_absent = std::any_of(w_.machines.begin(), w_.machines.end(),
+                                           [](const Machine& each) { return each.is_absent; });
+    const bool is_excused = is_any_absent || setup_.released != 0 || w_.has_split_brain ||
+                            setup_.events - w_.events_left > 2 ||
+                            (has_database() && m.callback_ticks >= kAwaitedMax);
+    forgive_losses();
+    const Values owed = w_.owed;
+    mark_absent(i);
+    require(is_excused || w_.owed == owed,
+            "invariant 2: a stuck callback costs state that its instance could keep or hand off");
+}
+
 // The write is acknowledged if each replica accepts it.
 bool Model::write(std::size_t i, std::size_t key, Mask replicas, std::uint32_t fingerprint) {
     std::uint8_t value = std::max(w_.database[key], w_.owed[key]);
@@ -96,7 +112,7 @@ Mask Model::serve() {
             read |= bit(key);
             written |= write(i, key, admitted.replicas[key], admitted.fingerprints[key]) ? bit(key)
                                                                                          : Mask();
-            normalize();
+            normalize(key);
         }
     }
     return written;
@@ -121,17 +137,24 @@ void Model::check_at_rest(Mask served) {
     }
 }
 
+void Model::normalize(std::size_t key) {
+    const std::array values{&w_.database[key], &w_.owed[key], &w_.machines[0].values[key],
+                            &w_.machines[1].values[key], &w_.machines[2].values[key]};
+    unsigned used = 1;
+    for (const std::uint8_t* const value : values) {
+        used |= 1U << *value;
+    }
+    if ((used & (used + 1)) == 0) {
+        return;  // No rank is unused.
+    }
+    for (std::uint8_t* const value : values) {
+        *value = static_cast<std::uint8_t>(std::popcount(used & ((1U << *value) - 1)));
+    }
+}
+
 void Model::normalize() {
     for (std::size_t key = 0; key < kKeys; ++key) {
-        const std::array values{&w_.database[key], &w_.owed[key], &w_.machines[0].values[key],
-                                &w_.machines[1].values[key], &w_.machines[2].values[key]};
-        unsigned used = 1;
-        for (const std::uint8_t* const value : values) {
-            used |= 1U << *value;
-        }
-        for (std::uint8_t* const value : values) {
-            *value = static_cast<std::uint8_t>(std::popcount(used & ((1U << *value) - 1)));
-        }
+        normalize(key);
     }
 }
 

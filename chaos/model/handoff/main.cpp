@@ -25,7 +25,8 @@ namespace {
 constexpr std::string_view kUsage =
     "handoff_model [--quick]    check the invariants; the exit code is 1 if one fails\n"
     "handoff_model --traces     print calls and their results, for the replay in Python\n"
-    "handoff_model PROGRAM RUNNING EVENTS [ordered | delayed] [odd] [sample | mixed | released]\n"
+    "handoff_model PROGRAM RUNNING EVENTS [ordered | delayed] [odd] [unreduced]\n"
+    "              [sample | mixed | released]\n"
     "  PROGRAM   write-behind, write-through, transfer, replicas or replicas-give\n"
     "  RUNNING   how many instances run at first: 1 to 3\n"
     "  EVENTS    how many, or which: 'kill-agent(a)' 'stop(b)' 'start(b)'. The others are crash,\n"
@@ -33,6 +34,7 @@ constexpr std::string_view kUsage =
     "  ordered   the processes take their steps in one fixed order, not in all\n"
     "  delayed   a process may see the news of one peer before that of the other\n"
     "  odd       the instance on c has other `copies` and another `limit`\n"
+    "  unreduced tell states apart that have the same future\n"
     "  sample    5000 random schedules\n"
     "  mixed     with 0.4.0 on some machines, nothing may fail that works with it on all\n"
     "  released  print what fails with 0.4.0 on all machines\n";
@@ -52,6 +54,9 @@ constexpr std::array kQuickSearches{
     "write-behind 2 start(c) crash(a) delayed ordered",
     "write-behind 2 start(c) stall(a) ordered",
     "write-behind 2 start(c) hang-callback(a) ordered",
+    "transfer 2 start(c) hang-callback(a) ordered",
+    "transfer 3 stop(b) hang-callback(a) ordered",
+    "transfer 2 stop(b) hang-callback(a) ordered",
     "write-behind 2 slow-request(a) start(c) ordered",
     "write-behind 1 slow-request(a) stop(a)",
     "write-behind 1 slow-request(a) kill-agent(a)",
@@ -68,6 +73,7 @@ constexpr std::array kQuickSearches{
     "replicas 2 freeze(b) stall(a) kill-agent(b) ordered",
     "replicas 1 start(b) stop-agent(a) kill-agent(b) ordered",
     "replicas 3 isolate(a) ordered",
+    "replicas 3 freeze(a) stall(a) ordered",
     "replicas 2 start(c) odd",
     "replicas 2 start(c) stall(a) ordered mixed",
     "replicas 2 stall(a) stop-agent(b) ordered mixed",
@@ -147,10 +153,8 @@ class Search {
     std::map<std::uint32_t, std::string> violations;  // by World::event_log
 
   private:
-    static std::uint64_t hash_of(const World& world) {
-        return std::max<std::uint64_t>(
-            1,
-            std::hash<std::string_view>()({reinterpret_cast<const char*>(&world), sizeof world}));
+    [[nodiscard]] std::uint64_t hash_of(const World& world) const {
+        return std::max<std::uint64_t>(1, hash_of_bytes(model.canonical(world)));
     }
 
     void visit(const World& world) {
@@ -311,7 +315,8 @@ std::optional<Setup> setup_of(const Words& words) {
                 .running = std::stoul(words[1]),
                 .delays_each_report = has_word(words, "delayed"),
                 .has_odd_one = has_word(words, "odd"),
-                .is_ordered = has_word(words, "ordered")};
+                .is_ordered = has_word(words, "ordered"),
+                .is_reduced = !has_word(words, "unreduced")};
     Words events;
     for (Action event{Act::Start}; event.is_event();
          event.act = static_cast<Act>(static_cast<int>(event.act) + 1)) {
@@ -323,8 +328,9 @@ std::optional<Setup> setup_of(const Words& words) {
     for (std::size_t i = has_count ? 3 : 2; i < words.size(); ++i) {
         if (!has_count && has_word(events, words[i].c_str())) {
             setup.script.push_back(words[i]);
-        } else if (!has_word({"ordered", "delayed", "odd", "sample", "mixed", "released"},
-                             words[i].c_str())) {
+        } else if (!has_word(
+                       {"ordered", "delayed", "odd", "sample", "mixed", "released", "unreduced"},
+                       words[i].c_str())) {
             return std::nullopt;
         }
     }
@@ -384,12 +390,14 @@ void print_traces() {
     for (const char* const text : kQuickSearches) {
         Search search(setup_of(words_of(text)).value());
         const bool has_pins = std::string_view(text).find("slow") != std::string_view::npos;
-        has_pins ? search.visit_all() : search.sample(12);
+        const bool hangs = std::string_view(text).find("hang") != std::string_view::npos;
+        has_pins || hangs ? search.visit_all() : search.sample(12);
         Processes& processes = search.model.processes;
         for (std::uint32_t state = 1, rare = 0; state < processes.count(); ++state) {
             const Outputs& outputs = processes[state].outputs;
-            const bool is_rare = !outputs.notices.empty() || outputs.is_off_ring;
-            if (state % (has_pins ? 5 : 50) == 0 || (is_rare && ++rare < 10)) {
+            const bool is_rare = !outputs.notices.empty() || (outputs.is_off_ring && !hangs);
+            if (state % (has_pins || (hangs && outputs.is_off_ring) ? 5 : 50) == 0 ||
+                (is_rare && ++rare < 10)) {
                 processes.write_trace(state, std::cout);
             }
         }

@@ -1,10 +1,7 @@
 #include "chaos/model/handoff/processes.hpp"
 
 #include <algorithm>
-#include <functional>
 #include <stdexcept>
-#include <string_view>
-#include <type_traits>
 #include <utility>
 
 #include "detector/random.hpp"
@@ -13,7 +10,6 @@ namespace memberd::handoff::model {
 namespace {
 
 constexpr std::uint32_t kWeightMilli = 19;  // three points on the ring
-constexpr Shown kFlags = kHasWeight | kIsRenamed;
 
 std::string member_name(std::size_t machine, bool is_renamed) {
     return std::string(1, static_cast<char>('a' + machine)) + (is_renamed ? "2" : "");
@@ -28,11 +24,6 @@ std::size_t machine_of(const std::string& name) {
 }
 
 }  // namespace
-
-std::size_t Processes::InputHash::operator()(const Input& input) const {
-    static_assert(std::has_unique_object_representations_v<Input>);
-    return std::hash<std::string_view>()({reinterpret_cast<const char*>(&input), sizeof input});
-}
 
 Processes::Processes() : states_(1), wires_(1) {
     const Ring ring = table_of({5, 5, 5}).ring();
@@ -55,8 +46,7 @@ Processes::Processes() : states_(1), wires_(1) {
 
 const ServiceTable& Processes::table_of(const std::array<Shown, kMachines>& view) {
     std::array<Shown, kMachines> shape{};
-    std::transform(view.begin(), view.end(), shape.begin(),
-                   [](Shown shown) { return shown == 0 ? 0 : 4 + (shown & kFlags); });
+    std::transform(view.begin(), view.end(), shape.begin(), place_on_ring);
     const auto [found, is_new] = tables_.try_emplace(shape);
     if (is_new) {
         Members members;
@@ -110,14 +100,14 @@ std::uint32_t Processes::start(std::size_t machine,
 
 std::optional<Work> Processes::apply(const Input& input, ProcessState& state) {
     std::optional<Work> work;
+    const std::vector<std::uint64_t> held(input.is_holding ? 1 : 0, ring_key_hash(keys_[0]));
     if (input.call == Call::Tick) {
         state.now += kTick;
     } else if (input.call == Call::WorkOverdue) {
-        state.rules->on_work_overdue();
+        state.rules->on_work_overdue(state.now, view_of(input), held);
     } else if (input.call == Call::WorkDone) {
         state.rules->on_work_done();
     } else {
-        const std::vector<std::uint64_t> held(input.is_holding ? 1 : 0, ring_key_hash(keys_[0]));
         work = state.rules->advance(state.now, view_of(input), held);
     }
     state.outputs = state.rules->take_outputs();
@@ -125,9 +115,10 @@ std::optional<Work> Processes::apply(const Input& input, ProcessState& state) {
 }
 
 std::uint32_t Processes::step(const Input& input) {
-    if (const auto known = steps_.find(input); known != steps_.end()) {
-        return known->second;
-    }
+    return steps_.result_of(input, [&] { return intern(state_after(input)); });
+}
+
+ProcessState Processes::state_after(const Input& input) {
     const ProcessState& before = states_[input.state];
     ProcessState state;
     state.rules = before.rules->clone();
@@ -157,17 +148,17 @@ std::uint32_t Processes::step(const Input& input) {
     for (const Notice& notice : state.outputs.notices) {
         state.blamed |= notice.peer.empty() ? Mask() : bit(machine_of(notice.peer));
     }
-    return steps_[input] = intern(std::move(state));
+    return state;
 }
 
 std::uint32_t Processes::intern(ProcessState state) {
-    std::uint64_t hash = state.rules->hash(state.now);
-    for (const unsigned part : std::array<unsigned, 7>{
-             state.work ? 1U + static_cast<unsigned>(*state.work) : 0U, state.work_keys,
-             state.sources, state.fetches[0], state.fetches[1], state.fetches[2], state.blamed}) {
-        hash = mix64(hash + 1) ^ part;
+    std::uint64_t work = state.work ? 1U + static_cast<unsigned>(*state.work) : 0U;
+    for (const Mask part :
+         {state.work_keys, state.sources, state.fetches[0], state.fetches[1], state.fetches[2]}) {
+        work = work << 8U | part;
     }
-    const auto [found, is_new] = numbers_.try_emplace(hash, count());
+    const auto [found, is_new] = numbers_.try_emplace(
+        mix64(state.rules->hash(state.now)) ^ (work << 8U | state.blamed), count());
     if (!is_new) {
         return found->second;
     }
@@ -178,7 +169,11 @@ std::uint32_t Processes::intern(ProcessState state) {
         state.known |= bit(machine_of(member.name));
         state.owners |= member.weight_milli > 0 ? bit(machine_of(member.name)) : Mask();
     }
+    state.class_before_look =
+        classes_.try_emplace(mix64(state.rules->hash_before_look(state.now)) ^ work, count())
+            .first->second;
     const WireState& wire = state.outputs.wire;
+    state.has_given_up = state.outputs.is_off_ring && decode(wire).limit == Milliseconds(0);
     const KeyReport& r = wire.report;
     const auto [number, is_new_wire] = wire_numbers_.try_emplace(
         {{r.run, r.ring, r.step, r.agreed, r.support, r.limit_ms}, wire.pins_tag},
@@ -191,14 +186,16 @@ std::uint32_t Processes::intern(ProcessState state) {
     return found->second;
 }
 
-const Admissions& Processes::admit(const Input& input) {
-    const auto [found, is_new] = admissions_.try_emplace(input);
-    if (!is_new) {
-        return found->second;
-    }
+// Admission reads only the ring of a view.
+Admissions Processes::admit(Input input) {
+    std::transform(input.view.begin(), input.view.end(), input.view.begin(), place_on_ring);
+    return admissions_.result_of(input, [&] { return admissions_of(input); });
+}
+
+Admissions Processes::admissions_of(const Input& input) {
     const ProcessState& state = states_[input.state];
     const ServiceView view = view_of(input);
-    Admissions& result = found->second;
+    Admissions result;
     for (std::size_t key = 0; key < kKeys; ++key) {
         if (input.call == Call::AdmitReplica && key != input.key) {
             continue;

@@ -15,6 +15,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "chaos/model/handoff/memo.hpp"
 #include "chaos/model/handoff/rules.hpp"
 
 namespace memberd::handoff::model {
@@ -44,6 +45,11 @@ constexpr Mask kAllKeys = bit(kKeys) - 1;
 using Shown = std::uint32_t;
 constexpr Shown kHasWeight = 1;
 constexpr Shown kIsRenamed = 2;
+
+// The instance as the ring has it, without its state.
+constexpr Shown place_on_ring(Shown shown) {
+    return shown == 0 ? 0 : 4 + (shown & (kHasWeight | kIsRenamed));
+}
 
 enum class Call : std::uint8_t {
     Advance,
@@ -80,6 +86,8 @@ struct ProcessState {
     Input cause;
     Outputs outputs;
     Shown wire = 0;
+    std::uint32_t class_before_look = 0;  // the first state with the same Rules::hash_before_look()
+    bool has_given_up = false;            // It publishes the limit 0.
     std::optional<Work::Kind> work;
     Mask work_keys = 0;
     std::array<Mask, kMachines> fetches = {};  // the keys to ask each machine for
@@ -107,7 +115,7 @@ class Processes {
                         bool is_released);
     std::uint32_t step(const Input& input);
 
-    const Admissions& admit(const Input& input);
+    Admissions admit(Input input);
 
     const ProcessState& operator[](std::uint32_t number) const { return states_[number]; }
 
@@ -117,23 +125,22 @@ class Processes {
     void write_trace(std::uint32_t number, std::ostream& out);
 
   private:
-    struct InputHash {
-        std::size_t operator()(const Input& input) const;
-    };
-
     const ServiceTable& table_of(const std::array<Shown, kMachines>& view);
     ServiceView view_of(const Input& input);
     std::optional<Work> apply(const Input& input, ProcessState& state);
+    ProcessState state_after(const Input& input);
+    Admissions admissions_of(const Input& input);
     std::uint32_t intern(ProcessState state);
 
     std::array<std::string, kKeys> keys_;
     std::deque<ProcessState> states_;
     std::unordered_map<std::uint64_t, std::uint32_t> numbers_;
+    std::unordered_map<std::uint64_t, std::uint32_t> classes_;
     std::vector<WireState> wires_;
     std::map<std::pair<std::array<std::uint32_t, 6>, std::string>, Shown> wire_numbers_;
     std::map<std::array<Shown, kMachines>, ServiceTable> tables_;
-    std::unordered_map<Input, std::uint32_t, InputHash> steps_;
-    std::unordered_map<Input, Admissions, InputHash> admissions_;
+    Memo<Input, std::uint32_t> steps_;
+    Memo<Input, Admissions> admissions_;
 };
 
 // The same for WriteOrder.

@@ -58,29 +58,55 @@ class Hasher {
 }  // namespace
 
 struct HandoffInspector {
-    static std::uint64_t hash(const Handoff& rules, Time now) {
+    enum class Peers : std::uint8_t {
+        Exact,
+        BeforeLook
+    };
+
+    static void hash_peers(const Handoff::Session& s, Time now, Peers detail, Hasher& h) {
+        for (const auto& [name, peer] : s.peers) {
+            const Time since = std::max(peer.changed_at, s.waiting_since);
+            h.add(peer.session, peer.is_late, peer.is_unverified);
+            if (detail == Peers::BeforeLook && since == now && !peer.is_late &&
+                !peer.is_unverified && !s.absence) {
+                continue;
+            }
+            h.add(peer.version, peer.round, peer.step, peer.agreed, peer.support,
+                  peer.limit.count());
+            h.texts(peer.pins);
+            if (!peer.is_late && (peer.version != s.version || peer.step != Step::Evicted)) {
+                h.age(since, std::max(peer.limit, kAnswerTimeout));
+            }
+        }
+    }
+
+    static std::uint64_t returns(const Handoff& rules) { return rules.link_.returns; }
+
+    static std::uint64_t hash(const Handoff& rules, Time now, Peers detail) {
         const Handoff::Session& s = rules.s_;
         const bool has_replicas = rules.config_.copies > 1;
         Hasher h(now);
         h.text(rules.name_);
         h.text(rules.refused_by_);
-        h.add(rules.link_.returns, rules.link_.epoch, rules.limit_.count(), rules.is_stuck_,
-              rules.has_copies_conflict_, rules.advanced_at_.has_value(),
+        h.add(rules.link_.returns, rules.link_.epoch, rules.limit_.count(), rules.stuck_,
+              s.has_had_keys, rules.has_copies_conflict_, rules.advanced_at_.has_value(),
               rules.returned_at_.has_value(), s.id, s.published_session, s.was_settled,
               s.first_round, s.round, s.version, s.step, s.passed, s.is_round_agreed, s.agreed,
               s.support, s.inherited_support, s.is_ring_agreed, s.absence.has_value());
-        h.age(rules.advanced_at_.value_or(now), rules.own_limit());
+        h.age(rules.advanced_at_.value_or(now), rules.own_limit() + kLimitMargin / 2);
         h.age(rules.returned_at_.value_or(now), kRejoinTimeout);
-        if (std::any_of(s.moving.ranges.begin(), s.moving.ranges.end(), [&](const MovingRange& r) {
+        if (!rules.work_ranges_.empty() ||
+            std::any_of(s.moving.ranges.begin(), s.moving.ranges.end(), [&](const MovingRange& r) {
                 return (r.is_outgoing && r.has) ||
                        (r.is_fetched && !r.must_refetch && has_replicas);
             })) {
-            h.age(s.progress_at, rules.own_limit());
+            h.age(s.progress_at, rules.own_limit() + kLimitMargin / 2);
         }
         if (has_replicas) {
             h.age(s.cut_off_at, kPartitionTimeout);
         }
-        if (!s.own_pins.empty() || (!s.moving.ranges.empty() && s.step == Step::Draining)) {
+        if (!s.own_pins.empty() || rules.stuck_ == Handoff::Stuck::Fetchable ||
+            (!s.moving.ranges.empty() && s.step == Step::Draining)) {
             h.age(s.ring_changed_at, rules.own_limit());
         }
         if (!s.is_round_agreed || !s.round_pins.empty()) {
@@ -95,15 +121,7 @@ struct HandoffInspector {
             h.add(r.first, r.last, r.is_outgoing, r.has, r.is_flushed, r.is_fetched, r.must_refetch,
                   r.source, r.is_pinned);
         }
-        for (const auto& [name, peer] : s.peers) {
-            h.add(peer.session, peer.version, peer.round, peer.step, peer.agreed, peer.support,
-                  peer.limit.count(), peer.is_late, peer.is_unverified);
-            h.texts(peer.pins);
-            if (!peer.is_late && (peer.version != s.version || peer.step != Step::Evicted)) {
-                h.age(std::max(peer.changed_at, s.waiting_since),
-                      std::max(peer.limit, kAnswerTimeout));
-            }
-        }
+        hash_peers(s, now, detail, h);
         if (const auto& absence = s.absence) {
             h.add(absence->is_long, absence->may_be_declared_dead, absence->has_asked_peers,
                   absence->may_flush_alone);
@@ -145,7 +163,11 @@ class TodaysRules final : public Rules {
 
     void on_work_done() override { handoff_.on_work_done(); }
 
-    void on_work_overdue() override { handoff_.on_work_overdue(); }
+    void on_work_overdue(Time now,
+                         const ServiceView& view,
+                         const std::vector<std::uint64_t>& held) override {
+        handoff_.on_work_overdue(now, view, held);
+    }
 
     [[nodiscard]] std::optional<ReplicaSet> admit(Time now,
                                                   const ServiceView& view,
@@ -162,11 +184,16 @@ class TodaysRules final : public Rules {
                 handoff_.is_stuck() || !handoff_.refused_by().empty(),
                 handoff_.is_settled(),
                 handoff_.has_handed_off(),
+                HandoffInspector::returns(handoff_),
                 handoff_.ring().table().ring()};
     }
 
     [[nodiscard]] std::uint64_t hash(Time now) const override {
-        return HandoffInspector::hash(handoff_, now);
+        return HandoffInspector::hash(handoff_, now, HandoffInspector::Peers::Exact);
+    }
+
+    [[nodiscard]] std::uint64_t hash_before_look(Time now) const override {
+        return HandoffInspector::hash(handoff_, now, HandoffInspector::Peers::BeforeLook);
     }
 
   private:
@@ -228,7 +255,9 @@ class ReleasedRules final : public Rules {
 
     void on_work_done() override { old_.done(); }
 
-    void on_work_overdue() override {}
+    void on_work_overdue(Time /*now*/,
+                         const ServiceView& /*view*/,
+                         const std::vector<std::uint64_t>& /*held*/) override {}
 
     // After a stall, the driver refused requests until it had advanced.
     [[nodiscard]] std::optional<ReplicaSet> admit(Time now,
@@ -290,6 +319,8 @@ class ReleasedRules final : public Rules {
         }
         return h.value;
     }
+
+    [[nodiscard]] std::uint64_t hash_before_look(Time now) const override { return hash(now); }
 
   private:
     bool knows_all(Time now, const ServiceView& view) {

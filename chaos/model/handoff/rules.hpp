@@ -18,7 +18,8 @@ struct Outputs {
     bool is_off_ring = false;
     bool is_settled = false;
     bool has_handed_off = false;
-    Ring ring = {};  // the latest that the rules have seen
+    std::uint64_t returns = 0;  // of the latest AgentLink that the rules have accepted
+    Ring ring = {};             // the latest that the rules have seen
 };
 
 class Rules {
@@ -35,7 +36,9 @@ class Rules {
                                         const ServiceView& view,
                                         const std::vector<std::uint64_t>& held) = 0;
     virtual void on_work_done() = 0;
-    virtual void on_work_overdue() = 0;
+    virtual void on_work_overdue(Time now,
+                                 const ServiceView& view,
+                                 const std::vector<std::uint64_t>& held) = 0;
     [[nodiscard]] virtual std::optional<ReplicaSet> admit(Time now,
                                                           const ServiceView& view,
                                                           std::uint64_t key_hash,
@@ -46,6 +49,10 @@ class Rules {
     // Equal for two objects that behave alike from now on. Times count as ages, and only up to the
     // longest timeout that reads them.
     [[nodiscard]] virtual std::uint64_t hash(Time now) const = 0;
+
+    // The same, provided that they follow a view of the present before time passes. That overwrites
+    // most of what they know of a peer whose timeout begins now anyway.
+    [[nodiscard]] virtual std::uint64_t hash_before_look(Time now) const = 0;
 };
 
 std::unique_ptr<Rules> todays_rules(const Config& config, std::uint32_t random);

@@ -33,7 +33,7 @@ void Processes::write_trace(std::uint32_t number, std::ostream& out) {
         Document call{{"call", static_cast<int>(input->call)}};
         const std::optional<Work> work = apply(*input, state);
         const ServiceView view = view_of(*input);
-        if (input->call == Call::Advance) {
+        if (input->call == Call::Advance || input->call == Call::WorkOverdue) {
             call["view"] =
                 Document::array({view.name, static_cast<int>(input->contact), input->returns,
                                  input->epoch, input->is_cut_off, input->is_holding});

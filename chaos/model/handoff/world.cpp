@@ -12,6 +12,7 @@ constexpr Mask kAllMachines = bit(kMachines) - 1;
 // In ticks of 2 s.
 constexpr std::uint8_t kDetected = 2;  // a frozen or isolated machine; also kAnswerTimeout
 constexpr std::uint8_t kAgentLeaves = 3;
+constexpr std::uint8_t kJoinMax = kLimit + 2;
 constexpr std::uint8_t kRequestMax = 12;
 constexpr std::uint8_t kHorizon = 40;      // longer than each timeout
 constexpr std::uint8_t kRecoveryMax = 45;  // invariant 3: 90 s
@@ -59,6 +60,17 @@ bool Model::can_end_callback(std::size_t i) const {
     return process(i).work.has_value();
 }
 
+std::uint8_t Model::limit_of(std::size_t i) const {
+    return static_cast<std::uint8_t>(process(i).config.limit / kTick);
+}
+
+// The driver of 0.4.0 doesn't notice that.
+bool Model::is_overdue(std::size_t i) const {
+    const Machine& m = w_.machines[i];
+    return m.pause == Pause::Callback && m.callback_ticks >= limit_of(i) &&
+           !has_bit(setup_.released, i);
+}
+
 bool Model::has_open_fault() const {
     return w_.isolated != 0 || w_.requester != 0 ||
            std::any_of(w_.machines.begin(), w_.machines.end(), [](const Machine& m) {
@@ -88,14 +100,15 @@ Shown Model::shown_to(std::size_t i, std::size_t peer) const {
 Input Model::input(std::size_t i, Call call) const {
     const Machine& m = w_.machines[i];
     Input in{.state = m.state, .call = call};
-    if (call == Call::Advance || call >= Call::AdmitOwner) {
+    const bool has_view = call == Call::Advance || call == Call::WorkOverdue;
+    if (has_view || call >= Call::AdmitOwner) {
         in.view = m.view;
         in.contact = m.agent == Agent::Down ? Contact::AgentDied : Contact::Current;
         in.returns = m.returns;
         in.epoch = m.epoch;
         in.is_renamed = m.is_renamed;
     }
-    if (call == Call::Advance) {
+    if (has_view) {
         in.is_cut_off = w_.isolated == i + 1 && w_.isolated_ticks >= kDetected;
         in.is_holding = w_.requester == i + 1;
     }
@@ -116,31 +129,58 @@ World Model::initial() {
     return w_;
 }
 
+// README.md says why these differences don't matter.
+World Model::canonical(World world) const {
+    if (!setup_.is_reduced || setup_.delays_each_report || setup_.released != 0 ||
+        world.events_left > 0 || world.isolated != 0) {
+        return world;
+    }
+    for (Machine& m : world.machines) {
+        std::transform(m.view.begin(), m.view.end(), m.view.begin(), place_on_ring);
+        if (m.state != 0 && m.pause == Pause::None && m.agent != Agent::Down &&
+            processes[m.state].outputs.returns == m.returns) {
+            m.state = processes[m.state].class_before_look;
+        }
+    }
+    return world;
+}
+
 // Time passes only when no process has anything to do: reports and healthy callbacks are far
 // quicker than any timeout.
 std::vector<Model::Successor> Model::successors(const World& world) {
     std::vector<Successor> next;
+    next.reserve(2 * kMachines);
+    const World before = canonical(world);
     const auto add = [&](Action action) {
-        w_ = world;
         violation_ = nullptr;
         perform(action);
+        if (violation_ == nullptr && canonical(w_) == before) {
+            return;
+        }
         serve();
         normalize();
-        if (violation_ != nullptr || !(w_ == world)) {
+        if (violation_ != nullptr || canonical(w_) != before) {
             next.push_back({action, w_, violation_});
         }
     };
     w_ = world;
-    for (const Action action : steps()) {
+    const std::vector<Action> possible_steps = steps();
+    for (const Action action : possible_steps) {
         if (next.empty() || !setup_.is_ordered) {
+            w_ = world;
             add(action);
         }
     }
     if (next.empty() && world.request_ticks < kRequestMax) {
+        w_ = world;
+        for (const Action action : possible_steps) {  // They change only what canonical() drops.
+            perform(action);
+        }
         add({Act::Wait});
     }
     w_ = world;
     for (const Action action : faults_and_repairs()) {
+        w_ = world;
         add(action);
     }
     w_ = world;
@@ -191,7 +231,7 @@ std::vector<Action> Model::faults_and_repairs() {
         offer(Act::Stall, is_well);
         offer(Act::Freeze, is_well);
         offer(Act::HangCallback, is_well && process(i).work);
-        offer(Act::KillAgent, is_well);
+        offer(Act::KillAgent, is_well || (m.pause == Pause::Callback && m.agent == Agent::Up));
         offer(Act::StopAgent, is_well && m.phase == Phase::Serving);
         offer(Act::Isolate, is_well && w_.isolated == 0 && processes_count > 1);
         offer(Act::SlowRequest, is_well && w_.requester == 0 && w_.events_left > 0 &&
@@ -245,7 +285,7 @@ void Model::perform(Action action) {
         w_.request_fingerprint = 0;
     } else if (action.act == Act::Look) {
         hear(i, action.news);
-        if (m.pause == Pause::None && !can_end_callback(i)) {
+        if (m.pause == Pause::None ? !can_end_callback(i) : is_overdue(i)) {
             advance(i);
         }
     } else if (action.act == Act::EndCallback) {
@@ -289,6 +329,9 @@ void Model::cause(Action action) {
         w_.request_replicas = admitted.replicas[0];
         w_.request_fingerprint = admitted.fingerprints[0];
     } else {
+        if (act == Act::HangCallback && m.callback_ticks > 0) {
+            mark_absent(i);  // Its failures have used up some of the peers' timeout.
+        }
         m.callback_ticks = 0;
         m.pause = act == Act::Stall    ? Pause::Process
                   : act == Act::Freeze ? Pause::Machine
@@ -348,13 +391,17 @@ void Model::hear(std::size_t i, Mask news) {
 
 void Model::advance(std::size_t i) {
     Machine& m = w_.machines[i];
-    m.state = processes.step(input(i, Call::Advance));
+    const bool had_given_up = process(i).has_given_up;
+    m.state = processes.step(input(i, is_overdue(i) ? Call::WorkOverdue : Call::Advance));
     const ProcessState& p = process(i);
+    if (p.has_given_up && !had_given_up) {
+        check_stuck_loss(i);
+    }
     require(w_.requester != i + 1 || !has_bit(p.work_keys, 0), "a callback gets a held key");
     for (std::size_t peer = 0; peer < kMachines; ++peer) {
         const Machine& other = w_.machines[peer];
         if (has_bit(p.blamed, peer) && other.pause != Pause::None) {
-            mark_absent(peer);
+            other.pause == Pause::Callback ? check_stuck_loss(peer) : mark_absent(peer);
         }
         require(!has_bit(p.blamed, peer) || other.is_absent || other.state == 0 ||
                     w_.has_split_brain || setup_.released != 0,
@@ -382,7 +429,8 @@ void Model::drive(std::size_t i) {
         m.is_absent = false;
     }
     if (m.phase == Phase::Joining &&
-        (is_late || (process(i).owners != 0 ? out.is_settled : m.phase_ticks > 0))) {
+        (m.phase_ticks >= kJoinMax ||
+         (process(i).owners != 0 ? out.is_settled : m.phase_ticks > 0))) {
         m.phase = Phase::Serving;
         m.phase_ticks = 0;
     } else if (m.agent == Agent::Leaving && (is_late || out.has_handed_off)) {
@@ -444,7 +492,10 @@ void Model::wait() {
             signs[3 * i] = published(i);
             signs[3 * i + 1] =
                 m.state != 0 && m.pause == Pause::None && can_end_callback(i) ? 1 : 0;
-            signs[3 * i + 2] = m.pause_ticks >= kLimit ? 2 : m.pause_ticks >= kDetected ? 1 : 0;
+            signs[3 * i + 2] = m.callback_ticks + 1 >= kAwaitedMax ? 3
+                               : m.pause_ticks >= kLimit           ? 2
+                               : m.pause_ticks >= kDetected        ? 1
+                                                                   : 0;
         }
         signs.back() = (w_.isolated_ticks >= kDetected ? 1U : 0U) +
                        (w_.request_ticks >= kRequestMax ? 2U : 0U);
@@ -472,7 +523,7 @@ void Model::wait() {
             mark_absent(w_.requester - 1U);
         }
         for (std::size_t i = 0; i < kMachines; ++i) {
-            if (runs(i) && w_.machines[i].pause == Pause::None) {
+            if (runs(i) && (w_.machines[i].pause == Pause::None || is_overdue(i))) {
                 advance(i);
             }
         }
@@ -501,15 +552,15 @@ void Model::tick(std::size_t i) {
         count_up(m.pause_ticks, kLimit);
     }
     if (m.phase != Phase::Serving || m.agent == Agent::Leaving) {
-        count_up(m.phase_ticks, kLimit);
+        count_up(m.phase_ticks, m.phase == Phase::Joining ? kJoinMax : kLimit);
     }
-    const auto limit = static_cast<std::uint8_t>(process(i).config.limit / kTick);
-    if (process(i).work && runs(i) && m.callback_ticks < limit) {
-        if (++m.callback_ticks == limit && m.pause == Pause::Callback) {
-            m.state = processes.step(input(i, Call::WorkOverdue));
-        }
+    const bool is_watched = m.pause == Pause::Callback && !has_bit(setup_.released, i);
+    if (process(i).work && runs(i)) {
+        count_up(m.callback_ticks,
+                 is_watched && !process(i).has_given_up ? kAwaitedMax : limit_of(i));
     }
-    if (m.callback_ticks >= kLimit || (m.pause >= Pause::Process && m.pause_ticks >= kDetected)) {
+    if ((m.callback_ticks >= kLimit && !is_watched) ||
+        (m.pause >= Pause::Process && m.pause_ticks >= kDetected)) {
         mark_absent(i);
     }
 }

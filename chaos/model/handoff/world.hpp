@@ -12,7 +12,8 @@
 
 namespace memberd::handoff::model {
 
-constexpr std::uint8_t kLimit = 5;  // the default, in ticks
+constexpr std::uint8_t kLimit = 5;                // the default, in ticks
+constexpr std::uint8_t kAwaitedMax = 3 * kLimit;  // how long the peers wait for a stuck callback
 
 enum class Program : std::uint8_t {
     WriteBehind,   // a database, and `give` flushes
@@ -33,6 +34,7 @@ struct Setup {
     bool tracks_events = false;
     // The processes take their steps in one fixed order. Events still come at any point.
     bool is_ordered = false;
+    bool is_reduced = true;  // see Model::canonical()
     // If not empty, only these events come, in this order: each as Action::text() has it.
     std::vector<std::string> script = {};
 };
@@ -145,6 +147,9 @@ class Model {
 
     std::vector<Successor> successors(const World& world);
 
+    // Equal for two worlds that have the same future. Only for comparison.
+    [[nodiscard]] World canonical(World world) const;
+
     // For a counterexample.
     [[nodiscard]] std::string describe(const World& world) const;
 
@@ -157,6 +162,8 @@ class Model {
     [[nodiscard]] bool runs(std::size_t i) const;
     [[nodiscard]] bool can_reach(std::size_t from, std::size_t to) const;
     [[nodiscard]] bool can_end_callback(std::size_t i) const;
+    [[nodiscard]] std::uint8_t limit_of(std::size_t i) const;
+    [[nodiscard]] bool is_overdue(std::size_t i) const;
     [[nodiscard]] bool is_allowed(Action event) const;
     [[nodiscard]] bool has_open_fault() const;
     [[nodiscard]] Shown published(std::size_t i) const;
@@ -172,6 +179,7 @@ class Model {
     void end(std::size_t i);
     void hear(std::size_t i, Mask news);
     void advance(std::size_t i);
+    void check_stuck_loss(std::size_t i);
     void drive(std::size_t i);
     void end_callback(std::size_t i);
     void wait();
@@ -182,6 +190,7 @@ class Model {
     bool write(std::size_t i, std::size_t key, Mask replicas, std::uint32_t fingerprint);
     Mask serve();
     void check_at_rest(Mask served);
+    void normalize(std::size_t key);
     void normalize();
     void require(bool holds, const char* violation);
 

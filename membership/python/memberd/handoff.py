@@ -1,6 +1,6 @@
 """The handoff protocol of one instance of Cluster.keep(): which keys it may serve, and which callback is due.
 
-Has no thread, clock or connection. This is handoff.cpp and history.cpp of membership/handoff, function by function. The comments there
+Has no thread, clock or connection. This is the class Handoff of membership/handoff, function by function. The comments there
 give the reasons, and the README there has the invariants. Change the C++ first: the model checker runs it, and a test replays its calls here.
 """
 
@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import math
 
-from .handoff_ranges import HASH_MAX, Keys, MovingKeys, MovingRange, ReplicaSet, RingEpoch, fingerprint_of, replica_names, short_hash
-from .handoff_state import (ANSWER_TIMEOUT_S, COPIES_DIGIT_MAX, DRAIN_GRACE_S, LIMIT_MAX_S, OWN_LIMIT_MIN_S, PARTITION_TIMEOUT_S, REJOIN_TIMEOUT_S,
-                            STALL_MIN_S, State, Step, WireState, decode, encode, pins_for, range_of_pin, sequence_in, session_id)
-from .handoff_types import Absence, AgentLink, Config, Contact, Kind, Notice, Peer, ServiceView, Work
+from .handoff_ranges import HASH_MAX, Keys, MovingKeys, MovingRange, ReplicaSet, RingEpoch, replica_names, short_hash
+from .handoff_state import (ANSWER_TIMEOUT_S, COPIES_DIGIT_MAX, DRAIN_GRACE_S, LIMIT_MARGIN_S, LIMIT_MAX_S, OWN_LIMIT_MIN_S, PARTITION_TIMEOUT_S,
+                            REJOIN_TIMEOUT_S, STALL_MIN_S, State, Step, WireState, decode, encode, pins_for, range_of_pin, session_id)
+from .handoff_types import Absence, AgentLink, Config, Contact, Kind, Notice, Peer, ServiceView, Stuck, Work, is_due, is_token_of
 from .ring import Instance, Ring
 
 VERSIONS_REMEMBERED = 100
@@ -19,29 +19,12 @@ ROUNDS_SKIPPED = 32  # An instance that is out of sight may have flushed the sam
 NO_RING = RingEpoch(Ring([]), {}, 1)
 
 
-def is_due(kind: Kind, one: MovingRange) -> bool:
-    if one.is_pinned or one.is_outgoing != (kind in (Kind.GIVE, Kind.FORGET)):
-        return False
-    if kind == Kind.GIVE:
-        return one.has and not one.is_flushed
-    if kind == Kind.RETAKE:
-        return one.has and (one.is_flushed or one.must_refetch)
-    return kind == Kind.FORGET or not one.has
-
-
-def is_token_of(replicas: ReplicaSet, token: int) -> bool:
-    """A program on an agent that predates handoff sees no session ids, and so has other fingerprints."""
-    if sequence_in(token, fingerprint_of(replicas)) is not None if len(replicas) > 1 else token == fingerprint_of(replicas):
-        return True
-    return token == fingerprint_of(tuple((name, 0) for name, _ in replicas))
-
-
 class Handoff:
     """Call advance() after each change and twice a second, publish wire_state(), run the callback that is due, and call on_work_done()."""
 
     def __init__(self, config: Config, random: int) -> None:
         self.config, self.name = config, ""
-        self.is_stuck, self.refused_by = False, ""  # While one of these holds, the instance must have the weight 0.
+        self.stuck, self.refused_by = Stuck.NO, ""  # While one of these holds, the instance must have the weight 0.
         self._limit = min(config.limit, LIMIT_MAX_S)  # doubles after each overdue callback, until the keys have arrived
         self._link = AgentLink()  # as of the latest usable view
         self._advanced_at: float | None = None
@@ -61,7 +44,7 @@ class Handoff:
         self._absence: Absence | None = None
         self._first_round = self._round = self._version = self._agreed = self._support = 0
         self._step = self._passed = Step.DRAINING  # of this instance; and of all peers, unless they are late
-        self._was_settled = self._is_round_agreed = self._is_ring_agreed = False
+        self._was_settled = self._is_round_agreed = self._is_ring_agreed = self._has_had_keys = False
         self._ring_changed_at = self._waiting_since = self._progress_at = self._cut_off_at = -math.inf
         self._own_pins: tuple[str, ...] = ()
         self._round_pins: tuple[str, ...] = ()
@@ -72,14 +55,16 @@ class Handoff:
         """`held` has the hash of each key that a request holds. Returns the callback that is due; it gets no held key."""
         self._work_ranges = []
         self._detect_absence(now, view.link)
+        self.stuck = Stuck.NO
+        return self._next_work(now, view, held)
+
+    def _next_work(self, now: float, view: ServiceView, held: list[int]) -> Work | None:
         if view.link.contact != Contact.CURRENT:
             return self._flush_alone(now, held)
         if not self._is_view_usable(now, view):
             return None
         was_unwatched = not self.is_coordinated() and view.link.returns != self._link.returns
         self._link, self._returned_at = view.link, None
-        if self.is_stuck:  # Without a longer limit, a slow take() would never succeed.
-            self.is_stuck, self._limit = False, min(2 * self.own_limit(), LIMIT_MAX_S)
         self._follow_view(now, view)
         if was_unwatched or self._has_lost_witnesses() or self._is_superseded(now):
             self._discard_all()
@@ -105,18 +90,32 @@ class Handoff:
         """The callback from the latest advance() has succeeded. After a failure, just advance again."""
         for one in self._work_ranges:
             if self._work_kind == Kind.GIVE:  # New owners fetch in take(). A program without one reloads a key that comes back.
-                one.is_flushed, one.has = True, self.config.has_take
+                one.is_flushed, one.has = True, one.has and self.config.has_take
             elif self._work_kind != Kind.FORGET:
                 one.is_fetched, one.has, one.is_flushed, one.must_refetch = one.is_fetched or not one.has, True, False, False
+                self._has_had_keys = True
         if self._work_kind == Kind.FORGET:
             evicted = {one.last for one in self._work_ranges}
             self.moving = MovingKeys(one for one in self.moving.ranges if one.last not in evicted)
         self._work_ranges = []
 
-    def on_work_overdue(self) -> None:
-        """The callback from the latest advance() has been running for own_limit()."""
-        self.is_stuck = True
-        self._begin_absence().is_long = True
+    def on_work_overdue(self, now: float, view: ServiceView, held: list[int]) -> None:
+        """Once a callback has been running for own_limit(), call this instead of advance() until the callback returns."""
+        if not self.stuck:
+            may_have_only_copy = self.config.copies == 1 and self._has_had_keys and (self.config.has_give or self.config.has_take)
+            self._renew_limit(now, view.link) if may_have_only_copy else self._give_up()
+            self._limit = min(2 * self.own_limit(), LIMIT_MAX_S)  # Without a longer limit, a slow take() would never succeed.
+        elif self.stuck == Stuck.AWAITED and len(view.states) <= 1:
+            self._renew_limit(now, view.link)  # It has no peer, so it keeps none waiting.
+        elif self.stuck == Stuck.AWAITED and now >= (self._advanced_at or now) + self.own_limit():
+            self._renew_limit(now, view.link)
+            self._abandon_work() if self.config.has_take else self._give_up()
+        if self.stuck == Stuck.FETCHABLE:
+            self._detect_absence(now, view.link)
+            self._next_work(now, view, held)
+            self._work_ranges = []
+            if self.ring.owners and now >= self._ring_changed_at + self.own_limit() and any(one.has for one in self.moving.ranges):
+                self._give_up()  # The callback may keep the program from answering.
 
     def admit(self, now: float, latest: Ring, link: AgentLink, key_hash: int, token: int | None) -> ReplicaSet | None:
         """Returns the key's replica set; an empty one if the key is elsewhere; None if the request must wait."""
@@ -142,11 +141,12 @@ class Handoff:
         return bool(others) and self.is_coordinated() and all(peer and peer.state.copies for peer in others)
 
     def wire_state(self) -> WireState:
-        """The peers needn't wait for a stuck instance, so it publishes the limit 0."""
-        limit, copies = 0 if self.is_stuck else self._limit, min(self.config.copies, COPIES_DIGIT_MAX)
+        """An instance that has given up publishes the limit 0, so the peers find it late at once."""
+        limit, copies = 0 if self.stuck == Stuck.ABSENT else self.own_limit() + LIMIT_MARGIN_S, min(self.config.copies, COPIES_DIGIT_MAX)
         if not self.is_coordinated():
             return encode(State(self._session, limit=limit, copies=copies))
-        return encode(State(self._session, self._version, self._round, self._step, self._agreed, self._support, limit, copies, self._own_pins))
+        step = Step.DRAINING if self.stuck in (Stuck.AWAITED, Stuck.ABSENT) else self._step
+        return encode(State(self._session, self._version, self._round, step, self._agreed, self._support, limit, copies, self._own_pins))
 
     def take_notices(self) -> list[tuple[Notice, str]]:
         notices, self._notices = self._notices, []
@@ -161,7 +161,8 @@ class Handoff:
 
     def is_current(self, now: float, link: AgentLink) -> bool:
         """False if another instance may have taken keys, and this process doesn't know that yet."""
-        return not self._absence and link == self._link and self._advanced_at is not None and now < self._advanced_at + self._stall_timeout()
+        has_run_lately = self._advanced_at is not None and now < self._advanced_at + self._stall_timeout()
+        return has_run_lately and not self._absence and not self.stuck and link == self._link
 
     def has_handed_off(self) -> bool:
         """True if this instance owns no key, and no peer needs anything from it. It may then end."""
@@ -273,7 +274,7 @@ class Handoff:
         return self._begin_work(Kind.GIVE, held) if self.config.has_give else None
 
     def _run_round(self, now: float, held: list[int]) -> Work | None:
-        if self._step == Step.DRAINING and self.config.has_give and self._is_any_due(Kind.GIVE):
+        if self._step == Step.DRAINING and self.config.has_give and not self.stuck and self._is_any_due(Kind.GIVE):
             return self._begin_work(Kind.GIVE, held)
         self._remember_flushed(self._version)
         needs_take = self._is_any_due(Kind.TAKE) or self._is_any_due(Kind.RETAKE)
@@ -307,7 +308,7 @@ class Handoff:
         self._reach(now, (Step.CONFIRMED if must_confirm else Step.FETCHED) if must_evict else Step.EVICTED)
         if must_confirm and not self._pass_barrier(now, Step.CONFIRMED):
             return None
-        if work := self._begin_work(Kind.FORGET, held):
+        if (work := self._begin_work(Kind.FORGET, held)) and not self.stuck:
             return work
         self._reach(now, Step.EVICTED)
         if self._pass_barrier(now, Step.EVICTED):
@@ -374,13 +375,36 @@ class Handoff:
             return True
         if now < max(self._waiting_since, peer.changed_at) + (ANSWER_TIMEOUT_S if peer.state.is_idle else peer.state.limit):
             return False
+        is_fetched = peer.state.version == self._version and peer.state.step == Step.FETCHED
+        may_await_fetch = is_fetched and any(one.is_late for one in self._peers.values())
         peer.is_late = True
-        if self.moving.ranges:
+        if self.moving.ranges and not may_await_fetch:
             self._notices.append((Notice.PEER_TIMED_OUT, name))
         return True
 
     def _are_all_extended(self) -> bool:
         return all(peer.state.copies for peer in self._peers.values())
+
+    # A callback beyond the limit: stuck.cpp.
+
+    def _renew_limit(self, now: float, link: AgentLink) -> None:
+        """The published state changes next. If it does so within the margin, no peer has gone on, and the time in the callback was no absence."""
+        deadline = min((self._advanced_at or now) + self._stall_timeout(), self._progress_at + self.own_limit())
+        if link == self._link and now < deadline + LIMIT_MARGIN_S / 2:
+            self._advanced_at = self._progress_at = now
+        self.stuck = Stuck.AWAITED
+        self._detect_absence(now, link)
+
+    def _abandon_work(self) -> None:
+        self.stuck = Stuck.FETCHABLE
+        for one in self._work_ranges:
+            one.must_refetch = True
+        if self.config.has_give:
+            self._notices.append((Notice.SKIPPED_FLUSH, ""))
+
+    def _give_up(self) -> None:
+        self.stuck = Stuck.ABSENT
+        self._begin_absence().is_long = True
 
     # Whose state counts: history.cpp.
 
@@ -398,10 +422,12 @@ class Handoff:
             absence.may_flush_alone = (absence.may_flush_alone or is_alone) and may_flush
         if self._absence:
             self._absence.may_be_declared_dead |= has_returned
-        may_be_left_out = now >= self._progress_at + self.own_limit() or (self._absence and has_returned)
+        may_be_left_out = now >= self._progress_at + self.own_limit() or (self._absence and has_returned) or self.stuck == Stuck.ABSENT
         if may_be_left_out and self.ring.owners and self._peers and (self.config.copies == 1 or self._are_all_extended()):
             self._progress_at = now
             self._drop_outgoing()
+            if self.stuck == Stuck.AWAITED:
+                self._remember_flushed(self._version)
             for one in self.moving.ranges:
                 one.must_refetch |= one.is_fetched and self.config.copies > 1
 
@@ -415,7 +441,7 @@ class Handoff:
         return self._absence
 
     def _stall_timeout(self) -> float:
-        return STALL_MIN_S if self._step == Step.EVICTED and not self._own_pins else self.own_limit()
+        return STALL_MIN_S if self._step == Step.EVICTED and not self._own_pins and self.stuck != Stuck.AWAITED else self.own_limit()
 
     def _is_view_usable(self, now: float, view: ServiceView) -> bool:
         earlier, self.name = self.name, view.name

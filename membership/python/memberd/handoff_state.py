@@ -15,6 +15,7 @@ DEFAULT_LIMIT_S = 10.0  # how long the peers wait for a busy instance
 ANSWER_TIMEOUT_S = 3  # how long they wait for an idle instance to answer a new round
 STALL_MIN_S = ANSWER_TIMEOUT_S - 0.5  # An idle instance that hasn't run for so long may have missed that timeout.
 OWN_LIMIT_MIN_S = 1  # An instance never finds itself late sooner: it only looks twice a second.
+LIMIT_MARGIN_S = 2  # The peers wait this much longer than an instance's limit, so that it can tell them of a stuck callback.
 LIMIT_MAX_S = 4_294_967.1  # 49 days: the longest limit that a report can carry
 DRAIN_GRACE_S = 0.2  # how long the old owner waits for requests before it hands off the other keys without theirs
 REJOIN_TIMEOUT_S = 5  # how long an agent that has returned may need to find the other members

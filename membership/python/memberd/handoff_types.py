@@ -6,8 +6,8 @@ import dataclasses
 import enum
 from typing import NamedTuple
 
-from .handoff_ranges import Keys, RingEpoch
-from .handoff_state import State, WireState
+from .handoff_ranges import Keys, MovingRange, ReplicaSet, RingEpoch, fingerprint_of
+from .handoff_state import State, WireState, sequence_in
 
 
 class Config(NamedTuple):
@@ -50,6 +50,15 @@ class Work(NamedTuple):
     keys: Keys
 
 
+class Stuck(enum.IntEnum):
+    """The stages of an instance whose callback is beyond the limit."""
+
+    NO = 0
+    AWAITED = 1  # The peers wait for the callback.
+    FETCHABLE = 2  # It takes part in rounds without callbacks, so that new owners can fetch.
+    ABSENT = 3  # The peers go on without it.
+
+
 class Notice(enum.Enum):
     """A possible loss of data, for the log."""
 
@@ -57,6 +66,7 @@ class Notice(enum.Enum):
     DROPPED_OUTGOING = "{name} was late: of the keys that left, what it hadn't written is lost"
     ABANDONED_HELD_KEY = "{name} has held a moving key beyond its limit: that key's unsaved changes are lost"
     PEER_TIMED_OUT = "{name} no longer waits for {peer}: its latest changes may be lost"
+    SKIPPED_FLUSH = "{name} hands off its keys without give(), because a callback is stuck: what the new owners can't fetch is lost"
 
 
 @dataclasses.dataclass
@@ -76,3 +86,20 @@ class Absence:
     may_be_declared_dead: bool = False
     has_asked_peers: bool = False
     may_flush_alone: bool = False
+
+
+def is_due(kind: Kind, one: MovingRange) -> bool:
+    if one.is_pinned or one.is_outgoing != (kind in (Kind.GIVE, Kind.FORGET)):
+        return False
+    if kind == Kind.GIVE:
+        return one.has and not one.is_flushed
+    if kind == Kind.RETAKE:
+        return one.has and (one.is_flushed or one.must_refetch)
+    return kind == Kind.FORGET or not one.has
+
+
+def is_token_of(replicas: ReplicaSet, token: int) -> bool:
+    """A program on an agent that predates handoff sees no session ids, and so has other fingerprints."""
+    if sequence_in(token, fingerprint_of(replicas)) is not None if len(replicas) > 1 else token == fingerprint_of(replicas):
+        return True
+    return token == fingerprint_of(tuple((name, 0) for name, _ in replicas))

@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 from .follower import Follower
 from .handoff import Handoff
 from .handoff_ranges import Keys, ReplicaSet, RingEpoch, fingerprint_of
-from .handoff_state import PINS_TAG, STALL_MIN_S, Report, Verdict, WriteOrder, has_room_for_pins, sequence_in
+from .handoff_state import LIMIT_MARGIN_S, PINS_TAG, STALL_MIN_S, Report, Verdict, WriteOrder, has_room_for_pins, sequence_in
 from .handoff_types import AgentLink, Config, Contact, Kind, ServiceView, Work
 from .key_locks import Alarm, KeyLocks, Request, ThreadAlarm
 from .ports import has_closed, port_rivals, shared_port_text
@@ -34,6 +34,7 @@ STOOD_STILL_S = STALL_MIN_S - TURN_S  # After a stall, the process first reads w
 HEAR_S = 0.2
 ALONE_S = 1  # An agent that has just started may not know the other members.
 PAUSE_S = 1  # before a function that has failed is called again
+FAILURES_TOLERATED = 1  # After more failures in a row, the instance is unhealthy.
 WEIGHT_MAX = 100
 SLEEP_MAX_S = 3600  # A lock can't wait for math.inf.
 CALLBACKS = {Kind.GIVE: ["give"], Kind.TAKE: ["forget", "take"], Kind.RETAKE: ["take"], Kind.FORGET: ["forget"]}
@@ -148,7 +149,7 @@ class Keeping(Registration):
         self._handoff = Handoff(Config(copies, limit, calls["give"] is not None, calls["take"] is not None), random.SystemRandom().getrandbits(32))
         self._write_order = WriteOrder()
         self._callback_name = ""  # of the latest one
-        self._retry_at = 0.0
+        self._retry_at, self._failure_count = 0.0, 0
         self._ring: RingEpoch | None = None
         self._thread: threading.Thread | None = None
         self._begun_at = time.monotonic()
@@ -310,6 +311,7 @@ class Keeping(Registration):
             except BaseException:  # A callback has failed, perhaps with gevent.Timeout or SystemExit. The new owners wait for it.
                 log.exception("%s calls this function again", self.name)
                 is_busy, self._retry_at = False, time.monotonic() + PAUSE_S
+                self._failure_count += 1
 
     def _log_shared_port(self) -> None:
         text = self._shared_port()
@@ -332,9 +334,8 @@ class Keeping(Registration):
         view = self._poll()
         with self._changed:
             work = self._handoff.advance(time.monotonic(), view, list(self._locks.held_keys()))
-            notices = self._handoff.take_notices()
-        for notice, peer in notices:
-            log.warning("%s", notice.value.format(name=self.name, peer=peer))
+        if not work:
+            self._failure_count = 0
         self._publish()
         if time.monotonic() < self._retry_at:
             work = None
@@ -351,9 +352,11 @@ class Keeping(Registration):
 
         def watch() -> None:
             """The thread of the callbacks can't notice that one of them hangs."""
-            if not returned.wait(self._handoff.own_limit()):
+            wait = self._handoff.own_limit()
+            while not (returned.wait(wait) or self.has_ended or self._follower.is_closing or self._is_inherited()):
+                view, wait = self._poll(), BUSY_TURN_S
                 with self._changed:
-                    self._handoff.on_work_overdue()
+                    self._handoff.on_work_overdue(time.monotonic(), view, list(self._locks.held_keys()))
                 self._publish()
 
         try:
@@ -369,18 +372,27 @@ class Keeping(Registration):
                 watchdog.join()
         with self._changed:
             self._handoff.on_work_done()
+        self._failure_count = 0
+        if self._handoff.stuck:  # Until its weight is back, all keys seem to be leaving.
+            self._retry_at = time.monotonic() + HEAR_S
 
     def _publish(self) -> None:
         """The status screen puts the machine's name before the colon of the obstacle."""
         with self._changed:
-            wire, obstacle = self._handoff.wire_state(), ""
-            if self._handoff.is_stuck:
+            wire, notices, obstacle = self._handoff.wire_state(), self._handoff.take_notices(), ""
+            is_off_ring = bool(self._handoff.stuck or self._handoff.refused_by)
+            if self._handoff.stuck:
                 obstacle = f"its handoff is stuck: {self._callback_name}() of {self.name} has not returned within its limit"
             elif self._handoff.refused_by:
                 obstacle = f"its copies differ: {self.name} has {self._copies}, unlike {self._handoff.refused_by}"
-        if obstacle and obstacle != self.options.get("obstacle"):
+            elif self._failure_count > FAILURES_TOLERATED:
+                obstacle = f"its handoff is stuck: {self._callback_name}() of {self.name} keeps failing"
+        for notice, peer in notices:
+            log.warning("%s", notice.value.format(name=self.name, peer=peer))
+        if is_off_ring and obstacle != self.options.get("obstacle"):
             log.warning("%s is off the ring, because %s", self.name, obstacle)
-        options = {"keys": wire.report._asdict(), "library_tags": {PINS_TAG: wire.pins_tag} if wire.pins_tag else None, "obstacle": obstacle or None}
+        options = {"keys": wire.report._asdict(), "library_tags": {PINS_TAG: wire.pins_tag} if wire.pins_tag else None, "obstacle": obstacle or None,
+                   "is_off_ring": is_off_ring or None}
         if any(self.options.get(name) != value for name, value in options.items()):
             self._registrar.set_options(self, **options)
 
@@ -390,11 +402,11 @@ class Keeping(Registration):
             return
         age = time.monotonic() - self._begun_at
         if not (self._ring and self._ring.owners):
-            is_due = age > ALONE_S and self._follower.problem.kind != "alone"
+            is_due = (age > ALONE_S and self._follower.problem.kind != "alone") or age > self._limit
         else:
             mine = self._service.ring().instances.get(self.name)
-            is_due = self._handoff.is_settled() and mine is not None and not mine.is_starting
-        if is_due or age > self._limit:
+            is_due = self._handoff.is_settled() and ((mine is not None and not mine.is_starting) or age > self._limit)
+        if is_due or age > self._limit + 2 * LIMIT_MARGIN_S:  # It first finds a hanging peer late.
             self._registrar.set_options(self, weight=self._weight)
             self._weight = None
 

@@ -119,14 +119,16 @@ class Registration:
         return self.told == self.options
 
     def _offer(self) -> dict[str, Any]:
-        """The options for the agent. keep() may add `library_tags`, and an `obstacle` that makes the instance unhealthy with the weight 0."""
+        """The options for the agent. keep() may add `library_tags`, an `obstacle` that makes the instance unhealthy, and `is_off_ring`."""
         offer = dict(self.options)
         if self._addresses:
             offer["addresses"] = self._addresses
         if tags := offer.pop("library_tags", None):
             offer["tags"] = {**(offer.get("tags") or {}), **tags}
         if obstacle := offer.pop("obstacle", None):
-            offer.update(weight=0.0, state="unhealthy", reason=obstacle)
+            offer.update(state="unhealthy", reason=obstacle)
+        if offer.pop("is_off_ring", None):
+            offer["weight"] = 0.0
         return offer
 
     @property

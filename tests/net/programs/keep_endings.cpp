@@ -54,6 +54,30 @@ void end_idle() {
     std::this_thread::sleep_for(1200ms);
 }
 
+// As a program that fails at start-up.
+void end_at_once() {
+    auto cluster = memberd::connect();
+    const State state;
+    const auto me = cluster.keep("at-once", 0, {.give = give});
+    wait_until([&] { return me.is_settled(); });
+}
+
+void keep_failing() {
+    std::atomic<bool> fails = true;
+    const auto fetch = [&](const memberd::Keys& /*keys*/) {
+        if (fails) {
+            throw std::runtime_error("no source");
+        }
+    };
+    auto cluster = memberd::connect();
+    const auto me = cluster.keep("failing", 0, {.take = fetch});
+    wait_until([&] { return me.problem().find("take() of") != std::string::npos; });
+    say(cluster.service("failing").owner("key") ? "owner" : "no owner");
+    fails = false;
+    wait_until([&] { return me.problem().empty() && me.hold("key"); });
+    say("recovered");
+}
+
 // A request holds a key of the old owner, and then the old owner's `give` hangs.
 void be_slow_and_stuck() {
     std::atomic<bool> hangs = false;
@@ -228,6 +252,10 @@ int main(int /*count*/, char** arguments) {
         discard_handle();
     } else if (way == "idle") {
         end_idle();
+    } else if (way == "at-once") {
+        end_at_once();
+    } else if (way == "failing") {
+        keep_failing();
     } else if (way == "slow") {
         be_slow_and_stuck();
     } else if (way == "driven") {

@@ -50,6 +50,8 @@ def take(keys):
 
 
 def forget(keys):
+    if any(map(keys.contains, list(values))):
+        pass_gate("forget")
     for key in [key for key in list(values) if keys.contains(key)]:
         del values[key]
 

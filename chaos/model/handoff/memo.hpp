@@ -1,0 +1,66 @@
+// Remembers the results of a function. The search spends most of its time here, so this is one flat
+// array: std::unordered_map costs three cache misses for each lookup.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <cstring>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace memberd::handoff::model {
+
+template <typename Plain>
+std::uint64_t hash_of_bytes(const Plain& plain) {
+    static_assert(std::has_unique_object_representations_v<Plain>);
+    std::array<std::uint64_t, (sizeof(Plain) + 7) / 8> words{};
+    std::memcpy(words.data(), &plain, sizeof plain);
+    std::uint64_t hash = 0;
+    for (const std::uint64_t word : words) {
+        hash = (hash ^ word) * 0xbf58476d1ce4e5b9;
+        hash = (hash ^ (hash >> 32U)) * 0x94d049bb133111eb;
+        hash ^= hash >> 29U;
+    }
+    return hash;
+}
+
+// No argument may equal Key().
+template <typename Key, typename Value>
+class Memo {
+  public:
+    template <typename Function>
+    Value result_of(const Key& key, const Function& function) {
+        auto* slot = &slot_of(key);
+        if (slot->first == key) {
+            return slot->second;
+        }
+        if (2 * ++count_ > slots_.size()) {
+            for (const auto& known : std::exchange(slots_, Slots(2 * slots_.size()))) {
+                if (known.first != Key()) {
+                    slot_of(known.first) = known;
+                }
+            }
+            slot = &slot_of(key);
+        }
+        *slot = {key, function()};
+        return slot->second;
+    }
+
+  private:
+    using Slots = std::vector<std::pair<Key, Value>>;
+
+    std::pair<Key, Value>& slot_of(const Key& key) {
+        std::size_t at = hash_of_bytes(key) & (slots_.size() - 1);
+        while (slots_[at].first != key && slots_[at].first != Key()) {
+            at = (at + 1) & (slots_.size() - 1);
+        }
+        return slots_[at];
+    }
+
+    Slots slots_ = Slots(1024);
+    std::size_t count_ = 0;
+};
+
+}  // namespace memberd::handoff::model
