@@ -5,7 +5,7 @@ enter_node() starts the calling script again as a process of that node, in names
 * Its network has no way out. There is no kube-proxy, so only headless Services have working addresses.
 * It sees only its own processes and control groups. So the kubelet can't touch others.
 * The file system and the kernel's settings are read-only, except for its own folders and the settings of its own network.
-* Its mounts and processes end with it, even if it is killed. The caller then removes its control groups and its folder.
+* Its mounts and processes end with the calling process. That also removes its control groups and its folder, unless it gets SIGKILL.
 """
 import hashlib
 import io
@@ -97,7 +97,8 @@ def enter_node(tools):
         return pathlib.Path(os.environ["HOME"])
     install(tools)
     parents = cgroup_parents()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    for number in signal.SIGTERM, signal.SIGHUP:
+        signal.signal(number, lambda *_: sys.exit("terminated"))
     folder = pathlib.Path(tempfile.mkdtemp(prefix="memberd-kubernetes-", dir="/var/tmp"))
     groups = [parent / folder.name for parent in parents]
     environment = {"PATH": f"{tools}/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": str(folder), "TMPDIR": f"{folder}/tmp", "PYTHONUNBUFFERED": "1",

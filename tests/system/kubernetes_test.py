@@ -125,9 +125,9 @@ class Workload:
         must("memberctl", "keys", "generate", f"{self.name}-keys")
         must("kubectl", "create", "secret", "generic", f"{self.name}-keys", "--from-file", f"{self.name}-keys")
         text = (SOURCES / IMAGE / "kustomization.yaml").read_text().replace("kubernetes-join.yaml", manifest)
-        shutil.copytree(SOURCES / IMAGE, self.name)
-        pathlib.Path(self.name, "kustomization.yaml").write_text(re.sub(r"newName: (\w+)", rf"newName: {REGISTRY}/\1:1", text))
-        must("kubectl", "apply", "--kustomize", self.name)
+        folder = shutil.copytree(SOURCES / IMAGE, pathlib.Path(f"{self.name}-manifests"))
+        (folder / "kustomization.yaml").write_text(re.sub(r"newName: (\w+)", rf"newName: {REGISTRY}/\1:1", text))
+        must("kubectl", "apply", "--kustomize", folder)
 
 
 class Chat(Workload):
