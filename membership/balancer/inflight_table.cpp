@@ -1,9 +1,9 @@
 #include "membership/balancer/inflight_table.hpp"
 
 #include <algorithm>
-#include <cerrno>
 #include <cstdlib>
 #include <fcntl.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::size_t kBlockNumbers = 8;
 constexpr std::size_t kBlockBytes = kBlockNumbers * sizeof(std::uint64_t);
-constexpr std::size_t kFileBlocksMax = 16'384;  // 1 MiB
+constexpr std::size_t kFileBlocksMax = 1024;  // bounds the work of each call
 constexpr unsigned kCountBits = 16;
 constexpr std::uint64_t kCountMax = (std::uint64_t{1} << kCountBits) - 1;
 
@@ -29,9 +29,12 @@ bool set_lock(int file, std::size_t block, short type) {
     return ::fcntl(file, F_OFD_SETLK, &lock) == 0;
 }
 
+// A write beyond RLIMIT_FSIZE would end the program with SIGXFSZ. The limit may change at any time.
 bool write_at(int file, std::size_t offset, const std::uint64_t* numbers, std::size_t bytes) {
-    return ::pwrite(file, numbers, bytes, static_cast<off_t>(offset)) ==
-           static_cast<ssize_t>(bytes);
+    rlimit limit{};
+    return ::getrlimit(RLIMIT_FSIZE, &limit) == 0 && offset + bytes <= limit.rlim_cur &&
+           ::pwrite(file, numbers, bytes, static_cast<off_t>(offset)) ==
+               static_cast<ssize_t>(bytes);
 }
 
 bool clear(int file, std::size_t block) {
@@ -39,16 +42,18 @@ bool clear(int file, std::size_t block) {
     return write_at(file, block * kBlockBytes, kNothing, kBlockBytes);
 }
 
-// Every user may write there. With O_CREAT, Linux refuses files of others in such directories.
+// Every user may create files in /dev/shm, so a file counts only if no other user can open it.
 int open_file(const std::string& path) {
-    constexpr int kFlags = O_RDWR | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK;
-    int file = ::open(path.c_str(), kFlags);
-    if (file < 0 && errno == ENOENT) {
-        file = ::open(path.c_str(), kFlags | O_CREAT | O_EXCL, 0666);
-        if (file < 0) {
-            return ::open(path.c_str(), kFlags);  // Another program was faster.
-        }
-        ::fchmod(file, 0666);  // whatever the umask
+    const int file =
+        ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
+
+    struct stat status {};
+
+    if (file >= 0 &&
+        (::fstat(file, &status) != 0 || !S_ISREG(status.st_mode) || status.st_uid != ::geteuid() ||
+         (status.st_mode & 077U) != 0 || status.st_nlink != 1)) {
+        ::close(file);
+        return -1;
     }
     return file;
 }
@@ -74,23 +79,28 @@ std::uint64_t MachineRequests::id_of(std::string_view instance) const {
     return ring_key_hash(agent_ + "\n" + std::string(instance)) >> kCountBits;
 }
 
+// A program may change its user after it has connected.
+std::string MachineRequests::file_path() const {
+    return path_.empty() ? "/dev/shm/memberd-requests-" + std::to_string(::geteuid()) : path_;
+}
+
 void MachineRequests::open() {
     if (is_opened_ || is_inherited_) {
         return;
     }
     const std::lock_guard lock(mutex_);
     if (!is_opened_) {
-        file_ = open_file(path_);
+        file_ = open_file(file_path());
         is_opened_ = true;
     }
 }
 
 void MachineRequests::open_again() {
-    const std::size_t count = blocks_count_.exchange(0);
-    const int file = open_file(path_);
+    const int file = open_file(file_path());
     if (file < 0) {
         return;
     }
+    const std::size_t count = blocks_count_.exchange(0);
     // Other threads may be writing: they now write to the new file.
     ::dup3(file, file_, O_CLOEXEC);
     ::close(file);
@@ -114,6 +124,8 @@ bool MachineRequests::claim_block() {
     if (!is_full_) {
         blocks_[count] = static_cast<std::uint32_t>(block);
         blocks_count_ = count + 1;
+    } else {
+        set_lock(file, block, F_UNLCK);
     }
     return !is_full_;
 }
@@ -206,7 +218,7 @@ void MachineRequests::tidy() {
         return;
     }
     const std::lock_guard lock(mutex_);
-    const bool is_there = ::stat(path_.c_str(), &there) == 0;
+    const bool is_there = ::stat(file_path().c_str(), &there) == 0;
     if (::fstat(file_, &held) == 0 &&
         (!is_there || held.st_ino != there.st_ino || held.st_dev != there.st_dev)) {
         open_again();

@@ -1,4 +1,4 @@
-// How many requests the programs of this machine have in flight to each instance. So the 12
+// How many requests one user's programs on this machine have in flight to each instance. So the 12
 // worker processes of a web server don't all choose the same one.
 //
 // The numbers are in a file in memory, which LOCAL_API.md section 10 describes. Each program writes
@@ -24,10 +24,9 @@ class MachineRequests {
     // By the id of an instance, and sorted by it.
     using Counts = std::vector<std::pair<std::uint64_t, std::uint64_t>>;
 
-    static constexpr const char* kPath = "/dev/shm/memberd-requests";
-
-    // `agent` is its runtime directory. Programs of other agents have other instances.
-    explicit MachineRequests(const std::string& agent, std::string path = kPath);
+    // `agent` is its runtime directory. Programs of other agents have other instances. Only tests
+    // give a `path`: without one, the file is that of the effective user.
+    explicit MachineRequests(const std::string& agent, std::string path = {});
     MachineRequests(const MachineRequests&) = delete;
     MachineRequests& operator=(const MachineRequests&) = delete;
     ~MachineRequests();
@@ -52,8 +51,9 @@ class MachineRequests {
   private:
     using Numbers = std::vector<std::uint64_t>;
 
-    static constexpr std::size_t kBlocksMax = 512;  // of this program
+    static constexpr std::size_t kBlocksMax = 256;  // of this program
 
+    [[nodiscard]] std::string file_path() const;
     void open();
     // Both with the mutex locked.
     void open_again();

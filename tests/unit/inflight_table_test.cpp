@@ -5,6 +5,8 @@
 #include <filesystem>
 #include <fstream>
 #include <set>
+#include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <gtest/gtest.h>
@@ -128,9 +130,47 @@ TEST_F(SharedRequestCounts, ThousandsOfInstancesAndThreadsGiveBackTheirPlaces) {
             told.push_back(std::make_unique<RequestsTold>(ours, "m" + std::to_string(i)));
             told.back()->tell(count);
         }
-        EXPECT_EQ(others->others().size(), 4096U) << "the rest has no place";
+        EXPECT_EQ(others->others().size(), 2048U) << "the rest has no place";
     }
     EXPECT_TRUE(others->others().empty());
+}
+
+TEST_F(SharedRequestCounts, AFileThatAnotherUserCanWriteIsNeitherReadNorWritten) {
+    std::ofstream(path_) << std::string(64, 'x');
+    ASSERT_EQ(::chmod(path_.c_str(), 0600), 0);
+    ASSERT_EQ(machine()->others().size(), 1U);
+
+    ASSERT_EQ(::chmod(path_.c_str(), 0606), 0);
+    EXPECT_TRUE(machine()->others().empty());
+    EXPECT_EQ(machine()->take_place(), -1);
+
+    if (::chown(path_.c_str(), ::geteuid() + 1, ::getegid()) == 0) {  // Only root can.
+        ASSERT_EQ(::chmod(path_.c_str(), 0600), 0);
+        EXPECT_TRUE(machine()->others().empty());
+    }
+}
+
+TEST_F(SharedRequestCounts, OnlyTheBeginningOfAHugeFileIsRead) {
+    ASSERT_TRUE(machine()->others().empty());
+    std::ofstream(path_) << std::string(std::size_t{1} << 20U, '\1');
+
+    EXPECT_EQ(machine()->others().at(0).second, 0x0101U * 8192U);
+}
+
+TEST_F(SharedRequestCounts, AProgramThatMayWriteNoFileGetsNoSignal) {
+    const auto ours = machine();
+    const int place = ours->take_place();
+    rlimit before{};
+    ASSERT_EQ(::getrlimit(RLIMIT_FSIZE, &before), 0);
+    const rlimit none{0, before.rlim_max};
+
+    ASSERT_EQ(::setrlimit(RLIMIT_FSIZE, &none), 0);
+    ours->write(place, 1, 1);
+    const int second_place = machine()->take_place();
+    ASSERT_EQ(::setrlimit(RLIMIT_FSIZE, &before), 0);
+
+    EXPECT_EQ(second_place, -1);
+    EXPECT_TRUE(numbers().empty());
 }
 
 TEST_F(SharedRequestCounts, WithoutTheFileEachProgramCountsItsOwn) {

@@ -289,6 +289,15 @@ class PythonClient(unittest.TestCase):
             os.unlink(path)
             self.assertFalse(other.is_there())
 
+    def test_request_counts_come_only_from_the_beginning_of_a_private_file(self):
+        with tempfile.TemporaryDirectory() as folder:
+            path = pathlib.Path(folder, "requests")
+            path.write_bytes(struct.pack("=Q", 7 << 16 | 1) * 2**17)
+            path.chmod(0o600)
+            self.assertEqual(MachineRequests("/nowhere/agent", str(path)).others(), {7: 8192})
+            path.chmod(0o606)
+            self.assertEqual(MachineRequests("/nowhere/agent", str(path)).others(), {})
+
     def test_an_instance_whose_requests_fail_rests_but_never_more_than_half_do(self):
         web, now = service(*map(instance, "abcd")), time.monotonic()
 

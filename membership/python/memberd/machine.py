@@ -1,4 +1,4 @@
-"""How many requests the programs of this machine have in flight to each instance.
+"""How many requests one user's programs on this machine have in flight to each instance.
 
 So the 12 worker processes of a web server don't all choose the same one. The numbers are in a file in memory, which LOCAL_API.md
 section 10 describes. Each program writes its own, and reads those of others. If the file can't be used, each knows only its own requests.
@@ -11,22 +11,25 @@ import collections
 import contextlib
 import fcntl
 import os
+import resource
+import stat
 import struct
 import threading
 from typing import Any
 
 from .ring import key_hash
 
-PATH = "/dev/shm/memberd-requests"
-BLOCK_NUMBERS, BLOCK_BYTES, FILE_BYTES_MAX = 8, 64, 2**20
-BLOCKS_MAX = 512  # of one program
+BLOCK_NUMBERS, BLOCK_BYTES = 8, 64
+FILE_BYTES_MAX = 1024 * BLOCK_BYTES  # bounds the work of each call
+BLOCKS_MAX = 256  # of one program
 COUNT_BITS = 16
 
 
 class MachineRequests:
     """Each request in flight has a place of its own in the file."""
 
-    def __init__(self, agent: str, path: str = PATH) -> None:
+    def __init__(self, agent: str, path: str = "") -> None:
+        """Only tests give a `path`: without one, the file is that of the effective user."""
         self.agent, self.path = os.path.realpath(agent), path
         self.file = -1
         self.is_full = False  # or can't be used
@@ -46,6 +49,10 @@ class MachineRequests:
         file, self.file = self.file, -1
         if file >= 0:
             os.close(file)
+
+    def file_path(self) -> str:
+        """A program may change its user after it has connected."""
+        return self.path or f"/dev/shm/memberd-requests-{os.geteuid()}"
 
     def id_of(self, instance: str) -> int:
         if instance not in self.ids:
@@ -88,7 +95,7 @@ class MachineRequests:
     def is_there(self) -> bool:
         """False if the file was removed."""
         try:
-            return self.file < 0 or os.path.samestat(os.fstat(self.file), os.stat(self.path))
+            return self.file < 0 or os.path.samestat(os.fstat(self.file), os.stat(self.file_path()))
         except OSError:
             return False
 
@@ -115,17 +122,14 @@ class MachineRequests:
             function.argtypes = ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_long
             function.restype = ctypes.c_ssize_t
         self.ctypes, self.libc, self.buffer = ctypes, libc, ctypes.create_string_buffer(BLOCK_BYTES)
-        flags = os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK
-        # Every user may write there. With O_CREAT, Linux refuses files of others in such directories.
         with contextlib.suppress(OSError):
-            self.file = os.open(self.path, flags)
-            return
-        with contextlib.suppress(OSError):
-            self.file = os.open(self.path, flags | os.O_CREAT | os.O_EXCL, 0o666)
-            os.fchmod(self.file, 0o666)  # whatever the umask
-            return
-        with contextlib.suppress(OSError):
-            self.file = os.open(self.path, flags)  # Another program was faster.
+            file = os.open(self.file_path(), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK, 0o600)
+            found = os.fstat(file)
+            # Every user may create files in /dev/shm, so a file counts only if no other user can open it.
+            if stat.S_ISREG(found.st_mode) and found.st_uid == os.geteuid() and not found.st_mode & 0o077 and found.st_nlink == 1:
+                self.file = file
+            else:
+                os.close(file)
 
     def claim_block(self) -> bool:
         with self.claiming:
@@ -134,7 +138,9 @@ class MachineRequests:
             can_have_more = self.file >= 0 and len(self.blocks) < BLOCKS_MAX
             for block in range(next_block, FILE_BYTES_MAX, BLOCK_BYTES) if can_have_more else ():
                 if self.lock(block, fcntl.F_WRLCK):
-                    self.write(block, *[0] * BLOCK_NUMBERS)
+                    if not self.write(block, *[0] * BLOCK_NUMBERS):
+                        self.lock(block, fcntl.F_UNLCK)
+                        break
                     self.blocks.append(block)
                     self.free += range(block, block + BLOCK_BYTES, 8)
                     return True
@@ -149,9 +155,11 @@ class MachineRequests:
             return False
         return True
 
-    def write(self, place: int, *numbers: int) -> None:
+    def write(self, place: int, *numbers: int) -> bool:
         data = struct.pack(f"={len(numbers)}Q", *numbers)
-        self.libc.pwrite(self.file, data, len(data), place)
+        # A write beyond this limit raises SIGXFSZ, which a program that embeds Python may not ignore.
+        limit = resource.getrlimit(resource.RLIMIT_FSIZE)[0]
+        return not 0 <= limit < place + len(data) and self.libc.pwrite(self.file, data, len(data), place) == len(data)
 
     def read(self) -> array.array[int]:
         while True:
@@ -159,4 +167,4 @@ class MachineRequests:
             size = self.libc.pread(self.file, buffer, len(buffer), 0)
             if size < len(buffer) or size >= FILE_BYTES_MAX:
                 return array.array("Q", buffer.raw[: max(0, size) // BLOCK_BYTES * BLOCK_BYTES])
-            self.buffer = self.ctypes.create_string_buffer(2 * size)
+            self.buffer = self.ctypes.create_string_buffer(min(2 * size, FILE_BYTES_MAX))
