@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
+#include <fcntl.h>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
@@ -17,6 +19,7 @@
 #include "membership/os/child.hpp"
 #include "membership/os/own_addresses.hpp"
 #include "membership/os/runtime_dir.hpp"
+#include "membership/os/untrusted_folder.hpp"
 
 namespace memberd::store {
 namespace {
@@ -50,6 +53,36 @@ std::string text_of_file(const std::string& path) {
 ino_t inode_of(const std::string& path) {
     struct stat found = {};
     return stat(path.c_str(), &found) == 0 ? found.st_ino : 0;
+}
+
+// The folder above the store's data belongs to the user memberd, who can replace any name in it at
+// any time. So root opens what it needs once, and then uses descriptor_path() the descriptor.
+Result<OwnedFd> open_store_path(const files::path& top, const std::string& below, int flags) {
+    OwnedFd opened = open_below(top.parent_path(), top.filename().string() + below, flags);
+    if (opened.get() < 0) {
+        const std::string reason = open_error_text(errno);
+        return Error{ErrorCode::System,
+                     fmt::format("{}{} can't be opened: {}", top.string(), below, reason)};
+    }
+    return opened;
+}
+
+// Also valid in a child process.
+std::string descriptor_path(const OwnedFd& opened) {
+    return fmt::format("/proc/{}/fd/{}", getpid(), opened.get());
+}
+
+// An empty folder that no other user can write to.
+Result<OwnedFd> make_private_folder(const std::string& path) {
+    std::error_code ignored;
+    files::remove_all(path, ignored);
+    const Status made = make_directories(path, kDataMode);
+    Result<OwnedFd> folder = made ? open_store_path(path, "", O_DIRECTORY) : made.error();
+    struct stat found = {};
+    if (folder && (fstat(folder->get(), &found) != 0 || found.st_uid != geteuid())) {
+        return Error{ErrorCode::Conflict, path + " belongs to another user: remove it"};
+    }
+    return folder;
 }
 
 std::string own_host_name() {
@@ -185,9 +218,11 @@ Status Installation::start() const {
 }
 
 Status Installation::restart() const {
-    const std::string begun = files_.data + "/begun";  // see memberd-store.service
     Status made = make_directories(files_.data, kDataMode);
-    made = made ? replace_file(begun, "") : made;
+    const Result<OwnedFd> data =
+        made ? open_store_path(files_.data, "", O_DIRECTORY) : made.error();
+    // memberd-store.service starts only if this file exists.
+    made = data ? replace_file(descriptor_path(*data) + "/begun", "") : data.error();
     for (const std::vector<std::string>& command :
          {std::vector<std::string>{"chown", "-R", "memberd:memberd", files_.data},
           {"systemctl", "enable", std::string(kUnit)},
@@ -235,8 +270,13 @@ Status Installation::restore_data(const std::string& backup,
     if (!files::is_regular_file(source, error) || files::file_size(source, error) == 0) {
         return set_data_aside();
     }
-    const std::string draft = files_.data + ".new";
-    files::remove_all(draft, error);
+    const Result<OwnedFd> own =
+        backup.empty() ? open_store_path(files_.data, "/member/snap/db", O_RDONLY) : OwnedFd(-1);
+    const Result<OwnedFd> drafts = own ? make_private_folder(files_.data + ".new") : own.error();
+    if (!drafts) {
+        return drafts.error();
+    }
+    const std::string draft = descriptor_path(*drafts) + "/data";
     // etcd 3.6 has this command only in etcdutl, and 3.4 only in etcdctl.
     std::vector<std::string> command{
         "env",
@@ -244,7 +284,7 @@ Status Installation::restore_data(const std::string& backup,
         files::exists("/usr/bin/etcdutl", error) ? "etcdutl" : "etcdctl",
         "snapshot",
         "restore",
-        source,
+        backup.empty() ? descriptor_path(*own) : backup,
         "--name=" + machine.name,
         "--initial-cluster=" + machine.name + '=' + machine.peer_url(),
         "--initial-advertise-peer-urls=" + machine.peer_url(),
@@ -262,9 +302,12 @@ Status Installation::restore_data(const std::string& backup,
         return empty;
     }
     files::rename(draft, files_.data, error);
-    return error ? Status(Error{ErrorCode::System,
-                                fmt::format("{} can't be moved: {}", draft, error.message())})
-                 : Status();
+    if (error) {
+        return Error{ErrorCode::System,
+                     fmt::format("{}.new/data can't be moved: {}", files_.data, error.message())};
+    }
+    files::remove(files_.data + ".new", error);
+    return {};
 }
 
 Installation::Before Installation::before() const {
