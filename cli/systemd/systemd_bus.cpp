@@ -43,6 +43,22 @@ std::vector<std::string> read_names(sd_bus_message* reply) {
     return result;
 }
 
+// For a property that is one path, or the mounts of TemporaryFileSystem=.
+bool read_has_path(sd_bus_message* reply, std::string_view key) {
+    const char* path = "";
+    if (key == "TemporaryFileSystem") {
+        sd_bus_message_enter_container(reply, 'v', "a(ss)");
+        sd_bus_message_enter_container(reply, 'a', "(ss)");
+        while (sd_bus_message_read(reply, "(ss)", &path, nullptr) > 0) {
+        }
+        sd_bus_message_exit_container(reply);
+        sd_bus_message_exit_container(reply);
+    } else {
+        sd_bus_message_read(reply, "v", "s", &path);
+    }
+    return *path != '\0';
+}
+
 void add_parts(const std::set<std::string>& started,
                const std::map<std::string, std::vector<std::string>>& ended,
                Unit& unit) {
@@ -66,10 +82,13 @@ void add_parts(const std::set<std::string>& started,
 // a{sv}, with the properties of all interfaces
 Unit read_unit(sd_bus_message* reply) {
     Unit result;
-    const std::map<std::string, std::string*> texts{
-        {"Id", &result.id},          {"ActiveState", &result.active},
-        {"LoadState", &result.load}, {"Type", &result.type},
-        {"Result", &result.result},  {"ControlGroup", &result.control_group}};
+    const std::map<std::string, std::string*> texts{{"Id", &result.id},
+                                                    {"Restart", &result.restart},
+                                                    {"ActiveState", &result.active},
+                                                    {"LoadState", &result.load},
+                                                    {"Type", &result.type},
+                                                    {"Result", &result.result},
+                                                    {"ControlGroup", &result.control_group}};
     const std::map<std::string, std::uint32_t*> numbers{{"MainPID", &result.main_pid},
                                                         {"NRestarts", &result.restarts}};
     std::set<std::string> started;
@@ -94,6 +113,8 @@ Unit read_unit(sd_bus_message* reply) {
             }
         } else if (is_one_of(kEnds, key)) {
             ended[key] = read_names(reply);
+        } else if (key == "RootDirectory" || key == "RootImage" || key == "TemporaryFileSystem") {
+            result.has_own_root = read_has_path(reply, key) || result.has_own_root;
         } else if (key == "Job") {
             sd_bus_message_read(reply, "v", "(uo)", &result.job, nullptr);
         } else if (const auto wanted = texts.find(key); wanted != texts.end()) {

@@ -30,6 +30,10 @@ struct Unit {
     std::vector<std::string> parts;  // those that systemd stops with it
     // Those of them that it also starts: postgresql.service only stands for its clusters.
     std::vector<std::string> own_parts;
+    std::string restart;  // of a service, such as "no" or "always"
+    // Its commands may not see the machine's files: RootDirectory=, RootImage=,
+    // TemporaryFileSystem=
+    bool has_own_root = false;
 
     // It neither runs nor is about to.
     [[nodiscard]] bool has_ended() const {

@@ -20,10 +20,11 @@ class UnitPair(unittest.TestCase):
     units = {}  # by service: more lines for the section [Service] of its unit
     settings = {}  # by service: more lines for its service file
     without_standby = ()
+    system = "/"  # the Debian that the machines have
 
     @classmethod
     def setUpClass(cls):
-        town = Machines(cls.programs, ["ash", "elm"])
+        town = Machines(cls.programs, ["ash", "elm"], system=cls.system)
         for machine in town.all:
             (machine.root / "srv/healthy").touch()
             for name, lines in cls.units.items():

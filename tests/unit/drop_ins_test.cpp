@@ -50,6 +50,22 @@ TEST(DropIns, LetEachUnitStartOnlyWhileItIsThisMachinesTurn) {
     EXPECT_THAT(all.texts.begin()->second, HasSubstr("\nWants=memberd-unit@db.service\n"));
 }
 
+TEST(DropIns, GuardTheAutomaticRestartsOfAUnitThatSeesTheMachinesFiles) {
+    const auto is_guarded = [](const std::string& restart, bool has_own_root, bool is_hot) {
+        UnitState unit_state = known({"db.service"});
+        unit_state.units["db.service"].restart = restart;
+        unit_state.units["db.service"].has_own_root = has_own_root;
+        services::ServiceFile file = file_of("db.toml", {"db.service"});
+        file.turns.is_hot = is_hot;
+        const DropIns all = drop_ins_of({file}, unit_state, "/etc");
+        return all.texts.begin()->second.find("\nExecCondition=") != std::string::npos;
+    };
+    EXPECT_TRUE(is_guarded("on-failure", false, false));
+    EXPECT_FALSE(is_guarded("no", false, false));
+    EXPECT_FALSE(is_guarded("always", true, false));
+    EXPECT_FALSE(is_guarded("always", false, true));
+}
+
 TEST(DropIns, LeaveTheOrderOfTheBootAlone) {
     const std::vector<std::string> early = {"srv-data.mount", "db.socket", "dev-sdb2.swap"};
     for (const auto& [path, text] :

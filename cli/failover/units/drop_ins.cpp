@@ -28,6 +28,25 @@ constexpr std::string_view kMark = "# Written by memberd, because /etc/memberd/s
 constexpr std::chrono::seconds kLimit{20};
 constexpr Duration kUnitStateLimit = std::chrono::seconds(5);
 
+// Since systemd 254, an automatic restart skips ConditionPathExists=. If memberd's stop order is
+// late, systemd would start the killed unit again while another machine holds the lease.
+// ExecCondition= counts for every start, but it runs in the unit's own view of the file system.
+// There it would prevent every start of a unit that has no /bin/sh, or another /run.
+std::string restart_guard(const std::string& name,
+                          const UnitState& unit_state,
+                          const std::string& id) {
+    const bool needs_it =
+        std::any_of(unit_state.units.begin(), unit_state.units.end(), [&id](const auto& each) {
+            const Unit& unit = each.second;
+            return unit.id == id && !unit.restart.empty() && unit.restart != "no" &&
+                   !unit.has_own_root;
+        });
+    return needs_it
+               ? fmt::format("[Service]\nExecCondition=+/bin/sh -c 'test -e {} || test ! -d {}'\n",
+                             permission_of(name), permission_of(""))
+               : "";
+}
+
 bool is_simple(const std::string& name) {
     return !name.empty() && std::all_of(name.begin(), name.end(), [](unsigned char c) {
         return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.';
@@ -157,7 +176,8 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
         for (const std::string& unit : ids) {
             owners[unit] = name;
             result.texts[fmt::format("{}/{}.d/{}", folder, unit, kFile)] =
-                text_of(name, unit, file.turns.is_hot);
+                text_of(name, unit, file.turns.is_hot) +
+                (file.turns.is_hot ? "" : restart_guard(name, unit_state, unit));
         }
         result.names.push_back(name);
     }
