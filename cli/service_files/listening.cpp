@@ -1,17 +1,12 @@
 #include "cli/service_files/listening.hpp"
 
 #include <algorithm>
-#include <array>
-#include <charconv>
 #include <cstdlib>
-#include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <optional>
 #include <set>
-#include <sstream>
 #include <string>
-#include <string_view>
 #include <system_error>
 #include <unistd.h>
 #include <utility>
@@ -19,6 +14,7 @@
 #include <fmt/format.h>
 
 #include "cli/checks/tcp_probe.hpp"
+#include "membership/os/socket_search.hpp"
 
 namespace memberd::services {
 namespace {
@@ -31,29 +27,6 @@ constexpr Duration kOthersCountAfter = std::chrono::seconds(1);
 constexpr Duration kStrangersCountAfter = std::chrono::seconds(15);
 // The same, if the kernel forwards the port to a container.
 constexpr Duration kEarlierContainerCountsAfter = std::chrono::seconds(5);
-constexpr std::string_view kListens = "0A";      // state of a TCP socket
-constexpr std::string_view kUnconnected = "07";  // state of a UDP socket without a peer
-
-// The kernel writes each 32 bits of an address as one number, in the byte order of the machine.
-std::optional<Endpoint> address_of(std::string_view hexadecimal) {
-    const std::size_t colon = hexadecimal.find(':');
-    Endpoint address;
-    std::size_t at = 0;
-    if (colon == 8) {
-        address.ip[10] = address.ip[11] = 0xff;
-        at = 12;
-    } else if (colon != 32) {
-        return std::nullopt;
-    }
-    for (std::size_t i = 0; i < colon; i += 8, at += 4) {
-        std::uint32_t word = 0;
-        std::from_chars(hexadecimal.data() + i, hexadecimal.data() + i + 8, word, 16);
-        std::memcpy(address.ip.data() + at, &word, sizeof word);
-    }
-    std::from_chars(hexadecimal.data() + colon + 1, hexadecimal.data() + hexadecimal.size(),
-                    address.port, 16);
-    return address;
-}
 
 // "nginx (process 812)". Only root can see this of other users' programs.
 std::string owner_of(std::uint64_t inode) {
@@ -73,42 +46,19 @@ std::string owner_of(std::uint64_t inode) {
 }
 
 std::vector<ListeningSocket> sockets_on(std::uint16_t port) {
-    if (auto known = memberd::listening_sockets({port})) {
+    if (auto known = listening_sockets({port})) {
         return *std::move(known);
     }
     std::vector<ListeningSocket> sockets;
     for (const char* const name : {"tcp", "tcp6", "udp", "udp6"}) {
         std::ifstream file(std::string("/proc/self/net/") + name);
-        const auto found = listening_sockets(file, port, name[0] == 't');
+        const auto found = sockets_in_table(file, {port}, name[0] == 't');
         sockets.insert(sockets.end(), found.begin(), found.end());
     }
     return sockets;
 }
 
 }  // namespace
-
-std::vector<ListeningSocket> listening_sockets(std::istream& table,
-                                               std::uint16_t port,
-                                               bool is_tcp) {
-    std::vector<ListeningSocket> found;
-    std::string line;
-    std::getline(table, line);  // the names of the columns
-    while (std::getline(table, line)) {
-        std::array<std::string, 10> columns;
-        std::istringstream words(line);
-        for (std::string& column : columns) {
-            words >> column;
-        }
-        if (is_tcp && columns[3] != kListens) {
-            break;  // The kernel lists these first. There may be many thousand connections.
-        }
-        const auto address = address_of(columns[1]);
-        if (address && address->port == port && columns[3] == (is_tcp ? kListens : kUnconnected)) {
-            found.push_back({*address, std::strtoull(columns[9].c_str(), nullptr, 10), 0, is_tcp});
-        }
-    }
-    return found;
-}
 
 std::string owner_of_port(std::uint16_t port) {
     for (const ListeningSocket& socket : sockets_on(port)) {
@@ -135,10 +85,10 @@ PortUse PortWatch::find(Duration since_start) {
         others_.clear();
         strangers_.clear();
         stranger_.clear();
-        const std::set<std::uint64_t> inodes =
-            sockets_.empty() ? std::set<std::uint64_t>() : sockets_of_family(process_);
+        SocketSearch search(process_, sockets_);
+        search.advance(SIZE_MAX);
         for (const ListeningSocket& socket : sockets_) {
-            if (inodes.contains(socket.inode)) {
+            if (search.has_found(socket)) {
                 own_.push_back(socket.address);
             } else if (std::find(earlier_.begin(), earlier_.end(), socket) == earlier_.end()) {
                 others_.push_back(socket);

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <istream>
 #include <string>
 #include <sys/types.h>
 #include <vector>
@@ -12,12 +11,6 @@
 #include "membership/os/listening_sockets.hpp"
 
 namespace memberd::services {
-
-// The sockets in /proc/net/tcp, tcp6, udp or udp6 that listen on this port. For sandboxes whose
-// kernel doesn't answer other questions.
-std::vector<ListeningSocket> listening_sockets(std::istream& table,
-                                               std::uint16_t port,
-                                               bool is_tcp);
 
 // Who listens on the port at all addresses, such as "postgres (process 812)". No other program can
 // listen there then. Empty: nobody.

@@ -1,7 +1,6 @@
 #include "cli/terminal/open_requests.hpp"
 
 #include <algorithm>
-#include <array>
 #include <cstring>
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
@@ -9,8 +8,10 @@
 #include <linux/sock_diag.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
+#include <span>
 #include <sys/socket.h>
-#include <unistd.h>
+
+#include "membership/os/netlink.hpp"
 
 namespace memberd::ctl {
 namespace {
@@ -21,11 +22,6 @@ constexpr std::uint32_t kOpenStates = 1U << 1U | 1U << 8U;  // ESTABLISHED and C
 constexpr std::uint32_t kAnswerMsMax = 30'000;
 // The kernel's clock is too coarse to tell which came first, request or answer.
 constexpr std::uint32_t kUnclearMsMax = 1'000;
-
-struct Question {
-    nlmsghdr header;
-    inet_diag_req_v2 body;
-};
 
 bool waits_for_answer(const tcp_info& info) {
     if (info.tcpi_bytes_received == 0) {
@@ -61,47 +57,27 @@ bool is_open_request(const nlmsghdr& header, const std::set<std::uint16_t>& port
     return false;
 }
 
-std::size_t count_family(int kernel, std::uint8_t family, const std::set<std::uint16_t>& ports) {
-    Question question{};
-    question.header.nlmsg_len = sizeof question;
-    question.header.nlmsg_type = SOCK_DIAG_BY_FAMILY;
-    question.header.nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-    question.body.sdiag_family = family;
-    question.body.sdiag_protocol = IPPROTO_TCP;
-    question.body.idiag_ext = 1U << (INET_DIAG_INFO - 1U);
-    question.body.idiag_states = kOpenStates;
-    if (send(kernel, &question, sizeof question, 0) < 0) {
-        return 0;
-    }
+std::size_t count_family(std::uint8_t family, const std::set<std::uint16_t>& ports) {
+    inet_diag_req_v2 question{};
+    question.sdiag_family = family;
+    question.sdiag_protocol = IPPROTO_TCP;
+    question.idiag_ext = 1U << (INET_DIAG_INFO - 1U);
+    question.idiag_states = kOpenStates;
     std::size_t count = 0;
-    alignas(nlmsghdr) std::array<char, 32'768> buffer{};
-    while (true) {
-        const ssize_t size = recv(kernel, buffer.data(), buffer.size(), 0);
-        if (size <= 0) {
-            return count;
-        }
-        auto left = static_cast<unsigned>(size);
-        const auto* header = reinterpret_cast<const nlmsghdr*>(buffer.data());
-        for (; NLMSG_OK(header, left); header = NLMSG_NEXT(header, left)) {
-            if (header->nlmsg_type != SOCK_DIAG_BY_FAMILY) {
-                return count;  // The end, or an error.
-            }
-            count += is_open_request(*header, ports) ? 1 : 0;
-        }
-    }
+    // After an error, the caller waits only for what was counted: else it might wait for ever.
+    static_cast<void>(netlink_dump(NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY,
+                                   std::as_bytes(std::span(&question, 1)),
+                                   [&](const nlmsghdr& message) {
+                                       count += is_open_request(message, ports) ? 1 : 0;
+                                       return true;
+                                   }));
+    return count;
 }
 
 }  // namespace
 
 std::size_t open_request_count(const std::set<std::uint16_t>& ports) {
-    const int kernel = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
-    if (kernel < 0) {
-        return 0;
-    }
-    const std::size_t count =
-        count_family(kernel, AF_INET, ports) + count_family(kernel, AF_INET6, ports);
-    close(kernel);
-    return count;
+    return count_family(AF_INET, ports) + count_family(AF_INET6, ports);
 }
 
 }  // namespace memberd::ctl

@@ -31,6 +31,7 @@ Document all_counters(const AgentCore& core, const LoopWatch& watch, const LogOu
     Document counters = to_document(core.engine.counters());
     counters["pauses"] = watch.pause_count();
     counters["slow_turns"] = watch.slow_count();
+    counters["turn_cpu_ms_max"] = watch.turn_cpu_max() / std::chrono::milliseconds(1);
     counters["log_lines_dropped"] = output.dropped_count();
     counters["table_bytes"] = core.engine.table_bytes();
     return counters;

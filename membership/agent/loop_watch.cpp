@@ -1,5 +1,7 @@
 #include "membership/agent/loop_watch.hpp"
 
+#include <algorithm>
+
 namespace memberd {
 
 void LoopWatch::begin(Instant now, Duration cpu) {
@@ -21,6 +23,7 @@ void LoopWatch::enter(std::string_view what, Instant now) {
 }
 
 std::optional<SlowTurn> LoopWatch::end(Instant now, Duration cpu) {
+    turn_cpu_max_ = std::max(turn_cpu_max_, cpu - cpu_began_);
     if (now - began_ <= kTurnMax) {
         return std::nullopt;
     }

@@ -36,6 +36,10 @@ class LoopWatch {
 
     [[nodiscard]] std::uint64_t slow_count() const { return slow_count_; }
 
+    // The most CPU time that one turn has used. Unlike its duration, this doesn't grow with the
+    // load of the machine.
+    [[nodiscard]] Duration turn_cpu_max() const { return turn_cpu_max_; }
+
     // The process did not run for a while.
     void note_pause() { ++pause_count_; }
 
@@ -44,6 +48,7 @@ class LoopWatch {
   private:
     Instant began_{};
     Duration cpu_began_{};
+    Duration turn_cpu_max_{};
     Instant entered_{};
     std::string current_;
     std::string longest_;

@@ -2,34 +2,59 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
+#include <charconv>
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
-#include <filesystem>
 #include <fstream>
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
 #include <linux/rtnetlink.h>
 #include <linux/sock_diag.h>
 #include <netinet/in.h>
+#include <span>
+#include <sstream>
 #include <string>
+#include <string_view>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <system_error>
 
-#include "membership/os/bound_socket.hpp"
+#include "membership/os/netlink.hpp"
 #include "membership/os/own_addresses.hpp"
 
 namespace memberd {
 namespace {
 
-namespace fs = std::filesystem;
-
 // As the kernel numbers the states of sockets.
 constexpr std::uint32_t kListens = 1U << 10;
 constexpr std::uint32_t kUnconnected = 1U << 7;
 
-constexpr std::size_t kFilesMax = 4096;  // of a process, that this looks at
+constexpr std::string_view kListensInTable = "0A";
+constexpr std::string_view kUnconnectedInTable = "07";
+
+constexpr std::size_t kSocketsReadMax = 16'384;
+
+// The kernel writes each 32 bits of an address as one number, in the byte order of the machine.
+std::optional<Endpoint> address_in_table(std::string_view hexadecimal) {
+    const std::size_t colon = hexadecimal.find(':');
+    Endpoint address;
+    std::size_t at = 0;
+    if (colon == 8) {
+        address.ip[10] = address.ip[11] = 0xff;
+        at = 12;
+    } else if (colon != 32) {
+        return std::nullopt;
+    }
+    for (std::size_t i = 0; i < colon; i += 8, at += 4) {
+        std::uint32_t word = 0;
+        std::from_chars(hexadecimal.data() + i, hexadecimal.data() + i + 8, word, 16);
+        std::memcpy(address.ip.data() + at, &word, sizeof word);
+    }
+    std::from_chars(hexadecimal.data() + colon + 1, hexadecimal.data() + hexadecimal.size(),
+                    address.port, 16);
+    return address;
+}
 
 // An IPv6 socket that takes no IPv4.
 bool is_only_ipv6(const nlmsghdr& message) {
@@ -46,11 +71,13 @@ bool is_only_ipv6(const nlmsghdr& message) {
 }
 
 // Everybody takes the wildcard for all addresses. So this adds the IPv6 addresses one by one.
-void add_ipv6_addresses(ListeningSocket socket, std::vector<ListeningSocket>& all) {
+void add_ipv6_addresses(ListeningSocket socket,
+                        std::span<const OwnAddress> addresses,
+                        std::vector<ListeningSocket>& all) {
     const std::uint16_t port = socket.address.port;
     socket.address.ip[15] = 1;  // localhost
     all.push_back(socket);
-    for (const OwnAddress& own : own_addresses()) {
+    for (const OwnAddress& own : addresses) {
         if (!own.address.is_ipv4() && can_be_reached(own.address)) {
             socket.address = own.address;
             socket.address.port = port;
@@ -73,6 +100,59 @@ ListeningSocket read_socket(const nlmsghdr& message, bool is_tcp) {
     return found;
 }
 
+template <typename Part>
+void append_bytes(std::vector<std::byte>& bytes, const Part& part) {
+    for (const std::byte byte : std::as_bytes(std::span(&part, 1))) {
+        bytes.push_back(byte);
+    }
+}
+
+constexpr std::size_t port_filter_bytes(std::size_t ports) {
+    return (5 * ports + 2 * (ports - 1)) * sizeof(inet_diag_bc_op);
+}
+
+// A filter that the kernel runs on each socket, so that sockets on other ports cost little: a
+// binary search in `ports`, which are sorted and not empty. An operation jumps by `yes` or `no`
+// bytes. A jump to the end of the request, at `end`, accepts the socket; one beyond it rejects it.
+void append_port_filter(std::vector<std::byte>& request,
+                        std::span<const std::uint16_t> ports,
+                        std::size_t end) {
+    const auto add = [&request](std::uint8_t code, std::uint8_t yes, std::size_t no) {
+        append_bytes(request, inet_diag_bc_op{code, yes, static_cast<std::uint16_t>(no)});
+    };
+    const auto compare = [&add](std::uint8_t code, std::uint16_t port, std::size_t no) {
+        add(code, 8, no);
+        add(0, 0, port);
+    };
+    if (ports.size() == 1) {
+        compare(INET_DIAG_BC_S_GE, ports.front(), end - request.size() + 4);
+        compare(INET_DIAG_BC_S_LE, ports.front(), end - request.size() + 4);
+        add(INET_DIAG_BC_JMP, 4, end - request.size());
+        return;
+    }
+    const std::span<const std::uint16_t> upper = ports.subspan(ports.size() / 2);
+    compare(INET_DIAG_BC_S_GE, upper.front(), 8 + port_filter_bytes(upper.size()));
+    append_port_filter(request, upper, end);
+    append_port_filter(request, ports.first(ports.size() / 2), end);
+}
+
+std::vector<std::byte> request_for_ports(const std::set<std::uint16_t>& ports,
+                                         int family,
+                                         bool is_tcp) {
+    inet_diag_req_v2 body{};
+    body.sdiag_family = static_cast<std::uint8_t>(family);
+    body.sdiag_protocol = is_tcp ? IPPROTO_TCP : IPPROTO_UDP;
+    body.idiag_states = is_tcp ? kListens : kUnconnected;
+    const std::size_t filter_bytes = port_filter_bytes(ports.size());
+    std::vector<std::byte> request;
+    append_bytes(request, body);
+    append_bytes(request, rtattr{static_cast<std::uint16_t>(RTA_LENGTH(filter_bytes)),
+                                 INET_DIAG_REQ_BYTECODE});
+    append_port_filter(request, std::vector(ports.begin(), ports.end()),
+                       request.size() + filter_bytes);
+    return request;
+}
+
 // Adds the sockets of one protocol. The kernel's text tables take 20 ms on a machine with 24 GB of
 // memory, however few connections there are. So this asks for these sockets alone. Returns false if
 // the kernel can't answer that.
@@ -80,45 +160,28 @@ bool add_listening(const std::set<std::uint16_t>& ports,
                    int family,
                    bool is_tcp,
                    std::vector<ListeningSocket>& all) {
-    struct {
-        nlmsghdr header{};
-        inet_diag_req_v2 body{};
-    } request;
-
-    request.header.nlmsg_len = sizeof request;
-    request.header.nlmsg_type = SOCK_DIAG_BY_FAMILY;
-    request.header.nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-    request.body.sdiag_family = static_cast<std::uint8_t>(family);
-    request.body.sdiag_protocol = is_tcp ? IPPROTO_TCP : IPPROTO_UDP;
-    request.body.idiag_states = is_tcp ? kListens : kUnconnected;
-    request.body.id.idiag_sport = ports.size() == 1 ? htons(*ports.begin()) : 0;  // 0: any
-    const OwnedFd kernel(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG));
-    if (::send(kernel.get(), &request, sizeof request, 0) < 0) {
-        return false;
-    }
-    alignas(nlmsghdr) std::array<std::uint8_t, 32768> answer{};
-    while (true) {
-        const ssize_t size = ::recv(kernel.get(), answer.data(), answer.size(), 0);
-        auto left = static_cast<std::uint32_t>(std::max<ssize_t>(size, 0));
-        const auto* message = reinterpret_cast<const nlmsghdr*>(answer.data());
-        if (!NLMSG_OK(message, left)) {
-            return false;
+    std::vector<OwnAddress> own;
+    const auto add = [&](const nlmsghdr& message) {
+        const ListeningSocket found = read_socket(message, is_tcp);
+        if (found.address.is_wildcard() && is_only_ipv6(message)) {
+            if (own.empty()) {
+                own = own_addresses();
+            }
+            add_ipv6_addresses(found, own, all);
+        } else {
+            all.push_back(found);
         }
-        for (; NLMSG_OK(message, left); message = NLMSG_NEXT(message, left)) {
-            if (message->nlmsg_type != SOCK_DIAG_BY_FAMILY) {
-                return message->nlmsg_type == NLMSG_DONE;
-            }
-            const ListeningSocket found = read_socket(*message, is_tcp);
-            if (!ports.contains(found.address.port)) {
-                continue;
-            }
-            if (found.address.is_wildcard() && is_only_ipv6(*message)) {
-                add_ipv6_addresses(found, all);
-            } else {
-                all.push_back(found);
-            }
-        }
+        return all.size() <= kSocketsReadMax;
+    };
+    const int error = netlink_dump(NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY,
+                                   request_for_ports(ports, family, is_tcp), add);
+    if (error == ENOENT && !is_tcp) {  // Many kernels lack the module udp_diag.
+        std::ifstream table(family == AF_INET ? "/proc/self/net/udp" : "/proc/self/net/udp6");
+        const std::vector<ListeningSocket> found = sockets_in_table(table, ports, is_tcp);
+        all.insert(all.end(), found.begin(), found.end());
+        return true;
     }
+    return error == 0;
 }
 
 }  // namespace
@@ -126,6 +189,9 @@ bool add_listening(const std::set<std::uint16_t>& ports,
 std::optional<std::vector<ListeningSocket>> listening_sockets(
     const std::set<std::uint16_t>& ports) {
     std::vector<ListeningSocket> all;
+    if (ports.empty()) {
+        return all;
+    }
     for (const int family : {AF_INET, AF_INET6}) {
         for (const bool is_tcp : {true, false}) {
             if (!add_listening(ports, family, is_tcp, all)) {
@@ -138,32 +204,31 @@ std::optional<std::vector<ListeningSocket>> listening_sockets(
     return all;
 }
 
-std::set<std::uint64_t> sockets_of(pid_t process) {
-    std::set<std::uint64_t> inodes;
-    std::error_code error;
-    std::size_t files = 0;
-    for (fs::directory_iterator file("/proc/" + std::to_string(process) + "/fd", error), end;
-         !error && file != end && files < kFilesMax; file.increment(error), ++files) {
-        std::error_code unreadable;  // It may have been closed meanwhile.
-        const std::string target = fs::read_symlink(file->path(), unreadable).string();
-        if (target.starts_with("socket:[")) {
-            inodes.insert(std::strtoull(target.c_str() + 8, nullptr, 10));
+std::vector<ListeningSocket> sockets_in_table(std::istream& table,
+                                              const std::set<std::uint16_t>& ports,
+                                              bool is_tcp) {
+    const std::string_view state = is_tcp ? kListensInTable : kUnconnectedInTable;
+    std::vector<ListeningSocket> found;
+    std::string line;
+    std::getline(table, line);  // the names of the columns
+    for (std::size_t i = 0; i < kSocketsReadMax && std::getline(table, line); ++i) {
+        std::array<std::string, 10> columns;
+        std::istringstream words(line);
+        for (std::string& column : columns) {
+            words >> column;
+        }
+        if (is_tcp && columns[3] != state) {
+            break;  // The kernel lists these first. There may be many thousand connections.
+        }
+        const auto address = address_in_table(columns[1]);
+        if (address && ports.contains(address->port) && columns[3] == state) {
+            found.push_back(
+                {*address, std::strtoull(columns[9].c_str(), nullptr, 10),
+                 static_cast<std::uint32_t>(std::strtoul(columns[7].c_str(), nullptr, 10)),
+                 is_tcp});
         }
     }
-    return inodes;
-}
-
-std::set<std::uint64_t> sockets_of_family(pid_t process) {
-    std::set<std::uint64_t> inodes = sockets_of(process);
-    std::error_code error;
-    for (fs::directory_iterator thread("/proc/" + std::to_string(process) + "/task", error), end;
-         !error && thread != end; thread.increment(error)) {
-        std::ifstream children(thread->path() / "children");
-        for (pid_t child = 0; children >> child;) {
-            inodes.merge(sockets_of_family(child));
-        }
-    }
-    return inodes;
+    return found;
 }
 
 // Each network has such a file of its own. Its name is the same, and everybody may see its number.

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <istream>
 #include <optional>
 #include <set>
 #include <sys/types.h>
@@ -24,13 +25,14 @@ struct ListeningSocket {
 };
 
 // Those on these ports, sorted by port. Nothing if the kernel doesn't say it, as in some sandboxes.
+// Also nothing if these ports have more than 16,384 sockets: any local user can open them, and the
+// agent's loop calls this.
 std::optional<std::vector<ListeningSocket>> listening_sockets(const std::set<std::uint16_t>& ports);
 
-// The inodes of the sockets that a process has, as far as this one may see them. If it has more
-// than 4,096 files, only those among the first ones: servers listen before they have clients.
-std::set<std::uint64_t> sockets_of(pid_t process);
-// The same for a process and all its descendants.
-std::set<std::uint64_t> sockets_of_family(pid_t process);
+// The same from the first 16,384 lines of /proc/net/tcp, tcp6, udp or udp6, which is slower.
+std::vector<ListeningSocket> sockets_in_table(std::istream& table,
+                                              const std::set<std::uint16_t>& ports,
+                                              bool is_tcp);
 
 // False if the process has a network of its own, as in a container, or can't be seen.
 bool is_in_this_network(pid_t process);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <cstring>
 #include <linux/netlink.h>
 #include <linux/rtnetlink.h>
@@ -13,6 +14,7 @@
 
 #include "gossip/zmq/socket_address.hpp"
 #include "membership/os/bound_socket.hpp"
+#include "membership/os/netlink.hpp"
 
 namespace memberd {
 namespace {
@@ -45,7 +47,7 @@ int rank_of(const OwnAddress& own, std::uint32_t flags, std::uint32_t seconds_le
     return is_leased == is_v4 ? 0 : 1;
 }
 
-Listed read_address(nlmsghdr* message) {
+Listed read_address(const nlmsghdr* message) {
     const auto* const head = static_cast<const ifaddrmsg*>(NLMSG_DATA(message));
     const bool is_v4 = head->ifa_family == AF_INET;
     Listed listed;
@@ -82,33 +84,21 @@ Listed read_address(nlmsghdr* message) {
     return listed;
 }
 
-// The kernel's list.
+// The kernel's list. Empty if the kernel reports an error: a part of it would look whole.
 std::vector<Listed> all_addresses() {
-    struct {
-        nlmsghdr header{};
-        ifaddrmsg address{};
-    } request;
-
-    request.header.nlmsg_len = sizeof request;
-    request.header.nlmsg_type = RTM_GETADDR;
-    request.header.nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-    const OwnedFd kernel(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE));
-    ::send(kernel.get(), &request, sizeof request, 0);
+    constexpr int kTries = 3;
+    const ifaddrmsg any{};
     std::vector<Listed> all;
-    alignas(nlmsghdr) std::array<std::uint8_t, 32768> answer{};
-    for (bool is_last = false; !is_last;) {
-        auto size = static_cast<int>(::recv(kernel.get(), answer.data(), answer.size(), 0));
-        is_last = size <= 0;
-        for (auto* message = reinterpret_cast<nlmsghdr*>(answer.data());
-             !is_last && NLMSG_OK(message, static_cast<std::uint32_t>(size));
-             message = NLMSG_NEXT(message, size)) {
-            is_last = message->nlmsg_type != RTM_NEWADDR;  // the end, or an error
-            if (!is_last) {
-                all.push_back(read_address(message));
-            }
-        }
+    int error = EAGAIN;
+    for (int i = 0; i < kTries && error == EAGAIN; ++i) {
+        all.clear();
+        error = netlink_dump(NETLINK_ROUTE, RTM_GETADDR, std::as_bytes(std::span(&any, 1)),
+                             [&all](const nlmsghdr& message) {
+                                 all.push_back(read_address(&message));
+                                 return true;
+                             });
     }
-    return all;
+    return error == 0 || error == EAGAIN ? all : std::vector<Listed>();
 }
 
 }  // namespace

@@ -15,6 +15,7 @@
 namespace memberd {
 namespace {
 
+constexpr std::size_t kOwnFilesReadMax = 4096;
 constexpr int kIntervalsNeeded = 3;
 // With fewer segments in an interval, a single loss would count too much.
 constexpr std::uint64_t kSentMin = 10;
@@ -35,8 +36,10 @@ std::uint16_t port_of(int fd) {
 std::vector<ConnectionCount> tcp_connections() {
     std::vector<ConnectionCount> connections;
     std::error_code error;
-    for (const auto& file : std::filesystem::directory_iterator("/proc/self/fd", error)) {
-        const std::string name = file.path().filename().string();
+    std::size_t count = 0;
+    for (std::filesystem::directory_iterator file("/proc/self/fd", error), end;
+         !error && file != end && count < kOwnFilesReadMax; file.increment(error), ++count) {
+        const std::string name = file->path().filename().string();
         int fd = -1;
         std::from_chars(name.data(), name.data() + name.size(), fd);
         // Another thread may close it at any time. Then the calls fail, or tell of its successor.

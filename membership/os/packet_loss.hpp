@@ -24,7 +24,8 @@ struct ConnectionCount {
     std::uint32_t repeated = 0;
 };
 
-// The open TCP connections of this process. Takes microseconds for each open file.
+// The open TCP connections among the first 4,096 files of this process. A member's loop calls this,
+// and a program that embeds the member may have any number of files.
 std::vector<ConnectionCount> tcp_connections();
 
 class PacketLoss {

@@ -3,9 +3,12 @@
 
 #include <algorithm>
 #include <arpa/inet.h>
+#include <array>
 #include <chrono>
 #include <csignal>
+#include <cstring>
 #include <netinet/in.h>
+#include <optional>
 #include <string>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -51,6 +54,25 @@ OwnedFd foreign_listener(const std::string& ip, std::uint16_t port, uid_t user =
     EXPECT_EQ(::bind(listener.get(), reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
     EXPECT_EQ(::listen(listener.get(), 1), 0);
     return listener;
+}
+
+// Returns a Unix socket whose unread message keeps `file` open.
+OwnedFd in_flight(const OwnedFd& file) {
+    std::array<int, 2> ends{};
+    EXPECT_EQ(::socketpair(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0, ends.data()), 0);
+    const OwnedFd sender(ends[0]);
+    alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(int))> control{};
+    msghdr message{};
+    message.msg_control = control.data();
+    message.msg_controllen = control.size();
+    auto* const part = reinterpret_cast<cmsghdr*>(control.data());
+    part->cmsg_level = SOL_SOCKET;
+    part->cmsg_type = SCM_RIGHTS;
+    part->cmsg_len = CMSG_LEN(sizeof(int));
+    const int fd = file.get();
+    std::memcpy(CMSG_DATA(part), &fd, sizeof fd);
+    EXPECT_EQ(::sendmsg(sender.get(), &message, 0), 0);
+    return OwnedFd(ends[1]);
 }
 
 // A process of this user that has the sockets which are open when it starts, and does nothing.
@@ -174,12 +196,40 @@ TEST_F(ListenProbeTest, ItsOwnSocketsCountBeforeThoseOfOthersOnTheSamePort) {
     for (int i = 0; i < 1000 && seen.host.empty(); ++i) {
         ::usleep(10'000);
         all.clear();
+        probe = {};
         offer(port_of(own), program);
         seen = all[0].shown(member);
     }
     EXPECT_EQ(seen.host, "127.0.0.3");
     kill(program, SIGKILL);
     waitpid(program, nullptr, 0);
+}
+
+TEST_F(ListenProbeTest, TheSearchInManyFilesIsSpreadOverPassesAndFindsTheSocketOfAChild) {
+    std::vector<OwnedFd> files;
+    for (int i = 0; i < 800; ++i) {
+        files.emplace_back(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    }
+    const std::vector<IdleProgram> workers(8);
+    std::uint16_t port = 0;
+    std::optional<IdleProgram> last;
+    {
+        const OwnedFd listener = listener_at("127.0.0.3");
+        port = port_of(listener);
+        last.emplace();
+    }
+    // A socket in flight on a Unix socket listens, but is no file of any process.
+    const OwnedFd holder = in_flight(listener_at("127.0.0.1", port));
+
+    offer(port);
+    int passes = 1;
+    for (; probe.next_deadline() == now + 20ms && passes < 1000; ++passes) {
+        after(20ms);
+    }
+
+    EXPECT_GE(passes, 3);
+    EXPECT_LT(passes, 1000);
+    EXPECT_EQ(all[0].shown(member).host, "127.0.0.3");
 }
 
 TEST_F(ListenProbeTest, OthersMayWorkForAProgramThatGoesOn) {

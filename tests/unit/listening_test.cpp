@@ -18,7 +18,7 @@ constexpr const char* kHead = "  sl  local_address rem_address   st tx_queue rx_
 
 std::vector<ListeningSocket> found_in(const std::string& lines, bool is_tcp) {
     std::istringstream table(kHead + lines);
-    return listening_sockets(table, 8080, is_tcp);
+    return sockets_in_table(table, {8080}, is_tcp);
 }
 
 TEST(Listening, FindsTheAddressesOfAPortInTheKernelsTable) {

@@ -13,6 +13,8 @@
 #include <unistd.h>
 #include <vector>
 
+#include "membership/os/netlink.hpp"
+
 namespace memberd::failover {
 namespace {
 
@@ -28,11 +30,11 @@ struct Request {
     inet_diag_req_v2 body{};
 };
 
-void send(int kernel, std::uint16_t type, std::uint16_t flags, const inet_diag_req_v2& body) {
+void destroy_socket(int kernel, const inet_diag_req_v2& body) {
     Request request;
     request.header.nlmsg_len = sizeof request;
-    request.header.nlmsg_type = type;
-    request.header.nlmsg_flags = static_cast<std::uint16_t>(NLM_F_REQUEST | flags);
+    request.header.nlmsg_type = SOCK_DESTROY;
+    request.header.nlmsg_flags = NLM_F_REQUEST;
     request.body = body;
     ::send(kernel, &request, sizeof request, 0);
 }
@@ -75,26 +77,19 @@ bool is_idle(const Connection& connection) {
            info.tcpi_last_data_recv >= info.tcpi_last_data_sent;
 }
 
-void find_connections(int kernel, std::uint8_t family, std::vector<Connection>& found) {
+// After an error, it has added only some. Clients of the others wait for their own timeouts.
+void find_connections(std::uint8_t family, std::vector<Connection>& found) {
     inet_diag_req_v2 all{};
     all.sdiag_family = family;
     all.sdiag_protocol = IPPROTO_TCP;
     all.idiag_ext = 1U << (INET_DIAG_INFO - 1U);
     all.idiag_states = ~(1U << TCP_LISTEN | 1U << TCP_TIME_WAIT | 1U << TCP_CLOSE);
-    send(kernel, SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, all);
-    alignas(nlmsghdr) std::array<std::uint8_t, 32768> answer{};
-    for (bool is_last = false; !is_last;) {
-        auto size = static_cast<int>(::recv(kernel, answer.data(), answer.size(), 0));
-        is_last = size <= 0;
-        for (auto* message = reinterpret_cast<nlmsghdr*>(answer.data());
-             !is_last && NLMSG_OK(message, static_cast<std::uint32_t>(size));
-             message = NLMSG_NEXT(message, size)) {
-            is_last = message->nlmsg_type != SOCK_DIAG_BY_FAMILY;  // the end, or an error
-            if (!is_last) {
-                found.push_back(read_connection(message));
-            }
-        }
-    }
+    static_cast<void>(netlink_dump(NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY,
+                                   std::as_bytes(std::span(&all, 1)),
+                                   [&found](const nlmsghdr& message) {
+                                       found.push_back(read_connection(&message));
+                                       return true;
+                                   }));
 }
 
 }  // namespace
@@ -105,8 +100,8 @@ void reset_connections(std::span<const std::uint8_t> address, Connections which)
         return;
     }
     std::vector<Connection> found;
-    find_connections(kernel, AF_INET, found);
-    find_connections(kernel, AF_INET6, found);
+    find_connections(AF_INET, found);
+    find_connections(AF_INET6, found);
     for (const Connection& connection : found) {
         if (is_at(connection.socket, address) &&
             (which == Connections::All || is_idle(connection))) {
@@ -114,7 +109,7 @@ void reset_connections(std::span<const std::uint8_t> address, Connections which)
             this_one.sdiag_family = connection.socket.idiag_family;
             this_one.sdiag_protocol = IPPROTO_TCP;
             this_one.id = connection.socket.id;
-            send(kernel, SOCK_DESTROY, 0, this_one);
+            destroy_socket(kernel, this_one);
         }
     }
     ::close(kernel);

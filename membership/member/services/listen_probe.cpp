@@ -1,6 +1,7 @@
 #include "membership/member/services/listen_probe.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <set>
@@ -17,6 +18,7 @@ namespace {
 constexpr Duration kOftenest = std::chrono::milliseconds(20);
 constexpr Duration kSeldomest = std::chrono::seconds(2);
 constexpr int kLooksAtAge = 10;
+constexpr std::size_t kSearchStepsInPass = 2048;
 // A socket of root may serve the program: a container engine has such sockets. But it may also be
 // why the program can't bind its port. Such a program usually ends within this time.
 constexpr Duration kRootCountsAfter = std::chrono::seconds(1);
@@ -38,25 +40,43 @@ std::uint32_t user_of(pid_t process) {
                                                                             : UINT32_MAX;
 }
 
-// Sorts the sockets by their owner. The agent may be unable to see which process has a socket, but
-// it always sees the user. Sockets of users other than the program's and root are left out: any
-// local user could otherwise redirect the program's requests, or make the program unhealthy.
-void sort_sockets(const RegisteredService& registered, SeenPort& port) {
+// The agent may be unable to see which process has a socket, but it always sees the user. Sockets
+// of users other than the program's and root are left out: any local user could otherwise redirect
+// the program's requests, or make the program unhealthy. Returns true if those that count have
+// changed.
+bool note_sockets(Sockets sockets, pid_t process, SeenPort& port) {
+    const std::uint32_t user = user_of(process);
+    std::vector<ListeningSocket> trusted;
+    std::copy_if(sockets.begin(), sockets.end(), std::back_inserter(trusted),
+                 [&](const ListeningSocket& socket) {
+                     return socket.user == user || socket.user == port.user || socket.user == 0;
+                 });
+    if (trusted == port.sockets) {
+        return false;
+    }
+    port.user = user;
+    port.sockets = std::move(trusted);
+    // If they are all alike, it makes no difference which of them the program has.
+    const bool are_alike =
+        std::all_of(port.sockets.begin(), port.sockets.end(), [&](const ListeningSocket& socket) {
+            const ListeningSocket& first = port.sockets.front();
+            return socket.user == user && socket.address == first.address &&
+                   socket.is_tcp == first.is_tcp;
+        });
+    port.search = are_alike ? SocketSearch() : SocketSearch(process, port.sockets);
+    return true;
+}
+
+// Sorts the sockets by their owner.
+void sort_sockets(SeenPort& port) {
     port.own.clear();
     port.of_proxies.clear();
-    const pid_t process = registered.owner.pid;
-    const std::uint32_t user = user_of(process);
-    const std::set<std::uint64_t> inodes =
-        port.sockets.empty() ? std::set<std::uint64_t>() : sockets_of_family(process);
-    const auto is_trusted = [user](const ListeningSocket& socket) {
-        return socket.user == user || socket.user == 0;
-    };
     const auto is_seen = [&](const ListeningSocket& socket) {
-        return is_trusted(socket) && inodes.contains(socket.inode);
+        return port.search.has_found(socket);
     };
     const bool are_seen = std::any_of(port.sockets.begin(), port.sockets.end(), is_seen);
     const auto is_own = [&](const ListeningSocket& socket) {
-        return are_seen ? is_seen(socket) : socket.user == user;
+        return are_seen ? is_seen(socket) : socket.user == port.user;
     };
     const bool uses_udp = std::any_of(
         port.sockets.begin(), port.sockets.end(),
@@ -64,7 +84,7 @@ void sort_sockets(const RegisteredService& registered, SeenPort& port) {
     for (const ListeningSocket& socket : port.sockets) {
         if (is_own(socket)) {
             port.own.push_back(socket.address);
-        } else if (is_trusted(socket) && (socket.is_tcp || uses_udp)) {
+        } else if (socket.is_tcp || uses_udp) {
             port.of_proxies.push_back(socket.address);
         }
     }
@@ -72,11 +92,19 @@ void sort_sockets(const RegisteredService& registered, SeenPort& port) {
 
 // If others reach this machine by an address that it doesn't have, something translates that into
 // one of its own. Nobody here knows into which, so each may be right.
-std::vector<Endpoint> translated(std::vector<Endpoint> addresses, const Endpoint& member) {
+std::vector<Endpoint> translated(std::vector<Endpoint> addresses,
+                                 const Endpoint& member,
+                                 ListenProbe::Pass& pass) {
     const auto may_be_it = [&member](const Endpoint& address) {
         return !address.is_loopback() && !address.is_wildcard() && address.ip != member.ip;
     };
-    if (std::any_of(addresses.begin(), addresses.end(), may_be_it) && !is_own_address(member)) {
+    if (std::none_of(addresses.begin(), addresses.end(), may_be_it)) {
+        return addresses;
+    }
+    if (pass.addresses.empty()) {
+        pass.addresses = own_addresses();
+    }
+    if (!is_among(member, pass.addresses)) {
         addresses.push_back(member);
     }
     return addresses;
@@ -84,13 +112,16 @@ std::vector<Endpoint> translated(std::vector<Endpoint> addresses, const Endpoint
 
 // Where the program takes requests. Its own sockets come first, because two programs may have the
 // same port at different addresses. Proxies count if other members can reach none of its own.
-std::vector<Endpoint> served_addresses(Instant now, const Endpoint& member, const SeenPort& port) {
-    std::vector<Endpoint> addresses = translated(port.own, member);
+std::vector<Endpoint> served_addresses(Instant now,
+                                       const Endpoint& member,
+                                       const SeenPort& port,
+                                       ListenProbe::Pass& pass) {
+    std::vector<Endpoint> addresses = translated(port.own, member, pass);
     const bool needs_proxy = addresses.empty() ? now >= port.begun_at + kRootCountsAfter
                                                : reachable_address(addresses, member) == nullptr;
     if (needs_proxy) {
         addresses.insert(addresses.end(), port.of_proxies.begin(), port.of_proxies.end());
-        return translated(std::move(addresses), member);
+        return translated(std::move(addresses), member, pass);
     }
     return addresses;
 }
@@ -102,14 +133,19 @@ Instant start_ends(const SeenPort& port) {
 }
 
 // Returns true if others must see the instance differently now.
-bool see(Instant now, const Endpoint& member, Sockets sockets, RegisteredService& registered) {
+bool see(Instant now,
+         const Endpoint& member,
+         Sockets sockets,
+         RegisteredService& registered,
+         ListenProbe::Pass& pass) {
     SeenPort& port = registered.port;
     InstanceStatus& status = registered.status;
-    if (!std::equal(sockets.begin(), sockets.end(), port.sockets.begin(), port.sockets.end())) {
-        port.sockets.assign(sockets.begin(), sockets.end());
-        sort_sockets(registered, port);
+    if (note_sockets(sockets, registered.owner.pid, port) || !port.search.is_done()) {
+        pass.steps +=
+            port.search.advance(kSearchStepsInPass - std::min(pass.steps, kSearchStepsInPass));
+        sort_sockets(port);
     }
-    std::optional<std::vector<Endpoint>> seen = served_addresses(now, member, port);
+    std::optional<std::vector<Endpoint>> seen = served_addresses(now, member, port, pass);
     if (!seen->empty()) {
         status.has_listened = true;
         port.silent_since = now;
@@ -122,6 +158,9 @@ bool see(Instant now, const Endpoint& member, Sockets sockets, RegisteredService
 // When to look again.
 Instant next_look(Instant now, const RegisteredService& registered) {
     const InstanceStatus& status = registered.status;
+    if (!registered.port.search.is_done()) {
+        return now + kOftenest;
+    }
     if (!status.seen || !status.seen->empty()) {
         return now + kSeldomest;
     }
@@ -231,7 +270,7 @@ void ListenProbe::poll(Instant now, const Endpoint& member, RegisteredService& r
     }
     if (is_looked_at(registered)) {
         if (const auto sockets = listening_sockets({registered.port.number})) {
-            see(now, member, *sockets, registered);
+            see(now, member, *sockets, registered, pass_);
         }
         next_ = std::min(next_, next_look(now, registered));
     }
@@ -241,6 +280,7 @@ void ListenProbe::advance(Instant now,
                           const Endpoint& member,
                           std::vector<RegisteredService>& all,
                           const std::function<void(const RegisteredService&)>& tell) {
+    pass_ = {};
     if (now < next_) {
         return;
     }
@@ -267,7 +307,7 @@ void ListenProbe::advance(Instant now,
                 sockets->begin(), sockets->end(),
                 ListeningSocket{.address = {.port = registered.port.number}},
                 [](const auto& a, const auto& b) { return a.address.port < b.address.port; });
-            if (see(now, member, Sockets(first, last), registered)) {
+            if (see(now, member, Sockets(first, last), registered, pass_)) {
                 tell(registered);
             }
         }

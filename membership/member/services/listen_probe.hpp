@@ -8,6 +8,9 @@
 // A socket counts as the program's if it belongs to the program's user or to root, as that of a
 // proxy does. Sockets of other users never count.
 //
+// The loop reads only a bounded part of /proc in each pass. Until the search for a program's own
+// sockets has found one, all sockets of its user count as its own.
+//
 // Nobody may ever listen on the port of a program: a firewall can send its packets to another port,
 // and some programs need no socket of the kernel. So after 10 s without a listener, the program
 // counts as ready.
@@ -18,6 +21,7 @@
 // announced. For any other program whose sockets can't be seen, nothing is changed.
 #pragma once
 
+#include <cstddef>
 #include <functional>
 #include <vector>
 
@@ -25,6 +29,7 @@
 #include "gossip/wire/endpoint.hpp"
 #include "membership/member/services/registered_service.hpp"
 #include "membership/os/listening_sockets.hpp"
+#include "membership/os/own_addresses.hpp"
 
 namespace memberd {
 
@@ -39,8 +44,8 @@ class ListenProbe {
     // For a program that an earlier run of the agent has registered.
     void resume(Instant now, const Endpoint& member, RegisteredService& registered);
 
-    // Looks at all ports if it is time. Calls `tell` for each instance that others must see
-    // differently now.
+    // Call this in each pass of the loop. Looks at all ports if it is time. Calls `tell` for each
+    // instance that others must see differently now.
     void advance(Instant now,
                  const Endpoint& member,
                  std::vector<RegisteredService>& all,
@@ -48,10 +53,17 @@ class ListenProbe {
 
     [[nodiscard]] Instant next_deadline() const { return next_; }
 
+    // What all instances share in one pass of the loop.
+    struct Pass {
+        std::size_t steps = 0;                // of SocketSearch
+        std::vector<OwnAddress> addresses{};  // of this machine; read when first needed
+    };
+
   private:
     void poll(Instant now, const Endpoint& member, RegisteredService& registered);
 
     Instant next_ = kNever;
+    Pass pass_;
 };
 
 }  // namespace memberd

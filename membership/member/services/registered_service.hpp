@@ -15,13 +15,16 @@
 #include "membership/os/connect_round.hpp"
 #include "membership/os/listening_sockets.hpp"
 #include "membership/os/service_owner.hpp"
+#include "membership/os/socket_search.hpp"
 
 namespace memberd {
 
 // What the latest look at the port of a program has found; see ListenProbe.
 struct SeenPort {
     std::uint16_t number = 0;              // 0: nobody looks at it
-    std::vector<ListeningSocket> sockets;  // of anybody
+    std::uint32_t user = 0;                // of the program, when `sockets` last changed
+    std::vector<ListeningSocket> sockets;  // of that user and of root
+    SocketSearch search;                   // which of them the program's processes have
     std::vector<Endpoint> own;             // where the program listens, or its user
     std::vector<Endpoint> of_proxies;      // where other processes of its user or of root listen
     Instant begun_at{};

@@ -1,6 +1,7 @@
 // What LocalServices tells the helper that follows service files and runs checks, and what it hears
 // from it.
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "membership/member/services/local_services.hpp"
@@ -93,15 +94,18 @@ Document LocalServices::wanted_checks() const {
 }
 
 Document LocalServices::reports() const {
+    std::map<std::string, std::string> unhealthy;  // the reason, by service
+    for (const RegisteredService& registered : registered_) {
+        if (const ServiceInstance seen = told(registered); seen.state == ServiceState::Unhealthy) {
+            unhealthy[seen.service] = seen.reason;
+        }
+    }
     std::vector<Document> reports;
     for (const auto& [connection, report] : reports_.all()) {
         reports.push_back(client_reports_.completed(report));
-        const std::string service = text_at(report, "service");
-        for (const RegisteredService& registered : registered_) {
-            const ServiceInstance seen = told(registered);
-            if (seen.service == service && seen.state == ServiceState::Unhealthy) {
-                reports.back()["unhealthy"] = seen.reason;
-            }
+        if (const auto found = unhealthy.find(text_at(report, "service"));
+            found != unhealthy.end()) {
+            reports.back()["unhealthy"] = found->second;
         }
     }
     for (const RegisteredService& registered : registered_) {

@@ -1,5 +1,6 @@
 #include "membership/member/services/service_socket.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>
@@ -10,13 +11,17 @@
 #include <system_error>
 #include <unistd.h>
 #include <utility>
+#include <vector>
 
+#include <fmt/format.h>
 #include <nlohmann/json.hpp>
+
+#include "membership/msgpack_scan.hpp"
 
 namespace memberd {
 namespace {
 
-constexpr int kEventsATurn = 64;
+constexpr int kEventsATurn = 32;
 
 Error socket_error(const std::string& doing) {
     return Error{ErrorCode::System, doing + ": " + std::generic_category().message(errno)};
@@ -32,6 +37,38 @@ Document refusal() {
     return Document{{"ok", false},
                     {"error", "the line is longer than " +
                                   std::to_string(ServiceSocket::kLineBytesMax) + " bytes"}};
+}
+
+// A Document is copied by recursion, and building an object takes quadratic time.
+bool is_too_complex(const std::string& json) {
+    std::vector<std::uint32_t> entries;  // of each object or array that is open
+    bool is_in_string = false;
+    for (std::size_t i = 0; i < json.size(); ++i) {
+        const char c = json[i];
+        if (is_in_string || c == '"') {
+            i += c == '\\' ? 1 : 0;
+            is_in_string = is_in_string != (c == '"');
+        } else if (c == '{' || c == '[') {
+            entries.push_back(0);
+            if (entries.size() > std::size_t{local::kDepthMax}) {
+                return true;
+            }
+        } else if (!entries.empty() && (c == '}' || c == ']')) {
+            entries.pop_back();
+        } else if (!entries.empty() && c == ':' && ++entries.back() > local::kMapEntriesMax) {
+            return true;
+        }
+    }
+    return false;
+}
+
+Document answer_to_line(int fd, const std::string& line, const ServiceSocket::Calls& calls) {
+    if (is_too_complex(line)) {
+        return Document{{"ok", false},
+                        {"error", fmt::format("a line has at most {} levels, and an object {} keys",
+                                              local::kDepthMax, local::kMapEntriesMax)}};
+    }
+    return calls.answer(fd, Document::parse(line, nullptr, false));
 }
 
 }  // namespace
@@ -103,12 +140,12 @@ bool ServiceSocket::watch(int process_fd) {
 }
 
 void ServiceSocket::advance(const Calls& calls) {
-    std::array<epoll_event, kEventsATurn> events{};
-    const int count = epoll_wait(epoll_fd_, events.data(), kEventsATurn, 0);
-    for (int i = 0; i < count; ++i) {
-        const int fd = events.at(static_cast<std::size_t>(i)).data.fd;
+    // epoll puts a descriptor that it has reported behind the others that are ready.
+    epoll_event event{};
+    for (int i = 0; i < kEventsATurn && epoll_wait(epoll_fd_, &event, 1, 0) == 1; ++i) {
+        const int fd = event.data.fd;
         if (fd == listener_) {
-            accept_all();
+            accept_one();
         } else if (!connections_.contains(fd)) {
             calls.has_ended(fd);
         } else if (!read_from(fd, calls)) {
@@ -119,26 +156,29 @@ void ServiceSocket::advance(const Calls& calls) {
     }
 }
 
-void ServiceSocket::accept_all() {
-    for (int i = 0; i < kEventsATurn; ++i) {
-        const int fd = accept4(listener_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
-        if (fd < 0) {
-            return;
-        }
-        if (connections_.size() >= kConnectionsMax || !add(fd)) {
-            send_line(fd, Document{{"ok", false},
-                                   {"error", "too many programs are connected to this agent"}});
-            close(fd);
-            continue;
-        }
-        connections_.emplace(fd, Connection{owner_of(fd)});
+void ServiceSocket::accept_one() {
+    const int fd = accept4(listener_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    if (fd < 0) {
+        return;
     }
+    if (connections_.size() >= kConnectionsMax || !add(fd)) {
+        send_line(fd, Document{{"ok", false},
+                               {"error", "too many programs are connected to this agent"}});
+        close(fd);
+        return;
+    }
+    connections_.emplace(fd, Connection{owner_of(fd)});
 }
 
+// Reads up to the end of one line. Further lines stay in the kernel, so the socket stays readable.
 bool ServiceSocket::read_from(int fd, const Calls& calls) {
     std::string& input = connections_.at(fd).input;
     std::array<char, 4096> buffer{};
-    const ssize_t size = recv(fd, buffer.data(), buffer.size(), 0);
+    ssize_t size = recv(fd, buffer.data(), buffer.size(), MSG_PEEK);
+    if (size > 0) {
+        const auto line_end = std::find(buffer.begin(), buffer.begin() + size - 1, '\n');
+        size = recv(fd, buffer.data(), static_cast<std::size_t>(line_end - buffer.begin() + 1), 0);
+    }
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) {
         return true;
     }
@@ -146,19 +186,18 @@ bool ServiceSocket::read_from(int fd, const Calls& calls) {
         return false;
     }
     input.append(buffer.data(), static_cast<std::size_t>(size));
-    return answer_lines(fd, calls);
+    return answer_line(fd, calls);
 }
 
-bool ServiceSocket::answer_lines(int fd, const Calls& calls) {
+bool ServiceSocket::answer_line(int fd, const Calls& calls) {
     Connection& connection = connections_.at(fd);
     std::string& input = connection.input;
-    for (std::size_t end = 0; (end = input.find('\n')) != std::string::npos;) {
-        const std::string line = input.substr(0, end);
-        input.erase(0, end + 1);
+    if (input.ends_with('\n')) {
+        input.pop_back();
+        const std::string line = std::exchange(input, {});
         const bool is_refused =
             std::exchange(connection.dropped_bytes, 0) > 0 || line.size() > kLineBytesMax;
-        if (!send_line(fd, is_refused ? refusal()
-                                      : calls.answer(fd, Document::parse(line, nullptr, false)))) {
+        if (!send_line(fd, is_refused ? refusal() : answer_to_line(fd, line, calls))) {
             return false;
         }
     }

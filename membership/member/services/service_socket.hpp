@@ -41,6 +41,7 @@ class ServiceSocket {
         std::function<void(int process_fd)> has_ended;
     };
 
+    // Answers a bounded number of lines. The connections take turns, with one line each.
     void advance(const Calls& calls);
 
     // The descriptor of a process, from watch_process(). Returns false if it can't be watched.
@@ -63,10 +64,10 @@ class ServiceSocket {
     ServiceSocket(int listener, int epoll_fd, std::string path);
 
     bool add(int fd);
-    void accept_all();
+    void accept_one();
     // Both return false if the connection has ended.
     bool read_from(int fd, const Calls& calls);
-    bool answer_lines(int fd, const Calls& calls);
+    bool answer_line(int fd, const Calls& calls);
 
     int listener_;  // -1: it has the connections that it was created with
     int epoll_fd_;
