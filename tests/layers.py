@@ -119,7 +119,7 @@ OWNED = [
     (r"\bgetaddrinfo\s*\(|\bgethostbyname\w*\s*\(", {"membership/os/resolver.cpp"}, "a name may take half a minute"),
     (r"\bgetifaddrs\s*\(|\bRTM_GETADDR\b", {"membership/os/own_addresses.cpp", "membership/client/port_checks.cpp"},
      "an address may belong to another machine tomorrow"),  # The client library is installed without os/.
-    (r"\bNLM_F_DUMP\b", {"membership/os/netlink.cpp", "membership/client/port_checks.cpp"}, "the kernel may report an error inside NLMSG_DONE"),
+    (r"\bNLM_F_DUMP\b", {"membership/os/netlink.cpp"}, "the kernel may report an error inside NLMSG_DONE"),
 ]
 
 # Exceptions for single files of the core.

@@ -41,6 +41,10 @@ memberd_add_system_test(unit-states 60 system/unit_states_test.py ${programs})
 memberd_add_system_test(unit-end 60 system/unit_end_test.py $<TARGET_FILE:end_unit>)
 memberd_add_system_test(systemd 60 system/systemd_test.py ${programs})
 
+# What strangers and local users can't do.
+memberd_add_system_test(security 10 system/security_test.py ${programs})
+memberd_add_system_test(large-inputs 15 system/large_inputs_test.py ${programs})
+
 # Networks and their faults.
 memberd_add_system_test(network 120 system/network_test.py ${memberd})
 memberd_add_system_test(links 60 system/links_test.py ${memberd} ${memberctl})
@@ -120,6 +124,7 @@ set_tests_properties(system:upgrade system:old-waiter PROPERTIES RESOURCE_LOCK r
 memberd_add_slow_script(cmake-project 900 net/cmake_project_test.py ${CMAKE_COMMAND} ${CMAKE_CXX_COMPILER})
 memberd_add_slow_script(readme 7200 system/readme_test.py ${CMAKE_BINARY_DIR})
 memberd_add_slow_script(debian13 3600 system/debian13_test.py ${CMAKE_BINARY_DIR})
+memberd_add_slow_script(new-systemd 1200 system/new_systemd_test.py ${programs} ${CMAKE_BINARY_DIR}/system/trixie-machine)
 memberd_add_slow_script(image 1200 system/image_test.py ${CMAKE_BINARY_DIR})
 memberd_add_slow_script(arm64 3600 system/arm64_test.py ${CMAKE_BINARY_DIR})
 

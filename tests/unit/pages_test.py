@@ -16,7 +16,7 @@ SOURCES = pathlib.Path(__file__).resolve().parents[2]
 INSTALLED = pathlib.Path(sys.argv.pop(1))
 # In these pages every table promises behaviour, unless its first column has one of these titles: an index, a list of messages or
 # of terms, and what a program's own functions must do.
-PAGES_OF_PROMISES = ("FAILOVER.md", "GUARANTEES.md", "HANDOFF.md")
+PAGES_OF_PROMISES = ("FAILOVER.md", "GUARANTEES.md", "HANDOFF.md", "SECURITY.md")
 OTHER_TABLES = ("to", "message", "API", "number", "function", "callback")
 
 
