@@ -124,6 +124,13 @@ class Store(unittest.TestCase):
 
 
 class Setup(Store):
+    def test_0_root_writes_through_no_link_of_the_user_memberd(self):
+        folder = "/var/lib/memberd-store"
+        self.dogwood.must("sh", "-c", f"mkdir /root/private {folder} && ln -s /root/private {folder}/data && chown -h memberd {folder}/data")
+        self.assertNotEqual(self.dogwood.run("memberctl", "setup", "--store")[0], 0)
+        self.assertEqual(list((self.dogwood.root / "root/private").iterdir()), [])
+        self.dogwood.must("rm", "-r", folder, "/etc/memberd/store")
+
     def test_1_the_same_line_three_times_at_once(self):
         in_parallel(lambda machine: machine.must("memberctl", "setup", "--store"), self.all[:3])
         self.expect_works(self.dogwood, "ash", "birch", "cedar")
@@ -142,13 +149,6 @@ class Setup(Store):
     def test_2a_a_client_without_the_certificate_is_refused(self):
         self.ash.must("sh", "-c", self.etcdctl("get memberd"))
         self.assertNotEqual(self.ash.run("sh", "-c", re.sub(r"--(cert|key) \S+", "", self.etcdctl("--command-timeout 2s get memberd")))[0], 0)
-
-    def test_2b_root_writes_through_no_link_of_the_user_memberd(self):
-        folder = "/var/lib/memberd-store"
-        self.dogwood.must("sh", "-c", f"mkdir /root/private {folder} && ln -s /root/private {folder}/data && chown -h memberd {folder}/data")
-        self.assertNotEqual(self.dogwood.run("memberctl", "setup", "--store")[0], 0)
-        self.assertEqual(list((self.dogwood.root / "root/private").iterdir()), [])
-        self.dogwood.must("rm", "-r", folder)
 
     def test_3_a_lost_machine_is_replaced_while_the_job_runs(self):
         machine = self.runs_on(self.birch)
