@@ -38,13 +38,14 @@ void Model::check_eviction(std::size_t i) {
 }
 
 // The peers go on without an instance whose callback hangs. If that is the only fault, they may
-// lose only what needs `give`, and only after they have waited for the callback.
+// lose only what needs `give`, and only after they have waited for the callback. A stop ends at the
+// limit in any case.
 void Model::check_stuck_loss(std::size_t i) {
     const Machine& m = w_.machines[i];
     const bool is_any_absent = std::any_of(w_.machines.begin(), w_.machines.end(),
                                            [](const Machine& each) { return each.is_absent; });
-    const bool is_excused = is_any_absent || setup_.released != 0 || w_.has_split_brain ||
-                            setup_.events - w_.events_left > 2 ||
+    const bool is_excused = is_any_absent || m.phase == Phase::Stopping || setup_.released != 0 ||
+                            w_.has_split_brain || setup_.events - w_.events_left > 2 ||
                             (has_database() && m.callback_ticks >= kAwaitedMax);
     forgive_losses();
     const Values owed = w_.owed;

@@ -57,6 +57,7 @@ constexpr std::array kQuickSearches{
     "transfer 2 start(c) hang-callback(a) ordered",
     "transfer 3 stop(b) hang-callback(a) ordered",
     "transfer 2 stop(b) hang-callback(a) ordered",
+    "transfer 2 stop(a) freeze(a) hang-callback(b) ordered",
     "write-behind 2 slow-request(a) start(c) ordered",
     "write-behind 1 slow-request(a) stop(a)",
     "write-behind 1 slow-request(a) kill-agent(a)",
@@ -380,7 +381,8 @@ Words full_searches() {
         }
     }
     searches.insert(searches.end(),
-                    {"write-behind 1 3 ordered", "replicas 2 start(c) crash(a) start(a) delayed",
+                    {"write-behind 3 2 ordered", "transfer 3 2 ordered", "replicas 3 2 ordered",
+                     "write-behind 1 3 ordered", "replicas 2 start(c) crash(a) start(a) delayed",
                      "write-behind 2 2 ordered mixed", "replicas 2 2 ordered mixed"});
     return searches;
 }

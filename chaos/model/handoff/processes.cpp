@@ -173,7 +173,6 @@ std::uint32_t Processes::intern(ProcessState state) {
         classes_.try_emplace(mix64(state.rules->hash_before_look(state.now)) ^ work, count())
             .first->second;
     const WireState& wire = state.outputs.wire;
-    state.has_given_up = state.outputs.is_off_ring && decode(wire).limit == Milliseconds(0);
     const KeyReport& r = wire.report;
     const auto [number, is_new_wire] = wire_numbers_.try_emplace(
         {{r.run, r.ring, r.step, r.agreed, r.support, r.limit_ms}, wire.pins_tag},

@@ -87,7 +87,6 @@ struct ProcessState {
     Outputs outputs;
     Shown wire = 0;
     std::uint32_t class_before_look = 0;  // the first state with the same Rules::hash_before_look()
-    bool has_given_up = false;            // It publishes the limit 0.
     std::optional<Work::Kind> work;
     Mask work_keys = 0;
     std::array<Mask, kMachines> fetches = {};  // the keys to ask each machine for

@@ -80,6 +80,8 @@ struct HandoffInspector {
         }
     }
 
+    static bool is_absent(const Handoff& rules) { return rules.s_.absence.has_value(); }
+
     static std::uint64_t returns(const Handoff& rules) { return rules.link_.returns; }
 
     static std::uint64_t hash(const Handoff& rules, Time now, Peers detail) {
@@ -184,6 +186,7 @@ class TodaysRules final : public Rules {
                 handoff_.is_stuck() || !handoff_.refused_by().empty(),
                 handoff_.is_settled(),
                 handoff_.has_handed_off(),
+                handoff_.is_stuck() && HandoffInspector::is_absent(handoff_),
                 HandoffInspector::returns(handoff_),
                 handoff_.ring().table().ring()};
     }

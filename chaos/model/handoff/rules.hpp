@@ -18,8 +18,9 @@ struct Outputs {
     bool is_off_ring = false;
     bool is_settled = false;
     bool has_handed_off = false;
-    std::uint64_t returns = 0;  // of the latest AgentLink that the rules have accepted
-    Ring ring = {};             // the latest that the rules have seen
+    bool is_stuck_and_absent = false;  // Its peers may have gone on during its callback.
+    std::uint64_t returns = 0;         // of the latest AgentLink that the rules have accepted
+    Ring ring = {};                    // the latest that the rules have seen
 };
 
 class Rules {

@@ -329,9 +329,6 @@ void Model::cause(Action action) {
         w_.request_replicas = admitted.replicas[0];
         w_.request_fingerprint = admitted.fingerprints[0];
     } else {
-        if (act == Act::HangCallback && m.callback_ticks > 0) {
-            mark_absent(i);  // Its failures have used up some of the peers' timeout.
-        }
         m.callback_ticks = 0;
         m.pause = act == Act::Stall    ? Pause::Process
                   : act == Act::Freeze ? Pause::Machine
@@ -391,10 +388,10 @@ void Model::hear(std::size_t i, Mask news) {
 
 void Model::advance(std::size_t i) {
     Machine& m = w_.machines[i];
-    const bool had_given_up = process(i).has_given_up;
+    const bool was_absent = process(i).outputs.is_stuck_and_absent;
     m.state = processes.step(input(i, is_overdue(i) ? Call::WorkOverdue : Call::Advance));
     const ProcessState& p = process(i);
-    if (p.has_given_up && !had_given_up) {
+    if (p.outputs.is_stuck_and_absent && !was_absent) {
         check_stuck_loss(i);
     }
     require(w_.requester != i + 1 || !has_bit(p.work_keys, 0), "a callback gets a held key");
@@ -557,7 +554,7 @@ void Model::tick(std::size_t i) {
     const bool is_watched = m.pause == Pause::Callback && !has_bit(setup_.released, i);
     if (process(i).work && runs(i)) {
         count_up(m.callback_ticks,
-                 is_watched && !process(i).has_given_up ? kAwaitedMax : limit_of(i));
+                 is_watched && !process(i).outputs.is_stuck_and_absent ? kAwaitedMax : limit_of(i));
     }
     if ((m.callback_ticks >= kLimit && !is_watched) ||
         (m.pause >= Pause::Process && m.pause_ticks >= kDetected)) {
