@@ -41,7 +41,9 @@ std::optional<Work> Handoff::advance(Time now,
                                      const std::vector<std::uint64_t>& held) {
     work_ranges_.clear();
     detect_absence(now, view.link);
-    stuck_ = Stuck::No;
+    if (std::exchange(stuck_, Stuck::No) != Stuck::No) {
+        s_.waiting_since = now;  // The peers may not have seen the ring without this instance yet.
+    }
     return next_work(now, view, held);
 }
 
@@ -149,7 +151,7 @@ void Handoff::change_ring(Time now, std::shared_ptr<const RingEpoch> ring) {
     s_.ring_changed_at = now;
     s_.is_ring_agreed = false;
     // A ring that recurs gets another version, so no instance takes an old state for a new one.
-    s_.first_round = s_.round + 1;
+    s_.first_round = highest_round_left() + 1;
     begin_round(now, s_.first_round);
 }
 

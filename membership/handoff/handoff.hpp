@@ -256,6 +256,7 @@ class Handoff {
     void discard_all();
     bool agree_on_round(Time now);
     void record_agreement(std::uint32_t version, std::uint32_t support);
+    [[nodiscard]] std::uint32_t highest_round_left() const;
     void remember_flushed(std::uint32_t version);
     [[nodiscard]] bool is_version_of_ring(std::uint32_t version) const;
     [[nodiscard]] bool may_all_replicas_be_gone() const;

@@ -152,7 +152,9 @@ bool Handoff::is_superseded() {
             remember_flushed(peer.agreed);
         }
         adopt_agreement(peer);
-        if (is_outranked_by(peer) && (!peer.is_unverified || peer.version == s_.version)) {
+        // At Draining, the peer may have begun this round itself, after an absence.
+        const bool has_answered = peer.version == s_.version && peer.step > Step::Draining;
+        if (is_outranked_by(peer) && (!peer.is_unverified || has_answered)) {
             return true;
         }
         if (!s_.absence || !has_diverged(peer)) {
@@ -226,8 +228,10 @@ bool Handoff::await_verification(Time now) {
     }
     bool is_verified = true;
     for (auto& [name, peer] : s_.peers) {
-        if (s_.absence || (peer.is_unverified && is_outranked_by(peer))) {
-            is_verified = await_peer(now, name, peer, Step::Draining) && is_verified;
+        const bool may_prevail = peer.is_unverified && is_outranked_by(peer);
+        if (s_.absence || may_prevail) {
+            const Step step = may_prevail ? Step::Flushed : Step::Draining;
+            is_verified = await_peer(now, name, peer, step) && is_verified;
         }
     }
     if (is_verified) {
@@ -313,6 +317,16 @@ void Handoff::record_agreement(std::uint32_t version, std::uint32_t support) {
         std::erase_if(s_.agreed_owners,
                       [this](const auto& owner) { return s_.ring->session_of(owner.first) == 0; });
     }
+}
+
+// Includes the rounds of late peers. If such a peer's ring recurred in its round, this instance
+// would adopt that peer's old agreement, and forget that it has gone on without the peer.
+std::uint32_t Handoff::highest_round_left() const {
+    std::uint32_t highest = s_.round;
+    for (const auto& [name, peer] : s_.peers) {
+        highest = std::max(highest, peer.is_late ? peer.round : 0);
+    }
+    return highest;
 }
 
 void Handoff::remember_flushed(std::uint32_t version) {

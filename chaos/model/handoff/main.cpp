@@ -61,6 +61,9 @@ constexpr std::array kQuickSearches{
     "write-behind 2 slow-request(a) start(c) ordered",
     "write-behind 1 slow-request(a) stop(a)",
     "write-behind 1 slow-request(a) kill-agent(a)",
+    "write-behind 1 start(b) hang-callback(a) hang-callback(a) ordered",
+    "write-through 2 crash(a) freeze(b) start(c) delayed",
+    "write-through 2 kill-agent(b) stall(a) stop(b) ordered",
     "write-through 2 stop-agent(a) stall(b) ordered",
     "write-through 2 start(c) stall(a) crash(c) ordered",
     "transfer 2 start(c) crash(c) ordered",
@@ -390,9 +393,11 @@ Words full_searches() {
 // The calls that lead to some of the states of each quick search, and to its rarest ones.
 void print_traces() {
     for (const char* const text : kQuickSearches) {
-        Search search(setup_of(words_of(text)).value());
+        const Setup setup = setup_of(words_of(text)).value();
+        Search search(setup);
         const bool has_pins = std::string_view(text).find("slow") != std::string_view::npos;
-        const bool hangs = std::string_view(text).find("hang") != std::string_view::npos;
+        const bool hangs =
+            setup.running > 1 && std::string_view(text).find("hang") != std::string_view::npos;
         has_pins || hangs ? search.visit_all() : search.sample(12);
         Processes& processes = search.model.processes;
         for (std::uint32_t state = 1, rare = 0; state < processes.count(); ++state) {

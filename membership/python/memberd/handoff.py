@@ -55,7 +55,8 @@ class Handoff:
         """`held` has the hash of each key that a request holds. Returns the callback that is due; it gets no held key."""
         self._work_ranges = []
         self._detect_absence(now, view.link)
-        self.stuck = Stuck.NO
+        if self.stuck:
+            self.stuck, self._waiting_since = Stuck.NO, now
         return self._next_work(now, view, held)
 
     def _next_work(self, now: float, view: ServiceView, held: list[int]) -> Work | None:
@@ -215,7 +216,8 @@ class Handoff:
         for one in self.moving.ranges:  # The source may have crashed before the fetch, and a new process on its port answered.
             one.must_refetch |= one.is_fetched and one.source != 0 and one.source not in sessions
         self._settled_ring = self.ring if self._was_settled else None
-        self.ring, self._ring_changed_at, self._is_ring_agreed, self._first_round = ring, now, False, self._round + 1
+        self.ring, self._ring_changed_at, self._is_ring_agreed = ring, now, False
+        self._first_round = 1 + max([self._round, *(peer.state.round for peer in self._peers.values() if peer.is_late)])
         self._begin_round(now, self._first_round)
 
     def _begin_round(self, now: float, number: int) -> None:
@@ -492,7 +494,7 @@ class Handoff:
                     self._support = max(self._support, state.support + 1)
                 elif state.agreed != self._agreed or state.support > self._support:
                     self._record_agreement(now, state.agreed, max(self._support, state.support))
-            if self._is_outranked_by(state) and (not peer.is_unverified or state.version == self._version):
+            if self._is_outranked_by(state) and (not peer.is_unverified or (state.version == self._version and state.step > Step.DRAINING)):
                 return True
             if self._absence and self._has_diverged(state):  # An absent instance outranks no peer that has served meanwhile.
                 is_news = self._absence.known.get(name) != (state.session, state.agreed)
@@ -522,8 +524,9 @@ class Handoff:
                 self._begin_extra_round(now)
             else:
                 self._absence = None
-        asked = [(name, peer) for name, peer in self._peers.items() if self._absence or (peer.is_unverified and self._is_outranked_by(peer.state))]
-        is_verified = all([self._await_peer(now, name, peer, Step.DRAINING) for name, peer in asked])
+        steps = {name: Step.FLUSHED if peer.is_unverified and self._is_outranked_by(peer.state) else Step.DRAINING
+                 for name, peer in self._peers.items()}
+        is_verified = all([self._await_peer(now, name, self._peers[name], step) for name, step in steps.items() if self._absence or step])
         if is_verified:
             self._absence = None
         return is_verified
