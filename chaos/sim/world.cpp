@@ -165,7 +165,11 @@ void World::call(ProcessId id, const Input& input) {
 }
 
 void World::command(ProcessId id, const std::function<void(Cordons&)>& give) {
-    give(awake(running(id)).member.cordons);
+    with_agent(id, [&give](SimulatedAgent& agent) { give(agent.member.cordons); });
+}
+
+void World::with_agent(ProcessId id, const std::function<void(SimulatedAgent&)>& use) {
+    use(awake(running(id)));
     finish(id);
 }
 

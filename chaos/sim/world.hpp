@@ -174,6 +174,8 @@ class World {
     void call(ProcessId process, const Input& input);
     // The same for orders of people, which are no part of the engine. Requires `has_views`.
     void command(ProcessId process, const std::function<void(Cordons& cordons)>& give);
+    // The same for any part of the agent.
+    void with_agent(ProcessId process, const std::function<void(SimulatedAgent& agent)>& use);
     void join(ProcessId process, std::span<const Endpoint> seeds);
     // Asks the agent to end, as a signal does: SIGTERM, SIGINT or SIGUSR1.
     void signal(ProcessId process, int number);

@@ -117,7 +117,9 @@ void OfferedChecks::send_next() {
     }
     if (told_files_ != files_) {
         told_files_ = files_;
-        send(Document{{"op", "files"}, {"services", files_}});
+        Document request = files_;
+        request["op"] = "files";
+        send(request);
         return;
     }
     for (auto& [id, checked] : all_) {

@@ -15,6 +15,8 @@
 #include <utility>
 #include <vector>
 
+#include <nlohmann/json.hpp>
+
 #include "cli/checks/network_checks.hpp"
 #include "cli/checks/schedule.hpp"
 #include "detector/time.hpp"
@@ -37,7 +39,17 @@ class OfferedChecks {
 
     // The services that have files, each as [SERVICE, PORT]. The agent forgets others that had one
     // before it restarted.
-    void set_files(Document services) { files_ = std::move(services); }
+    void set_files(Document services) { files_["services"] = std::move(services); }
+
+    // That list isn't known now.
+    void unset_files() {
+        if (files_.is_object()) {
+            files_.erase("services");
+        }
+    }
+
+    // See DeclaredFiles.
+    void set_declared(Document declared) { files_["declared"] = std::move(declared); }
 
     [[nodiscard]] std::vector<int> descriptors() const;
     [[nodiscard]] Instant wake_at() const;
@@ -57,7 +69,7 @@ class OfferedChecks {
     LocalRequests requests_;
     Instant retry_at_ = Instant::min();  // set while the connection isn't ready
     bool must_ask_ = false;
-    Document files_;
+    Document files_;  // the arguments of the op `files`
     Document told_files_;
     std::map<std::size_t, Checked> all_;  // by the id of the check
     std::size_t next_id_ = 0;

@@ -202,7 +202,8 @@ int run_leave(Session& session) {
     const std::uint64_t others = alive > 0 ? alive - 1 : 0;
     // The answer says how many others have heard of it.
     const Result<Document> answer =
-        session.change("leave", Document::object(), Session::agent_itself, kLeaveTakes);
+        session.change("leave", for_good ? Document{{"for_good", 1}} : Document::object(),
+                       Session::agent_itself, kLeaveTakes);
     if (!answer) {
         return session.fail(answer.error());
     }

@@ -86,8 +86,8 @@ Status Arrival::wait(failover::StoreClient& store, const Move& move, Duration po
         if (value.state == "free" || value.member != move.to) {
             return Error{ErrorCode::Conflict,
                          fmt::format("{0} doesn't start on {1}, so others take over again. "
-                                     "`memberctl services {0}` says why",
-                                     service_, to)};
+                                     "`memberctl services {2}` says why",
+                                     service_, to, shell_word(service_))};
         }
     }
     // Somebody may have drained it.
@@ -95,8 +95,8 @@ Status Arrival::wait(failover::StoreClient& store, const Move& move, Duration po
     return is_missing
                ? Error{ErrorCode::Unavailable,
                        fmt::format("{1} holds the lease, but the cluster doesn't see {0} there "
-                                   "yet. `memberctl services {0}` says more",
-                                   service_, to)}
+                                   "yet. `memberctl services {2}` says more",
+                                   service_, to, shell_word(service_))}
                : Status();
 }
 

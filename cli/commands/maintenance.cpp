@@ -313,7 +313,7 @@ int run_maintenance_on(Session& session) {
         evacuation.moved_text() +
             fmt::format("{} `memberctl maintenance off{}` brings it back.\n",
                         printable(name) + (is_here ? " can go." : " is out of service."),
-                        is_here ? "" : " --member " + printable(name)));
+                        is_here ? "" : " --member " + shell_word(printable(name))));
 }
 
 int run_maintenance_off(Session& session) {

@@ -209,8 +209,8 @@ std::string rotation_text(const Document& answer, const std::string& id) {
         "are off, and get it when they come back within 7 days");
     text += "\nYou needn't wait: they go on by themselves. `memberctl keys list` shows it.\n";
     if (!progress.missing.empty()) {
-        text +=
-            fmt::format("If it won't come back: memberctl forget {}\n", progress.missing.front());
+        text += fmt::format("If it won't come back: memberctl forget {}\n",
+                            shell_word(progress.missing.front()));
     }
     return text;
 }

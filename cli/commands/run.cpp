@@ -8,6 +8,7 @@
 #include "cli/terminal/help.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
+#include "membership/config/words.hpp"
 
 namespace memberd::ctl {
 namespace {
@@ -28,6 +29,30 @@ Status warn_of_problem(Session& session, Basis basis) {
         session.keep(*answer);
     }
     return {};
+}
+
+// A member's name is found whatever its letter case. Of `why`, `ping` and `forget`, the agent does
+// that.
+Options with_known_spellings(Options options, Console& console) {
+    std::vector<std::string*> names{&options.member, &options.run.to};
+    for (std::vector<std::string>* const list : {&options.run.lost, &options.remove}) {
+        for (std::string& name : *list) {
+            names.push_back(&name);
+        }
+    }
+    std::erase_if(names, [](const std::string* name) { return name->empty(); });
+    if (names.empty()) {
+        return options;
+    }
+    const auto members = Session(options, console).ask_quietly("members", Document::value_t::array);
+    std::vector<std::string> known;
+    for (const Document& member : members ? *members : Document::array()) {
+        known.push_back(text_at(member, "name"));
+    }
+    for (std::string* const name : names) {
+        *name = known_spelling(*name, known);
+    }
+    return options;
 }
 
 int run_command(Session& session) {
@@ -63,7 +88,8 @@ int run(const std::vector<std::string>& arguments, Console& console) {
             console.print_advice(text);
         }
     } else {
-        Session session(*line.options, console);
+        const Options options = with_known_spellings(*line.options, console);
+        Session session(options, console);
         exit_code = run_command(session);
     }
     if (!console.write_error().empty()) {

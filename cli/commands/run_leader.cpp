@@ -160,7 +160,11 @@ std::string why_refused(Session& session, const std::string& service) {
                          [&to](const Document& each) { return text_at(each, "name") == to; });
         const std::string state = found == members->end() ? "" : text_at(*found, "state");
         if (found == members->end()) {
-            return fmt::format("there is no member {}", to);
+            std::vector<std::string> names;
+            for (const Document& member : *members) {
+                names.push_back(text_at(member, "name"));
+            }
+            return fmt::format("there is no member {}{}", to, suggestion_for(to, names));
         }
         if (state == "dead" || state == "left") {
             return fmt::format("{} {}", to, state == "dead" ? "is dead" : "has left the cluster");

@@ -42,8 +42,17 @@ std::string faults_text(const Document& faults, const Look& look) {
 std::string places_text(const Document& service) {
     std::string text;
     std::size_t left = kPlacesShown;
-    const auto add = [&](const char* key, std::string_view state) {
-        const std::vector<std::string> names = texts_of(array_at(service, key));
+    std::vector<std::string> runs = texts_of(array_at(service, "runs"));
+    std::vector<std::string> unhealthy = texts_of(array_at(service, "unhealthy"));
+    for (const Document& partly : array_at(service, "partly_unhealthy")) {
+        const std::string member = text_at(partly, "member");
+        const std::uint64_t ready = count_at(partly, "ready").value_or(0);
+        std::erase(unhealthy, member);
+        std::replace(runs.begin(), runs.end(), member,
+                     fmt::format("{} ({} of {} ready)", member, ready,
+                                 ready + count_at(partly, "unhealthy").value_or(0)));
+    }
+    const auto add = [&](const std::vector<std::string>& names, std::string_view state) {
         const std::size_t shown = std::min(left, names.size());
         left -= shown;
         for (std::size_t i = 0; i < shown; ++i) {
@@ -53,13 +62,13 @@ std::string places_text(const Document& service) {
             text += fmt::format(" and {} more{}", names.size() - shown, state);
         }
     };
-    add("runs", "");
+    add(runs, "");
     const bool is_served = !text.empty();
-    add("starts", " (starting)");
-    add("drains", " (draining)");
-    add("unhealthy", " (unhealthy)");
+    add(texts_of(array_at(service, "starts")), " (starting)");
+    add(texts_of(array_at(service, "drains")), " (draining)");
+    add(unhealthy, " (unhealthy)");
     const std::vector<std::string> waits = texts_of(array_at(service, "waits"));
-    return text.empty()                  ? "nobody"
+    return text.empty() ? at(service, "switched_off") == true ? "switched off" : "nobody"
            : !is_served || waits.empty() ? text
                                          : text + ", then " + few_of(waits);
 }

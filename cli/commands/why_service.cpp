@@ -159,7 +159,9 @@ std::string why_service_text(const ServiceCase& about, WallTime now, const Look&
     const std::vector<Turn> turns = turns_of(about.service, about.history);
     std::string text = service_headline(about, turns, now);
     if (!about.holders) {
-        text += "The lease store did not answer, so this is what the agent has seen.\n";
+        text += about.has_store
+                    ? "The lease store did not answer, so this is what the agent has seen.\n"
+                    : "This is what the agent has seen.\n";
     }
     if (turns.empty()) {
         return text + "The agent has seen no move. It doesn't see locks.\n";
@@ -205,6 +207,7 @@ int run_why_service(Session& session) {
     about.history = *history;
     std::string stuck;
     const auto store = find_store(session).address;
+    about.has_store = static_cast<bool>(store);
     if (store) {
         const auto client = open_store(session, *store, about.service);
         Holders holders(witnessed_leases_of(session, about.service),

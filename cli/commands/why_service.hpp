@@ -18,6 +18,7 @@ struct ServiceCase {
     std::string service;
     std::optional<Document> holders;  // as Holders::list(); empty: no store answers
     Document history;                 // events, oldest first
+    bool has_store = true;            // to ask
 };
 
 // A time in which one member ran the service.

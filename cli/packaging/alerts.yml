@@ -11,54 +11,60 @@
 #       http_sd_configs:
 #         - url: http://store-1:7780/v1/targets/services
 #
-# One dead member is no alert: its keys have moved, and its services run elsewhere. Each rule asks all agents, so one that is
-# wrong or partitioned can't hide or invent a problem for the others.
+# The first rules only repeat what `memberctl` says: exit code 2 is a page, and 1 a ticket. They need agents of 0.5 or later. Each
+# asks all agents that can tell, so one that is wrong or partitioned can't invent a fault. The other rules need Prometheus' history.
 groups:
   - name: memberd
     rules:
       - alert: ServiceHasNoReadyInstance
-        expr: max by (cluster, service) (memberd_service_instances{state="ready"} * on (instance, job) group_left (cluster) memberd_info) == 0
+        expr: min by (cluster, service) (memberd_service_down * on (instance, job) group_left (cluster) memberd_info) == 1
         for: 30s
         labels:
           severity: page
         annotations:
           summary: "No member serves {{ $labels.service }} in the cluster {{ $labels.cluster }}"
-          description: "All instances have ended, or are dead, draining or unhealthy. Run `memberctl` on any member: it says why. If the service was stopped for good, the alert ends after an hour; next time, drain it first."
+          description: "It has a service file or has crashed, and no instance is ready. On any member: `memberctl` says why. If it was stopped for good, remove its service files."
 
-      - alert: ManyMembersDead
-        expr: |
-          min by (cluster) (
-            (memberd_members{state="dead"} / on (instance, job) sum by (instance, job) (memberd_members{state!="left"}))
-            * on (instance, job) group_left (cluster) memberd_info
-          ) > 0.25
+      - alert: StoreIsAway
+        expr: min by (cluster) (memberd_store_fault_level * on (instance, job) group_left (cluster) memberd_info) == 2
         for: 1m
         labels:
           severity: page
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the members of {{ $labels.cluster }} are dead"
-          description: "Run `memberctl members`, then `memberctl why NAME` for one of them. `memberctl forget NAME` removes those that won't return."
+          summary: "The lease store of {{ $labels.cluster }} doesn't work"
+          description: "Locks, and services without a standby, have stopped. The other services can't fail over. On any member: `memberctl store`."
 
       - alert: ClusterIsSplit
-        expr: |
-          min by (cluster) (memberd_members{state="alive"} * on (instance, job) group_left (cluster) memberd_info)
-            < 0.75 * max by (cluster) (memberd_members{state="alive"} * on (instance, job) group_left (cluster) memberd_info)
-          or
-          max by (cluster) (memberd_members{state="alive"} * on (instance, job) group_left (cluster) memberd_info)
-            < 0.75 * count by (cluster) (memberd_info)
+        expr: avg by (cluster) (memberd_faults{level="unknown"} * on (instance, job) group_left (cluster) memberd_info) > 0.25
         for: 2m
         labels:
           severity: page
         annotations:
-          summary: "Members of {{ $labels.cluster }} disagree about who is alive"
+          summary: "Many members of {{ $labels.cluster }} can't tell who is alive"
           description: "The network is probably partitioned. Both sides go on, each with its own owners of the keys. Compare `memberctl members` on several members."
 
-      - alert: StoreIsAway
-        expr: memberd_store_silent_seconds > 60
+      - alert: StoreHasNoSpare
+        expr: min by (cluster) (memberd_store_fault_level * on (instance, job) group_left (cluster) memberd_info) == 1
+        for: 1h
         labels:
-          severity: page
+          severity: ticket
         annotations:
-          summary: "{{ $labels.instance }} can't reach the lease store"
-          description: "Locks, and services without a standby, have stopped. The other services can't fail over. On that machine: `memberctl store`."
+          summary: "The lease store of {{ $labels.cluster }} fails on some machines"
+          description: "The next failure may stop locks and services. On any member: `memberctl store`."
+
+      # Only an agent that can tell has memberd_store_fault_level.
+      - alert: ClusterHasFault
+        expr: |
+          min by (cluster) (
+            (memberd_faults{level="look"} and on (instance, job) memberd_store_fault_level)
+            * on (instance, job) group_left (cluster) memberd_info
+          ) > 0
+        for: 15m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The cluster {{ $labels.cluster }} has a fault"
+          description: "For example, a member has died, or a service file is wrong. On any member: `memberctl` lists the faults."
 
       - alert: NoAgentAnswers
         expr: sum by (job) (up{job="memberd"}) == 0
@@ -68,17 +74,6 @@ groups:
         annotations:
           summary: "Prometheus reaches no memberd agent at all"
           description: "Either all are down, or the network between them and Prometheus is. On any machine: `systemctl status memberd`."
-
-      - alert: StoreHasNoSpare
-        expr: |
-          max by (cluster) (memberd_service_instances{service="memberd-store", state=~"unhealthy|lost"}
-            * on (instance, job) group_left (cluster) memberd_info) > 0
-        for: 1h
-        labels:
-          severity: ticket
-        annotations:
-          summary: "A machine of the lease store of {{ $labels.cluster }} has failed"
-          description: "The next failure may stop locks and services. On any member: `memberctl store`."
 
       - alert: NobodyCanTakeOver
         expr: |
@@ -109,7 +104,7 @@ groups:
           severity: ticket
         annotations:
           summary: "The job {{ $labels.name }} was last done {{ $value | humanizeDuration }} ago"
-          description: "It should have run again by now. If it was stopped for good, the alert ends after 8 days."
+          description: "It should have run again by now. If it was stopped for good, the alert ends 8 days after its metric has expired."
 
       - alert: JobFailed
         expr: |

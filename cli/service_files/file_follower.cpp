@@ -22,6 +22,7 @@
 #include "cli/checks/command_checks.hpp"
 #include "cli/checks/network_checks.hpp"
 #include "cli/checks/offered_checks.hpp"
+#include "cli/service_files/declared_files.hpp"
 #include "cli/service_files/last_good_files.hpp"
 #include "cli/service_files/pid_file.hpp"
 #include "cli/service_files/service_file.hpp"
@@ -52,7 +53,8 @@ class FileFollower {
         : folders_(std::move(folders)),
           find_socket_(std::move(find_socket)),
           find_turn_(std::move(find_turn)),
-          offered_checks_(path_of(find_socket_())) {
+          offered_checks_(path_of(find_socket_())),
+          declared_(folders_.by_operator) {
         sigset_t children;
         sigemptyset(&children);
         sigaddset(&children, SIGCHLD);
@@ -115,9 +117,17 @@ class FileFollower {
                    : read_last_right_files(folders_.by_operator, folders_.copies);
     }
 
+    ServiceFolder load(Source source, Instant now) {
+        ServiceFolder folder = files_in(source);
+        if (source == Source::Operator) {
+            declared_.on_loaded(now, folder);
+        }
+        return folder;
+    }
+
     // Takes over what has changed since the last time.
     void read_folder(Source source, Instant now) {
-        ServiceFolder folder = files_in(source);
+        ServiceFolder folder = load(source, now);
         if (folder.unreadable) {
             folder.wrong.emplace_back("services", *folder.unreadable);
         }
@@ -184,6 +194,8 @@ class FileFollower {
                 files.push_back(Document::array({offer.service, offer.port}));
             }
             offered_checks_.set_files(std::move(files));
+        } else {
+            offered_checks_.unset_files();
         }
     }
 
@@ -236,7 +248,7 @@ class FileFollower {
         for (const int descriptor : offered_checks_.descriptors()) {
             ready.push_back({descriptor, POLLIN, 0});
         }
-        until = std::min(until, offered_checks_.wake_at());
+        until = std::min({until, offered_checks_.wake_at(), declared_.wake_at()});
         for_each_agent_link([&](const AgentLink& agent_link) {
             ready.push_back({agent_link.descriptor(), agent_link.events(), 0});
             until = std::min(until, agent_link.wake_at());
@@ -261,6 +273,9 @@ class FileFollower {
         start_checks(now);
         network_.work(now);
         commands_.work();
+        if (declared_.work(now)) {
+            offered_checks_.set_declared(declared_.document());
+        }
         offered_checks_.work(now);
         while (const auto ended = network_.next_ended()) {
             on_finding(now, ended->id, ended->finding);
@@ -296,7 +311,9 @@ class FileFollower {
                 look_at_files_ = std::min(look_at_files_, now + kLookAtFiles);
             }
             if (must_look && file.turns.active > 0) {
-                service->set_turn(now, find_turn_(std::filesystem::path(file.name).stem()));
+                const TurnHere turn = find_turn_(std::filesystem::path(file.name).stem());
+                service->set_turn(now, turn);
+                declared_.on_role(file, turn.is_active);
             }
             if (must_look || file.pid_file.empty()) {
                 first_check_ = std::max(first_check_, now);
@@ -357,6 +374,7 @@ class FileFollower {
     checks::NetworkChecks network_;
     CommandChecks commands_;
     OfferedChecks offered_checks_;
+    DeclaredFiles declared_;
     Services services_;
     std::vector<std::pair<Instant, std::unique_ptr<ServiceProgram>>> leaving_;
     std::multimap<Source, std::unique_ptr<AgentLink>> wrong_;  // each reports a wrong file

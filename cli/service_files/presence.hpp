@@ -53,6 +53,10 @@ class Presence {
     // The program has failed, though nobody has told it to end. All members hear of it until it has
     // run for clearly longer than before. Without `count`, this is once more.
     void fail(Instant now, const std::string& reason, std::optional<std::uint64_t> count = {});
+
+    // After fail(): only an operator starts it again, so the failure is over once it is ready.
+    void await_repair() { ran_ = Duration::zero(); }
+
     // Nobody wants it to run any more.
     void forget_outage();
 

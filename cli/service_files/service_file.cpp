@@ -34,6 +34,9 @@ constexpr std::size_t kFileBytesMax = std::size_t{64} << 10U;
 constexpr std::size_t kGrpcServiceMax = 120;
 
 constexpr std::array<std::string_view, 4> kKinds{"tcp", "http", "grpc", "command"};
+// A tag may be called `port` or `weight` on purpose, but hardly like these settings.
+constexpr std::array<std::string_view, 6> kNoTags{"check", "checks",    "pid_file",
+                                                  "fence", "on_active", "on_standby"};
 
 // As systemctl reads it: "nginx" is nginx.service, and "php8.2-fpm" is php8.2-fpm.service.
 std::string full_unit_name(const std::string& name) {
@@ -180,13 +183,21 @@ class ServiceFileReader {
         return true;
     }
 
+    void warn(const std::string& sentence) {
+        file_.warning += (file_.warning.empty() ? "" : "; ") + sentence;
+    }
+
     void tags(const toml::key& key, const toml::node& value) {
         for (auto& [tag, text] : toml_.tags(key, value)) {
             file_.offer.tags.emplace_back(tag, text);
             const toml::key name(tag);
             if (!is_registration_ && ServiceFileReader("").setting(setting_name(name), name,
                                                                    toml::value<std::string>())) {
-                file_.warning += (file_.warning.empty() ? "" : "; ") + misplaced_setting(tag);
+                warn(misplaced_setting(tag));
+                if (std::find(kNoTags.begin(), kNoTags.end(), setting_name(name)) !=
+                    kNoTags.end()) {
+                    file_.flaw = fmt::format("{} stands below [tags], so it is only a tag", tag);
+                }
             }
         }
     }
@@ -394,6 +405,13 @@ class ServiceFileReader {
 
     void check_whole(const toml::table& table) {
         check_turns(table);
+        for (const Check& one : file_.checks) {
+            if (one.kind == Check::Kind::Command &&
+                one.target.find_first_not_of(" \t\n") == std::string::npos) {
+                file_.flaw = "a check has an empty command, so it always passes";
+                warn(file_.flaw);
+            }
+        }
         if (file_.address) {
             file_.address->port = file_.offer.port;
         }

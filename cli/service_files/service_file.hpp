@@ -32,6 +32,7 @@ struct ServiceFile {
     // repeat.
     bool is_private = false;
     std::string warning;  // what the operator should change, although the file applies
+    std::string flaw;     // a warning that is certainly a mistake, so the status reports it
 
     friend bool operator==(const ServiceFile&, const ServiceFile&) = default;
 };

@@ -2,6 +2,9 @@
 
 #include <algorithm>
 #include <chrono>
+#include <fstream>
+
+#include <fmt/format.h>
 
 #include "cli/systemd/crashes.hpp"
 #include "membership/agent/services/consul_tags.hpp"
@@ -12,6 +15,15 @@ namespace {
 
 // The machine whose turn it is needs a moment to start or restart a unit.
 constexpr Duration kStartsWithin = std::chrono::seconds(10);
+// As long as the supervisor waits before it names a command that doesn't end.
+constexpr Duration kStopsWithin = std::chrono::seconds(10);
+
+// "redis-server (pid 112)"
+std::string process_text(pid_t process) {
+    std::string name;
+    std::getline(std::ifstream(fmt::format("/proc/{}/comm", process)), name);
+    return fmt::format("{} (pid {})", name.empty() ? "its process" : name, process);
+}
 
 }  // namespace
 
@@ -67,6 +79,9 @@ bool ServiceProgram::set_process(Instant now,
             const bool is_named = !state.is_starting || crashes + 1 >= units::kCrashesMany;
             if (state.has_failed && is_named && file_.turns.active == 0) {
                 presence_.fail(now, "its unit has failed", crashes + 1);
+                if (!state.is_starting) {
+                    presence_.await_repair();
+                }
             } else if (!state.is_starting) {
                 presence_.forget_outage();
             }
@@ -74,8 +89,13 @@ bool ServiceProgram::set_process(Instant now,
         }
         tell_failure(now);
     } else if (is_same) {
-        return false;
+        if (state_->is_stopping && now >= hangs_at_) {
+            hangs_at_ = kNever;
+            presence_.drain(now, fmt::format("it was told to stop, but {} has not ended",
+                                             process_text(state_->process)));
+        }
     } else if (state.is_stopping) {
+        hangs_at_ = now + kStopsWithin;
         presence_.drain(now, "it is about to stop");
     } else if (is_new) {
         presence_.end();
@@ -113,6 +133,7 @@ bool ServiceProgram::change_to(const ServiceFile& file) {
     ServiceFile same = file;
     same.offer = file_.offer;
     same.warning = file_.warning;
+    same.flaw = file_.flaw;
     same.is_private = file_.is_private;
     if (same != file_ || file.offer.service != file_.offer.service ||
         file.offer.port != file_.offer.port) {

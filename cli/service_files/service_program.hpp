@@ -62,6 +62,7 @@ class ServiceProgram {
     PortWatch ports_;
     std::optional<units::ProcessState> state_;  // nothing: not known yet
     Instant absent_since_;                      // or since its turn has begun
+    Instant hangs_at_ = kNever;                 // if its unit still stops then
     TurnHere turn_;
     Presence presence_;
 };

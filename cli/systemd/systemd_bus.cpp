@@ -102,6 +102,10 @@ Unit read_unit(sd_bus_message* reply) {
             sd_bus_message_read(reply, "v", "u", number->second);
         } else if (key == "ActiveEnterTimestampMonotonic") {
             sd_bus_message_read(reply, "v", "t", &result.active_since);
+        } else if (key == "InactiveEnterTimestampMonotonic") {
+            sd_bus_message_read(reply, "v", "t", &result.ended_at_us);
+        } else if (key == "ConditionTimestampMonotonic") {
+            sd_bus_message_read(reply, "v", "t", &result.tried_at_us);
         } else if (key == "InactiveExitTimestamp") {
             sd_bus_message_read(reply, "v", "t", &result.began_at_us);
         } else if (is_one_of(kStarts, key)) {

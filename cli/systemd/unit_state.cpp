@@ -179,7 +179,11 @@ Units find_failed(const UnitState& unit_state) {
             }
         }
     }
-    std::erase_if(all, [](const Unit* unit) { return !unit->has_failed(); });
+    // On a standby, a condition prevents the operator's start, and systemd goes on calling the
+    // repaired unit failed.
+    std::erase_if(all, [](const Unit* unit) {
+        return !unit->has_failed() || unit->tried_at_us > unit->ended_at_us;
+    });
     return all;
 }
 

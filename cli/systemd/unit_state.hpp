@@ -34,6 +34,9 @@ struct Unit {
     // Its commands may not see the machine's files: RootDirectory=, RootImage=,
     // TemporaryFileSystem=
     bool has_own_root = false;
+    // On the monotonic clock: its latest end, and the latest attempt to start it.
+    std::uint64_t ended_at_us = 0;
+    std::uint64_t tried_at_us = 0;
 
     // It neither runs nor is about to.
     [[nodiscard]] bool has_ended() const {

@@ -69,6 +69,9 @@ std::string tags_text(const Document& tags) {
     std::string result;
     if (tags.is_object()) {
         for (const auto& [key, value] : tags.items()) {
+            if (key.starts_with("memberd-")) {
+                continue;  // The agent's own, which the status screen puts into words.
+            }
             if (!result.empty()) {
                 result += ' ';
             }

@@ -203,8 +203,8 @@ Examples
 inline constexpr std::string_view kForget =
     R"(Usage: memberctl forget NAME
 
-Removes a member that is dead or has left from the lists of all members. Exit code 1 if the member
-is still in the cluster.
+Removes a member that is dead or has left from the lists of all members. Its service files no longer
+count for the status. Exit code 1 if the member is still in the cluster.
 
 Examples
   memberctl forget store-17

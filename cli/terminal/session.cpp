@@ -32,7 +32,7 @@ std::string sentence_of(std::string text) {
     while (!text.empty() && (text.back() == '.' || text.back() == '\n' || text.back() == ' ')) {
         text.pop_back();
     }
-    return text + '.';
+    return text.ends_with('?') ? text : text + '.';
 }
 
 Error refusal(const Answer& answer) {

@@ -99,6 +99,7 @@ class Agent {
         Publisher publisher;
         LocalServices services;
         Attributes attributes;
+        std::string declarations = {};  // as the last run has saved them
     };
 
     struct Opened {
@@ -155,6 +156,7 @@ class Agent {
     EventFeed feed_;
     OfferedServices services_;
     MaintenanceMode maintenance_;
+    StatusKeeper status_;
     Requests requests_;
     SnapshotMaker snapshots_;
     StatusAnnouncer announcer_;

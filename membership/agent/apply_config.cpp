@@ -18,6 +18,7 @@ void Agent::reload_config() {
             apply(*config);
         } else {
             core_.log->error("the configuration is not reloaded: {}", config.error().text);
+            announcer_.set_config_problem("the latest reload has failed");
         }
         machine_.systemd.notify("READY=1");
     });
@@ -38,6 +39,8 @@ void Agent::apply(AgentConfig config) {
         core_.log->warn("can't change while the agent runs: {}; restart it to apply",
                         fmt::join(fixed, ", "));
     }
+    announcer_.set_config_problem(
+        fixed.empty() ? "" : fmt::format("a change of {} needs a restart", fmt::join(fixed, ", ")));
     if (!config.warning.empty()) {
         core_.log->warn("{}", config.warning);
     }

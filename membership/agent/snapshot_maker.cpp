@@ -7,7 +7,6 @@
 
 #include <fmt/format.h>
 
-#include "membership/agent/services/missing_services.hpp"
 #include "membership/agent/state/documents.hpp"
 
 namespace memberd {
@@ -37,9 +36,11 @@ constexpr std::array kServers{ConfiguredServer{"--http", &AgentConfig::http},
 }  // namespace
 
 SnapshotMaker::SnapshotMaker(AgentCore& core,
+                             StatusKeeper& status,
                              std::unique_ptr<Servers> servers,
                              std::shared_ptr<CheckHelper> files)
     : core_(core),
+      status_(status),
       servers_(std::move(servers)),
       files_(std::move(files)) {}
 
@@ -167,14 +168,14 @@ void SnapshotMaker::count_starts(const std::vector<Event>& events) {
 }
 
 void SnapshotMaker::show(Document info) {
-    renew_lists();
-    shown_view_ = listed_view_;
+    const ServiceLosses present = losses();
+    shown_view_ = core_.recorder.shared_view();
     auto snapshot = std::make_shared<Snapshot>();
     snapshot->taken = core_.now;
     snapshot->view = shown_view_;
-    snapshot->lost_services = lost_services_;
-    snapshot->missing_services = missing_services_;
-    snapshot->unserved_services = unserved_services_;
+    snapshot->lost_services = present.lost;
+    snapshot->unserved_services = present.unserved;
+    snapshot->expected = present.expected;
     snapshot->service_starts = starts_;
     snapshot->ring = core_.recorder.ring();
     snapshot->agreement = agreement_of(core_.engine.status(core_.now));
@@ -186,29 +187,9 @@ void SnapshotMaker::show(Document info) {
     }
 }
 
-void SnapshotMaker::renew_lists() {
-    const auto view = core_.recorder.shared_view();
-    if (view == listed_view_) {
-        return;
-    }
-    LostServices lost = lost_services_ ? *lost_services_ : LostServices();
-    MissingServices missing = missing_services_ ? *missing_services_ : MissingServices();
-    MissingServices unserved = unserved_services_ ? *unserved_services_ : MissingServices();
-    if (listed_view_) {
-        note_lost_services(*listed_view_, *view, lost);
-        note_missing_services(*listed_view_, *lost_services_, *view, lost, core_.now, missing);
-    }
-    const View nobody;
-    note_unserved_services(listed_view_ ? *listed_view_ : nobody, *view, core_.now, unserved);
-    missing_services_ = std::make_shared<const MissingServices>(std::move(missing));
-    unserved_services_ = std::make_shared<const MissingServices>(std::move(unserved));
-    lost_services_ = std::make_shared<const LostServices>(std::move(lost));
-    listed_view_ = view;
-}
-
 ServiceLosses SnapshotMaker::losses() {
-    renew_lists();
-    return {lost_services_, unserved_services_};
+    status_.observe(core_.recorder.shared_view(), core_.moment());
+    return status_.losses();
 }
 
 }  // namespace memberd

@@ -10,6 +10,7 @@
 #include "detector/time.hpp"
 #include "membership/agent/servers.hpp"
 #include "membership/agent/state/snapshot.hpp"
+#include "membership/agent/status/status_keeper.hpp"
 #include "membership/document.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/os/resolver.hpp"
@@ -18,8 +19,9 @@ namespace memberd {
 
 class SnapshotMaker {
   public:
-    // `core` must outlive this object.
+    // `core` and `status` must outlive this object.
     SnapshotMaker(AgentCore& core,
+                  StatusKeeper& status,
                   std::unique_ptr<Servers> servers,
                   std::shared_ptr<CheckHelper> files);
 
@@ -43,16 +45,16 @@ class SnapshotMaker {
     // Shows the present state. `info` is the answer of the op `info`.
     void show(Document info);
 
-    // What isn't served any more, at this moment.
+    // What the status needs beside the present view.
     ServiceLosses losses();
 
   private:
     void start_servers();
     void note_missing(std::map<std::string, std::string> missing);
-    void renew_lists();
     void count_starts(const std::vector<Event>& events);
 
     AgentCore& core_;
+    StatusKeeper& status_;
     std::unique_ptr<Servers> servers_;
     std::shared_ptr<CheckHelper> files_;  // for the servers
     Instant next_start_;                  // of servers that could not start
@@ -60,12 +62,8 @@ class SnapshotMaker {
     std::map<std::string, std::string> missing_;  // by flag: why this server doesn't run
 
     Instant shown_at_;                        // when the latest snapshot was made
-    std::shared_ptr<const View> shown_view_;  // shared with the snapshots, as the next four
-    std::shared_ptr<const View> listed_view_;
-    std::shared_ptr<const LostServices> lost_services_;
-    std::shared_ptr<const MissingServices> missing_services_;
-    std::shared_ptr<const MissingServices> unserved_services_;
-    std::vector<EventBatch> events_;  // the latest ones
+    std::shared_ptr<const View> shown_view_;  // shared with the snapshots
+    std::vector<EventBatch> events_;          // the latest ones
     std::shared_ptr<const ServiceStarts> starts_ = std::make_shared<const ServiceStarts>();
 };
 

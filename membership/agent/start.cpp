@@ -37,6 +37,7 @@ struct Stored {
     std::shared_ptr<StateFile> file;
     std::string error;  // why the file couldn't be written; empty if it could
     SavedState state;
+    std::string declarations;
 };
 
 // An Error of kind Unavailable means that the directory may be there later, such as on a disk that
@@ -83,6 +84,7 @@ Result<Stored> open_data_dir(const std::string& directory, spdlog::logger& log) 
     }
     stored.state.corrections = stored.file->load_corrections();
     stored.state.orders = stored.file->load_orders();
+    stored.declarations = stored.file->load_declarations();
     if (const auto id = stored.file->load_id()) {
         stored.state.id = *id;
     } else {
@@ -211,7 +213,8 @@ Result<Agent::Opened> Agent::open(const AgentConfig& config,
          *std::move(keys),
          *std::move(publisher),
          *std::move(services),
-         {}}};
+         {},
+         std::move(stored->declarations)}};
 }
 
 Result<std::unique_ptr<Agent>> Agent::create(const AgentConfig& config,
@@ -302,12 +305,16 @@ Agent::Agent(const AgentConfig& config,
                    member_.cordons,
                    saving_.disk(),
                    machine_.runtime_dir.path()),
+      status_(core_.config.name, core_.config.cluster, now),
       requests_(core_,
                 machine_.inbox,
-                {member_, keys_, rotation_, invitations_, services_, maintenance_, feed_,
-                 [this] { return info_document(); }, [this] { return snapshots_.losses(); }}),
-      snapshots_(core_, std::move(servers), services_.files()),
-      announcer_(core_, member_.profile, services_, requests_),
+                {member_, keys_, rotation_, invitations_, services_, maintenance_, feed_, status_,
+                 [this] { return info_document(); }, [this] { return snapshots_.losses(); },
+                 [this] { announcer_.tick(); }}),
+      snapshots_(core_, status_, std::move(servers), services_.files()),
+      announcer_(core_,
+                 {status_, member_.profile, saving_, services_, requests_, snapshots_},
+                 machine_.inbox),
       reload_(std::move(reload), machine_.inbox),
       next_tick_(now) {
     machine_.transport->add_to(waiter_);
@@ -318,6 +325,11 @@ Agent::Agent(const AgentConfig& config,
     }
     member_.view.begin();
     services_.restore();
+    carry_out();
+    if (!status_.restore(opened.beginning.declarations, core_.wall)) {
+        core_.log->error("the saved declarations are damaged; other members will relay them");
+    }
+    announcer_.tick();  // Other members must never see this run without its declaration.
     carry_out();
     member_.view.renew_ring();
     feed_.publish();

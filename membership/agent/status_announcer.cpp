@@ -1,13 +1,25 @@
 #include "membership/agent/status_announcer.hpp"
 
 #include <algorithm>
+#include <filesystem>
+#include <map>
+#include <system_error>
 #include <utility>
+
+#include <nlohmann/json.hpp>
+
+#include "membership/agent/status/service_status.hpp"
+#include "membership/os/atomic_file.hpp"
+#include "membership/os/full_disks.hpp"
+#include "membership/os/worker.hpp"
 
 namespace memberd {
 namespace {
 
 // A program that ends again and again is no news each time.
 constexpr Duration kCountEvery = std::chrono::seconds(5);
+constexpr Duration kLookAtDisksEvery = std::chrono::seconds(10);
+constexpr std::size_t kFullDisksMax = 3;
 
 // "2026-12-24T15:02:03Z"
 std::string text_of_second(WallTime time) {
@@ -23,11 +35,28 @@ StatusTags without_counts(StatusTags facts) {
     return facts;
 }
 
+// Waits for the disks. `unread_folder` is that of the service files, if it was missing at the
+// latest reload: then no helper follows it.
+std::vector<MemberFinding> findings_on_disks(bool has_hung_stop, const std::string& unread_folder) {
+    std::vector<MemberFinding> findings;
+    for (const FullDisk& disk : has_hung_stop ? full_disks() : std::vector<FullDisk>()) {
+        if (findings.size() < kFullDisksMax) {
+            findings.push_back(
+                {finding::kFullDisk, disk.path, std::to_string(disk.used_percent) + " %"});
+        }
+    }
+    std::error_code error;
+    if (!unread_folder.empty() && !std::filesystem::is_empty(unread_folder, error) && !error) {
+        findings.push_back({finding::kChangedFile, unread_folder});
+    }
+    return findings;
+}
+
 }  // namespace
 
 StatusTags StatusAnnouncer::facts() const {
     StatusTags facts;
-    std::vector<FailedProgram> failures = services_.failures();
+    std::vector<FailedProgram> failures = parts_.services.failures();
     std::sort(failures.begin(), failures.end(), [](const auto& a, const auto& b) {
         return std::pair(b.last_at, a.service) < std::pair(a.last_at, b.service);
     });
@@ -35,9 +64,9 @@ StatusTags StatusAnnouncer::facts() const {
         facts.failures.push_back({failed.service, failed.kind, failed.reason, failed.count,
                                   text_of_second(wall_time_of(failed.last_at, core_.moment()))});
     }
-    facts.turns = requests_.services_as("active");
-    facts.waits = requests_.services_as("standby");
-    const Duration silence = requests_.store_silence().value_or(Duration::zero());
+    facts.turns = parts_.requests.services_as("active");
+    facts.waits = parts_.requests.services_as("standby");
+    const Duration silence = parts_.requests.store_silence().value_or(Duration::zero());
     if (silence >= kStoreSilence) {
         facts.store_silent_since =
             told_.store_silent_since.empty()
@@ -47,19 +76,128 @@ StatusTags StatusAnnouncer::facts() const {
     return facts;
 }
 
+LocalFacts StatusAnnouncer::local_facts() const {
+    LocalFacts local;
+    local.programs = told_;
+    local.supervised = parts_.requests.supervised();
+    local.is_in_maintenance = core_.saved.overrides.maintenance || core_.is_ordered_out;
+    std::vector<MemberFinding>& findings = local.findings;
+    findings = on_disks_;
+    if (core_.now < core_.keyless_until) {
+        findings.push_back({finding::kRemoved});
+    }
+    if (!parts_.saving.error().empty()) {
+        findings.push_back(
+            {finding::kDataDir, core_.config.data_dir.value_or(""), parts_.saving.error()});
+    }
+    if (!config_problem_.empty()) {
+        findings.push_back({finding::kConfig, "", config_problem_});
+    }
+    for (const Document& sentence : parts_.snapshots.missing_servers()) {
+        findings.push_back({finding::kServer, "", sentence.get<std::string>()});
+    }
+    if (!core_.config.has_service_files) {
+        local.declared.emplace();
+    } else if (const Document* const files = parts_.services.declared()) {
+        local.declared = declaration_in(*files);
+        if (const Document* const list = value_of(*files, "findings")) {
+            const std::vector<MemberFinding> of_files = findings_in(*list);
+            findings.insert(findings.end(), of_files.begin(), of_files.end());
+        }
+    }
+    return local;
+}
+
 void StatusAnnouncer::tick() {
+    files_told_ = parts_.services.declared();
     StatusTags now = facts();
     const bool is_count = without_counts(now) == without_counts(told_);
-    if (now == told_ || (is_count && core_.now < count_at_)) {
+    if (now != told_ && (!is_count || core_.now >= count_at_)) {
+        count_at_ = core_.now + kCountEvery;
+        told_ = std::move(now);
+    }
+    compare_keys();
+    look_at_disks();
+    parts_.keeper.observe(core_.recorder.shared_view(), core_.moment());
+    announce(parts_.keeper.tags(local_facts(), core_.moment()));
+    save();
+}
+
+void StatusAnnouncer::announce(const std::vector<TagList>& choices) {
+    // A new profile would end the time that a removed member must stay away.
+    if (core_.engine.is_kept_out() || parts_.profile.returns_at()) {
         return;
     }
-    count_at_ = core_.now + kCountEvery;
-    // If people have set many tags, there may be less room. The newest come first.
-    StatusTags fitting = now;
-    while (!profile_.set_own_tags(kFactTag, tags_of(fitting)) && !fitting.failures.empty()) {
-        fitting.failures.pop_back();
+    for (const TagList& tags : choices) {
+        if (parts_.profile.has_own_tags(kFactTag, tags) ||
+            parts_.profile.set_own_tags(kFactTag, tags)) {
+            return;
+        }
     }
-    told_ = std::move(now);
+}
+
+// Connections that exist stay open, so gossip alone doesn't show such a key.
+void StatusAnnouncer::compare_keys() {
+    const std::uint64_t digest = core_.engine.view_digest();
+    if (!core_.config.keys || std::exchange(keys_compared_, digest) == digest) {
+        return;
+    }
+    std::map<std::uint32_t, KeyMismatch> by_key;
+    std::map<std::string, std::vector<std::uint32_t>> accepted;
+    for (const MemberView& member : core_.engine.members()) {
+        Profile profile = core_.pool.open(member.profile);
+        if (!is_gone(member.claim.state) && profile.key_id != 0) {
+            by_key[profile.key_id].users.push_back(profile.name);
+            accepted[profile.name] = std::move(profile.accepted_keys);
+        }
+    }
+    std::vector<KeyMismatch> mismatches;
+    for (auto& [key, mismatch] : by_key) {
+        for (const auto& [name, keys] : accepted) {
+            // Older versions don't say what they accept.
+            if (!keys.empty() && std::find(keys.begin(), keys.end(), key) == keys.end()) {
+                mismatch.refusers.push_back(name);
+            }
+        }
+        std::sort(mismatch.users.begin(), mismatch.users.end());
+        if (!mismatch.refusers.empty()) {
+            mismatches.push_back(std::move(mismatch));
+        }
+    }
+    parts_.keeper.set_key_mismatches(std::move(mismatches));
+}
+
+void StatusAnnouncer::look_at_disks() {
+    const MemberInfo* const self = core_.recorder.view().find(core_.config.name);
+    const bool has_hung_stop =
+        self != nullptr && std::any_of(self->services.begin(), self->services.end(), is_hung);
+    const std::string folder = core_.config.has_service_files ? "" : core_.config.service_folder;
+    if (!has_hung_stop && folder.empty()) {
+        on_disks_.clear();
+        return;
+    }
+    if (core_.now < look_at_disks_) {
+        return;
+    }
+    // `this` is only used in the loop.
+    const bool is_begun = Worker::do_apart([this, has_hung_stop, folder, inbox = inbox_] {
+        inbox->put([this, found = findings_on_disks(has_hung_stop, folder)] {
+            on_disks_ = found;
+            look_at_disks_ = core_.now + kLookAtDisksEvery;
+        });
+    });
+    look_at_disks_ = is_begun ? kNever : core_.now + kLookAtDisksEvery;
+}
+
+void StatusAnnouncer::save() {
+    if (!core_.config.data_dir) {
+        return;
+    }
+    if (std::optional<std::string> text = parts_.keeper.take_unsaved()) {
+        const std::string path = declarations_path(*core_.config.data_dir);
+        parts_.saving.disk().save(
+            path, [path, whole = *std::move(text)] { return replace_file(path, whole, 0640); });
+    }
 }
 
 }  // namespace memberd

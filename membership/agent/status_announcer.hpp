@@ -1,14 +1,23 @@
-// Tells all members who can't serve on this machine, who waits for a turn, and whether the store
-// answers. So any agent can say what is wrong in the cluster, without asking anybody.
+// Gathers what the agent observes on its own machine, and puts into its tags what StatusKeeper
+// makes of that. So any agent can say what is wrong in the cluster, without asking another one. It
+// also saves the declarations of all members in the data directory.
 #pragma once
 
-#include <functional>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
 
 #include "membership/agent/api/requests.hpp"
 #include "membership/agent/services/offered_services.hpp"
+#include "membership/agent/snapshot_maker.hpp"
+#include "membership/agent/state/saving.hpp"
 #include "membership/agent/state/status_tags.hpp"
+#include "membership/agent/status/status_keeper.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/member/core/own_profile.hpp"
+#include "membership/os/inbox.hpp"
 
 namespace memberd {
 
@@ -17,28 +26,53 @@ class StatusAnnouncer {
     // A store that was silent for less may only be slow.
     static constexpr Duration kStoreSilence = std::chrono::seconds(5);
 
-    // All must outlive this object.
-    StatusAnnouncer(AgentCore& core,
-                    OwnProfile& profile,
-                    const OfferedServices& services,
-                    const Requests& requests)
-        : core_(core),
-          profile_(profile),
-          services_(services),
-          requests_(requests) {}
+    struct Parts {
+        StatusKeeper& keeper;
+        OwnProfile& profile;
+        Saving& saving;
+        const OfferedServices& services;
+        const Requests& requests;
+        const SnapshotMaker& snapshots;
+    };
 
-    // Call this once a second.
+    // `core` and the parts must outlive this object.
+    StatusAnnouncer(AgentCore& core, const Parts& parts, std::shared_ptr<Inbox> inbox)
+        : core_(core),
+          parts_(parts),
+          inbox_(std::move(inbox)) {}
+
+    // Call this once a second, and when other members must hear a change at once.
     void tick();
+
+    // Call this in each turn. A member that stops right after a reload must have announced its
+    // files.
+    void follow_files() {
+        if (parts_.services.declared() != files_told_) {
+            tick();
+        }
+    }
+
+    // Why the configuration file differs from what the agent uses. Empty: it doesn't.
+    void set_config_problem(std::string problem) { config_problem_ = std::move(problem); }
 
   private:
     [[nodiscard]] StatusTags facts() const;
+    [[nodiscard]] LocalFacts local_facts() const;
+    void announce(const std::vector<TagList>& choices);
+    void compare_keys();
+    void look_at_disks();
+    void save();
 
     AgentCore& core_;
-    OwnProfile& profile_;
-    const OfferedServices& services_;
-    const Requests& requests_;
+    const Parts parts_;
+    std::shared_ptr<Inbox> inbox_;          // shared with the thread that looks at the disks
+    const Document* files_told_ = nullptr;  // only compared
     StatusTags told_;
     Instant count_at_;  // when the others may hear that something has failed once more
+    std::string config_problem_;
+    std::uint64_t keys_compared_ = 0;  // the digest of the members at that time
+    Instant look_at_disks_;            // kNever while a thread does
+    std::vector<MemberFinding> on_disks_;
 };
 
 }  // namespace memberd

@@ -226,6 +226,19 @@ void LeaseMachine::on_answer(Instant now, const Answer& answer) {
     }
 }
 
+// Empty if there is none, or if the holder doesn't renew through the store.
+std::string LeaseMachine::renewing_holder(Instant now) const {
+    for (const auto& [key, seen] : seen_) {
+        if (!held_ && is_lease_key(key) && now < seen.first_at + kStartWithin) {
+            if (const LeaseRecord record = parse_record(value_in(entries_, key));
+                record.state == "held") {
+                return name_from_store(record.member);
+            }
+        }
+    }
+    return "";
+}
+
 std::vector<Question> LeaseMachine::questions(Instant now) {
     std::vector<Question> result;
     const Duration silence = now - std::min(unanswered_at_, now);
@@ -236,6 +249,7 @@ std::vector<Question> LeaseMachine::questions(Instant now) {
                                               !options_.is_lock ? held_ ? "active" : "standby"
                                               : held_           ? ""
                                                                 : "lock"}));
+        result.back().holder = renewing_holder(now);
     }
     if (now >= ask_fast_at_) {
         add_fast_questions(now, result);

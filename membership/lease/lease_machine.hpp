@@ -174,6 +174,7 @@ class LeaseMachine {
     [[nodiscard]] bool must_keep() const { return !is_releasing_ || has_done_job_; }
 
     void on_entries_changed(Instant now);
+    [[nodiscard]] std::string renewing_holder(Instant now) const;
     [[nodiscard]] Transaction write_silence_note() const;
     [[nodiscard]] Priority own_priority(Instant now);
     bool adopt_own_record(Instant now, const std::string& key, const Entry& entry);

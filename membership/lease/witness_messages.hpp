@@ -30,6 +30,8 @@ struct Question {
     // For the own agent, which gossips it: "active" (holder) or "standby" (candidate) of a service,
     // or "lock" for a candidate of a lock. Empty in most questions.
     std::string role = {};
+    // From a candidate, for the own agent: the member that it has just seen renew a lease.
+    std::string holder = {};
 };
 
 struct Answer {

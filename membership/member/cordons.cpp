@@ -9,6 +9,7 @@
 
 #include "membership/member/core/arguments.hpp"
 #include "membership/member/core/cordoned_view.hpp"
+#include "membership/member/core/unknown_member.hpp"
 
 namespace memberd {
 namespace {
@@ -118,7 +119,7 @@ void Cordons::serve(const Requester& requester, const local::Request& request) {
         core_.replies.refuse(requester, "bad_request", "for_s is missing: a cordon must end");
     } else if (core_.recorder.view().find(wanted.member) == nullptr) {
         core_.replies.refuse(requester, "unknown_member",
-                             fmt::format("no member {} is listed here", shortened(wanted.member)));
+                             unknown_member_text(wanted.member, core_.recorder.view()));
     } else if (const Status given = give(wanted, std::chrono::seconds(length), force); !given) {
         core_.replies.refuse(requester,
                              given.error().code == ErrorCode::TooLarge ? "limit" : "refused",

@@ -47,7 +47,6 @@ std::shared_ptr<const Snapshot> snapshot_of(View view) {
     snapshot->taken = os_now();
     snapshot->view = std::make_shared<const View>(std::move(view));
     snapshot->lost_services = std::make_shared<const LostServices>();
-    snapshot->missing_services = std::make_shared<const MissingServices>();
     snapshot->info = Document{{"name", "member-0"}};
     return snapshot;
 }

@@ -2,52 +2,72 @@
 rule_files: [../../cli/packaging/alerts.yml]
 evaluation_interval: 15s
 tests:
-  - name: one dead member of five is no reason to wake anybody
-    interval: 15s
+  - name: a dead member is a ticket, although a partitioned agent and one of 0.4.0 see no fault
+    interval: 1m
     input_series:
-      - {series: 'memberd_info{instance="a", job="memberd", cluster="prod", member="a"}', values: 1x20}
-      - {series: 'memberd_members{instance="a", job="memberd", state="alive"}', values: 4x20}
-      - {series: 'memberd_members{instance="a", job="memberd", state="dead"}', values: 1x20}
-      - {series: 'memberd_members{instance="a", job="memberd", state="left"}', values: 9x20}
-      - {series: 'up{instance="a", job="memberd"}', values: 1x20}
-      - {series: 'memberd_service_instances{instance="a", job="memberd", service="web", state="ready"}', values: 1x20}
+      - {series: 'memberd_info{instance="a", job="memberd", cluster="prod", member="a"}', values: 1x90}
+      - {series: 'memberd_info{instance="b", job="memberd", cluster="prod", member="b"}', values: 1x90}
+      - {series: 'memberd_info{instance="c", job="memberd", cluster="prod", member="c"}', values: 1x90}
+      - {series: 'memberd_info{instance="d", job="memberd", cluster="prod", member="d"}', values: 1x90}
+      - {series: 'memberd_faults{instance="a", job="memberd", level="look"}', values: 1x30}
+      - {series: 'memberd_faults{instance="b", job="memberd", level="look"}', values: 1x30}
+      - {series: 'memberd_faults{instance="c", job="memberd", level="look"}', values: 0x30}
+      - {series: 'memberd_faults{instance="d", job="memberd", level="look"}', values: 0x30}
+      - {series: 'memberd_faults{instance="a", job="memberd", level="unknown"}', values: 0x30}
+      - {series: 'memberd_faults{instance="b", job="memberd", level="unknown"}', values: 0x30}
+      - {series: 'memberd_faults{instance="c", job="memberd", level="unknown"}', values: 1x30}
+      - {series: 'memberd_faults{instance="d", job="memberd", level="unknown"}', values: 0x30}
+      - {series: 'memberd_store_fault_level{instance="a", job="memberd"}', values: 0x30}
+      - {series: 'memberd_store_fault_level{instance="b", job="memberd"}', values: 0x30}
+      - {series: 'memberd_service_down{instance="a", job="memberd", service="web"}', values: 0x30}
+      - {series: 'up{instance="a", job="memberd"}', values: 1x30}
     alert_rule_test:
-      - {eval_time: 4m, alertname: ManyMembersDead, exp_alerts: []}
-      - {eval_time: 4m, alertname: ServiceHasNoReadyInstance, exp_alerts: []}
-      - {eval_time: 4m, alertname: ClusterIsSplit, exp_alerts: []}
-      - {eval_time: 4m, alertname: NoAgentAnswers, exp_alerts: []}
+      - {eval_time: 10m, alertname: ClusterHasFault, exp_alerts: []}
+      - {eval_time: 20m, alertname: ServiceHasNoReadyInstance, exp_alerts: []}
+      - {eval_time: 20m, alertname: ClusterIsSplit, exp_alerts: []}
+      - {eval_time: 20m, alertname: StoreIsAway, exp_alerts: []}
+      - {eval_time: 20m, alertname: NoAgentAnswers, exp_alerts: []}
+      - eval_time: 20m
+        alertname: ClusterHasFault
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster: prod}
+            exp_annotations:
+              summary: The cluster prod has a fault
+              description: "For example, a member has died, or a service file is wrong. On any member: `memberctl` lists the faults."
 
-  - name: half of the members see another cluster than the others
-    interval: 15s
+  - name: db is down, also while an agent restarts, and only one agent misses web
+    interval: 1m
     input_series:
-      - {series: 'memberd_info{instance="a", job="memberd", cluster="prod", member="a"}', values: 1x20}
-      - {series: 'memberd_info{instance="b", job="memberd", cluster="prod", member="b"}', values: 1x20}
-      - {series: 'memberd_members{instance="a", job="memberd", state="alive"}', values: 6x20}
-      - {series: 'memberd_members{instance="b", job="memberd", state="alive"}', values: 4x20}
+      - {series: 'memberd_info{instance="a", job="memberd", cluster="prod", member="a"}', values: 1x90}
+      - {series: 'memberd_info{instance="b", job="memberd", cluster="prod", member="b"}', values: 1x90}
+      - {series: 'memberd_service_down{instance="a", job="memberd", service="db"}', values: 1 1 stale 1x10}
+      - {series: 'memberd_service_down{instance="b", job="memberd", service="db"}', values: 1x12}
+      - {series: 'memberd_service_down{instance="a", job="memberd", service="web"}', values: 1x12}
+      - {series: 'memberd_service_down{instance="b", job="memberd", service="web"}', values: 0x12}
+    alert_rule_test:
+      - eval_time: 2m15s
+        alertname: ServiceHasNoReadyInstance
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: prod, service: db}
+            exp_annotations:
+              summary: No member serves db in the cluster prod
+              description: "It has a service file or has crashed, and no instance is ready. On any member: `memberctl` says why. If it was stopped for good, remove its service files."
+
+  - name: one side of a partition can't tell
+    interval: 1m
+    input_series:
+      - {series: 'memberd_info{instance="a", job="memberd", cluster="prod", member="a"}', values: 1x90}
+      - {series: 'memberd_info{instance="b", job="memberd", cluster="prod", member="b"}', values: 1x90}
+      - {series: 'memberd_faults{instance="a", job="memberd", level="unknown"}', values: 0x10}
+      - {series: 'memberd_faults{instance="b", job="memberd", level="unknown"}', values: 1x10}
     alert_rule_test:
       - eval_time: 4m
         alertname: ClusterIsSplit
         exp_alerts:
           - exp_labels: {severity: page, cluster: prod}
             exp_annotations:
-              summary: Members of prod disagree about who is alive
-              description: The network is probably partitioned. Both sides go on, each with its own owners of the keys. Compare `memberctl members` on several members.
-
-  - name: two equal halves
-    interval: 15s
-    input_series:
-      - {series: 'memberd_info{instance="a", job="memberd", cluster="prod", member="a"}', values: 1x20}
-      - {series: 'memberd_info{instance="b", job="memberd", cluster="prod", member="b"}', values: 1x20}
-      - {series: 'memberd_members{instance="a", job="memberd", state="alive"}', values: 1x20}
-      - {series: 'memberd_members{instance="b", job="memberd", state="alive"}', values: 1x20}
-    alert_rule_test:
-      - eval_time: 4m
-        alertname: ClusterIsSplit
-        exp_alerts:
-          - exp_labels: {severity: page, cluster: prod}
-            exp_annotations:
-              summary: Members of prod disagree about who is alive
-              description: The network is probably partitioned. Both sides go on, each with its own owners of the keys. Compare `memberctl members` on several members.
+              summary: Many members of prod can't tell who is alive
+              description: "The network is probably partitioned. Both sides go on, each with its own owners of the keys. Compare `memberctl members` on several members."
 
   - name: all agents are gone
     interval: 15s
@@ -63,36 +83,28 @@ tests:
               summary: Prometheus reaches no memberd agent at all
               description: "Either all are down, or the network between them and Prometheus is. On any machine: `systemctl status memberd`."
 
-  - name: the store is away, and all that needs it has stopped
-    interval: 15s
-    input_series:
-      - {series: 'memberd_store_silent_seconds{instance="a", job="memberd"}', values: 0x4 15+15x20}
-      - {series: 'memberd_store_silent_seconds{instance="b", job="memberd"}', values: 0x24}
-    alert_rule_test:
-      - {eval_time: 1m45s, alertname: StoreIsAway, exp_alerts: []}
-      - eval_time: 2m30s
-        alertname: StoreIsAway
-        exp_alerts:
-          - exp_labels: {severity: page, instance: a, job: memberd}
-            exp_annotations:
-              summary: a can't reach the lease store
-              description: "Locks, and services without a standby, have stopped. The other services can't fail over. On that machine: `memberctl store`."
-
-  - name: the store has lost its spare machine
+  - name: the store loses its spare machine, and later its quorum
     interval: 1m
     input_series:
       - {series: 'memberd_info{instance="a", job="memberd", cluster="prod", member="a"}', values: 1x90}
-      - {series: 'memberd_service_instances{instance="a", job="memberd", service="memberd-store", state="ready"}', values: 3x5 2x84}
-      - {series: 'memberd_service_instances{instance="a", job="memberd", service="memberd-store", state="lost"}', values: 0x5 1x84}
+      - {series: 'memberd_store_fault_level{instance="a", job="memberd"}', values: 0x5 1x70 2x10}
     alert_rule_test:
       - {eval_time: 50m, alertname: StoreHasNoSpare, exp_alerts: []}
+      - {eval_time: 70m, alertname: StoreIsAway, exp_alerts: []}
       - eval_time: 70m
         alertname: StoreHasNoSpare
         exp_alerts:
           - exp_labels: {severity: ticket, cluster: prod}
             exp_annotations:
-              summary: A machine of the lease store of prod has failed
+              summary: The lease store of prod fails on some machines
               description: "The next failure may stop locks and services. On any member: `memberctl store`."
+      - eval_time: 80m
+        alertname: StoreIsAway
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: prod}
+            exp_annotations:
+              summary: The lease store of prod doesn't work
+              description: "Locks, and services without a standby, have stopped. The other services can't fail over. On any member: `memberctl store`."
 
   - name: a standby is gone, and a service that never had one is no news
     interval: 1m

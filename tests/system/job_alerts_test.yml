@@ -17,7 +17,7 @@ tests:
           - exp_labels: {severity: ticket, name: report}
             exp_annotations:
               summary: The job report was last done 1d 8h 0m 0s ago
-              description: It should have run again by now. If it was stopped for good, the alert ends after 8 days.
+              description: It should have run again by now. If it was stopped for good, the alert ends 8 days after its metric has expired.
 
   - name: a job has failed, and another one was done after its failure
     interval: 1h

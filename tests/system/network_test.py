@@ -296,12 +296,12 @@ class Alerts(Machines):
             self.expect()
 
             self.on("near", "ip link set cluster down")
-            self.expect("ClusterIsSplit", "ManyMembersDead")
+            self.expect("ClusterIsSplit")
             self.on("near", "ip link set cluster up")
             self.expect()
 
             self.kill("far1", "far2")
-            self.expect("ManyMembersDead")
+            self.expect("ClusterHasFault")
             self.kill("near1", "near2")
             self.expect("NoAgentAnswers")
 

@@ -30,6 +30,7 @@ endfunction()
 # Machines with systemd.
 memberd_add_system_test(turns 400 system/turns_test.py ${programs})
 memberd_add_system_test(unhealthy-units 150 system/unhealthy_units_test.py ${programs})
+memberd_add_system_test(declared-units 150 system/declared_units_test.py ${programs})
 memberd_add_system_test(unit-actions 80 system/unit_actions_test.py ${programs})
 memberd_add_system_test(disks 100 system/disks_test.py ${programs})
 memberd_add_system_test(hot-units 100 system/hot_units_test.py ${programs})

@@ -123,7 +123,7 @@ class UnitStates(Container):
         self.assertIn("its unit has failed on", self.run_inside("memberctl", "services", "sad").stdout)
         self.do("systemctl", "stop", "sad")
         self.run_inside("systemctl", "reset-failed", "sad")  # A stop that meets the exiting process leaves the unit failed.
-        self.until("somebody has stopped it", lambda: "sad" not in self.run_inside("memberctl").stdout)
+        self.until("it was stopped, but is declared", lambda: "No member serves sad: it doesn't run on" in self.run_inside("memberctl").stdout)
 
     def test_6_a_program_may_give_its_work_to_a_new_process(self):
         self.write_unit("twin", "[Service]\nType=forking\nPIDFile=/run/twin.pid\nExecStart=/bin/sh -c "

@@ -118,8 +118,9 @@ def program(*command):
                 process.wait()
 
 
-# Pairs of texts in the history that cover each other.
-OVERLAPS = """[...document.querySelectorAll('#history text')].flatMap((one, i, all) => all.slice(i + 1).filter(other => {
+# Pairs of texts in the ring or the history that cover each other.
+OVERLAPS = """[...document.querySelectorAll('#ring text, #history text')].filter(one => one.textContent)
+.flatMap((one, i, all) => all.slice(i + 1).filter(other => {
   const [a, b] = [one.getBoundingClientRect(), other.getBoundingClientRect()];
   return a.left < b.right && b.left < a.right && a.top + 3 < b.bottom - 3 && b.top + 3 < a.bottom - 3;
 }).map(other => one.textContent + ' / ' + other.textContent))"""
@@ -168,6 +169,21 @@ class Page(unittest.TestCase):
             for process in agents.processes:
                 process.kill()
             self.assertTrue(page.wait_for("document.querySelector('h1').textContent.startsWith('No news from m0')"))
+
+    def test_shows_no_quiet_time_beside_a_fault_and_no_share_of_the_store(self):
+        quiet = "document.querySelector('#ring').textContent.includes('without a failure')"
+        with Agents(3) as agents, browser.Browser(390, 844) as page:
+            for service in ["memberd-store", *(f"a-service-with-a-long-name-{number}" for number in range(4))]:
+                agents.serve(0, service, 80)
+            page.open(f"http://127.0.0.1:{agents.http[0]}/")
+            self.assertTrue(page.wait_for(f"{quiet} && document.querySelectorAll('.legend span').length === 4"))
+            self.assertNotIn("memberd-store", page.value("document.body.textContent.replace(document.scripts[0].textContent, '')"))
+            self.assertTrue(page.value("[...document.querySelectorAll('.legend span')].every(one => one.getClientRects().length === 1)"))
+
+            agents.clients[-1].sendall(b'{"op": "report", "report": {"service": "mail", "outage": "exit code 1"}}\n')
+
+            self.assertTrue(page.wait_for("document.querySelector('h1').textContent === 'No member serves mail.'"))
+            self.assertFalse(page.value(quiet))
 
     def test_draws_every_state(self):
         sentences = {"well": "All is well: 5 members, 2 services.", "large": "14 members have died.", "alone": "All is well: 1 members, no services.",

@@ -7,7 +7,6 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "membership/agent/services/missing_services.hpp"
 #include "membership/agent/state/status_tags.hpp"
 
 namespace memberd {
@@ -84,30 +83,23 @@ TEST(Metrics, AServiceWithoutReadyInstancesIsZeroAndNotAbsent) {
     EXPECT_THAT(text, HasSubstr("memberd_service_instances{service=\"kv\",state=\"lost\"} 2\n"));
 }
 
-TEST(Metrics, AServiceThatHasEndedEverywhereIsMissedForAWhile) {
+TEST(Metrics, ADeclaredServiceWithoutInstancesIsDownUnlessTheAgentCannotTell) {
     MemberInfo ash;
     ash.name = "ash";
-    ServiceInstance instance;
-    instance.service = "web";
-    ash.services = {instance};
-    instance.service = "old";
-    instance.state = ServiceState::Draining;
-    ash.services.push_back(instance);
-    const Snapshot before = snapshot_of({ash});
-    ash.services.clear();
-    Snapshot after = snapshot_of({ash});
-    MissingServices missing;
+    Snapshot snapshot = snapshot_of({ash});
+    snapshot.expected = std::make_shared<const Expectations>(Expectations{
+        std::make_shared<const Declarations>(Declarations{{"birch", {1, {"db"}, {}, "7"}}})});
+    snapshot.unserved_services = std::make_shared<const MissingServices>(
+        MissingServices{{"db", os_now() - std::chrono::minutes(1)}});
 
-    note_missing_services(*before.view, {}, *after.view, {}, after.taken, missing);
-    after.missing_services = std::make_shared<const MissingServices>(missing);
+    const std::string text = metrics_text(snapshot, {});
 
-    EXPECT_THAT(metrics_text(after, {}),
-                HasSubstr("memberd_service_instances{service=\"web\",state=\"ready\"} 0\n"));
-    EXPECT_THAT(metrics_text(after, {}), Not(HasSubstr("service=\"old\"")));
-    after.taken += kMissedFor;
-    EXPECT_THAT(metrics_text(after, {}), Not(HasSubstr("service=\"web\"")));
-    note_missing_services(*after.view, {}, *before.view, {}, after.taken, missing);
-    EXPECT_TRUE(missing.empty());
+    EXPECT_THAT(text, HasSubstr("memberd_service_instances{service=\"db\",state=\"ready\"} 0\n"));
+    EXPECT_THAT(text, HasSubstr("memberd_service_instances{service=\"db\",state=\"lost\"} 1\n"));
+    EXPECT_THAT(text, HasSubstr("\nmemberd_service_down{service=\"db\"} 1\n"));
+    EXPECT_THAT(text, HasSubstr("\nmemberd_store_fault_level 2\n"));
+    snapshot.info["problem_kind"] = "alone";
+    EXPECT_THAT(metrics_text(snapshot, {}), Not(HasSubstr("memberd_service_down")));
 }
 
 TEST(Metrics, TellWhatFailsAndWhoTakesOver) {

@@ -48,6 +48,23 @@ TEST_F(ProgramReportsTest, WhoGivesUpHasStillFailed) {
     EXPECT_EQ(count(), 0U);
 }
 
+TEST_F(ProgramReportsTest, AJobThatNoLongerRunsExpires) {
+    for (const auto& [name, period_s] : {std::pair("often", 60U), std::pair("daily", 86'400U)}) {
+        reports.on_report(now, 5,
+                          {{"job", {{"name", name}, {"result", "done"}, {"period_s", period_s}}}});
+    }
+    for (const auto& [age, left] :
+         {std::pair(23, 2U), std::pair(24, 1U), std::pair(71, 1U), std::pair(72, 0U)}) {
+        reports.expire(now + hours(age));
+        EXPECT_EQ(reports.jobs().size(), left) << age;
+    }
+}
+
+TEST_F(ProgramReportsTest, ACrashAfterALongRunIsOverAsSoonAsTheProgramRunsAgain) {
+    EXPECT_EQ(proven_after(seconds(20)), seconds(41));
+    EXPECT_EQ(proven_after(hours(72)), seconds(1));
+}
+
 TEST_F(ProgramReportsTest, AFailureEndsWithItsServiceFile) {
     reports.on_report(now, 5, failed("exit code 3", 1, "mail.toml"));
     EXPECT_EQ(count(), 1U);

@@ -2,6 +2,7 @@
 // how they are printed. Each situation is one that people on call meet.
 #include "membership/agent/status/status.hpp"
 
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -80,12 +81,33 @@ class StatusTest : public ::testing::Test {
     void kill(const std::string& name, std::string_view cause = kCauseProcessEnded) {
         MemberInfo& member = members[name];
         lost[name] = std::exchange(member.services, {});
+        for (const ServiceInstance& each : lost[name]) {
+            if (each.state != ServiceState::Draining) {
+                expectations.crashes[each.service].insert(name);
+            }
+        }
         member.state = MemberState::Dead;
         member.cause = cause;
         member.since = before(seconds(6));
     }
 
-    Document status() { return status_document({members, lost, unserved, info, now}); }
+    void declare(const std::string& member, const Declaration& declaration) {
+        Declarations all = *expectations.declared;
+        all[member] = declaration;
+        expectations.declared = std::make_shared<const Declarations>(std::move(all));
+    }
+
+    void report(const std::string& member, const std::vector<MemberFinding>& findings) {
+        Document list = Document::array();
+        for (const MemberFinding& one : findings) {
+            list.push_back(to_document(one));
+        }
+        members[member].tags["memberd-findings-1"] = compact_text(list);
+    }
+
+    Document status() {
+        return status_document({members, lost, unserved, info, now, &expectations});
+    }
 
     int code() { return status()["exit"].get<int>(); }
 
@@ -108,6 +130,7 @@ class StatusTest : public ::testing::Test {
     Members members;
     LostServices lost;
     MissingServices unserved;
+    Expectations expectations;
     Document info;
 };
 
@@ -369,19 +392,19 @@ TEST_F(StatusTest, MembersTellTheirTrouble) {
 TEST_F(StatusTest, ThisMachineTellsItsOwnTrouble) {
     info["broken_links"] = {"elm"};
     info["not_returned"] = {"10.0.0.8:7747"};
-    info["missing_servers"] = {"--dns 127.0.0.1:53 can't be used: it is taken"};
-    info["data_dir"] = {{"path", "/var/lib/memberd"}, {"error", "disk full"}};
+    report("ash", {{finding::kServer, "", "--dns 127.0.0.1:53 is taken"},
+                   {finding::kDataDir, "/var/lib/my data", "disk full"}});
     EXPECT_EQ(faults(),
-              "elm answers others, but not ash.\n"
-              "    memberctl ping elm\n"
-              "No member has come back at 10.0.0.8:7747 since this agent's start.\n"
-              "    on that machine: systemctl status memberd\n"
-              "--dns 127.0.0.1:53 can't be used: it is taken. The agent keeps trying.\n"
-              "    memberctl info\n"
               "ash can't save its state: disk full. Repair that before you restart memberd, or it "
               "may forget what\n"
               "was set by command.\n"
-              "    df /var/lib/memberd\n");
+              "    on ash: df '/var/lib/my data'\n"
+              "A server of ash doesn't run: --dns 127.0.0.1:53 is taken. The agent keeps trying.\n"
+              "    on ash: memberctl info\n"
+              "elm answers others, but not ash.\n"
+              "    memberctl ping elm\n"
+              "No member has come back at 10.0.0.8:7747 since this agent's start.\n"
+              "    on that machine: systemctl status memberd\n");
     EXPECT_EQ(code(), 1);
 }
 
@@ -409,11 +432,107 @@ TEST_F(StatusTest, TheClustersOwnStoreIsNoServiceOfPeople) {
     }
     EXPECT_EQ(faults(), "All is well: 5 members, 4 services.\n");
     members["birch"].services.back().state = ServiceState::Unhealthy;
-    EXPECT_EQ(faults(), "The lease store works, but not on birch.\n    memberctl store\n");
+    EXPECT_EQ(faults(),
+              "The lease store works, but not on birch. It has no spare: the next failure may stop "
+              "it.\n    memberctl store\n");
     members["ash"].services.back().problem = members["cedar"].services.back().problem = "no leader";
     EXPECT_EQ(faults(),
               "The lease store doesn't work. Failover and locks have stopped.\n"
               "    memberctl store\n");
+}
+
+TEST_F(StatusTest, TheStoreHasLostItsQuorumAndNoHealthyMachineIsBlamed) {
+    for (const char* const name : {"ash", "birch", "cedar"}) {
+        declare(name, {1, {}, {}, "7"});
+    }
+    const auto run = [this](const std::string& name) {
+        serve("memberd-store", {name});
+        members[name].services.back().tags = {{"id", "7"}};
+    };
+    members["cedar"].tags.clear();  // No candidate uses the store.
+    run("ash");
+    instance("memberd-store", "ash").state = ServiceState::Unhealthy;
+    EXPECT_EQ(code(), 2);
+    EXPECT_EQ(status()["faults"][0]["members"], Document::array({"birch", "cedar"}));
+
+    run("birch");
+    run("cedar");
+    expectations.quorum_lost_at = now.at - seconds(30);
+    EXPECT_EQ(code(), 0) << "the check on ash hasn't run again yet";
+    expectations.quorum_lost_at = now.at - seconds(50);
+    EXPECT_EQ(code(), 1);
+}
+
+TEST_F(StatusTest, ADeclaredServiceMayBeInTransitionForABoundedTime) {
+    declare("elm", {1, {"api"}});
+    declare("oak", {1, {"api"}});
+    stop("api");
+    unserved["api"] = now.at - seconds(9);
+    EXPECT_EQ(code(), 1) << "oak is absent";
+    unserved["api"] = now.at - seconds(11);
+    EXPECT_TRUE(
+        faults().starts_with("No member serves api: it doesn't run on elm, and oak is absent.\n    "
+                             "on elm: memberctl checks api\n"))
+        << faults();
+
+    serve("api", {"elm"});
+    instance("api", "elm").state = ServiceState::Draining;
+    EXPECT_EQ(code(), 2);
+    instance("api", "elm").state = ServiceState::Ready;
+    EXPECT_EQ(code(), 1);
+    declare("oak", {2, {"api"}, {}, "", true});
+    EXPECT_EQ(faults(), "All is well: 5 members, 4 services. In maintenance: oak (absent).\n");
+}
+
+TEST_F(StatusTest, AMissingInstanceIsReportedOnce) {
+    declare("elm", {1, {"web"}});
+    report("elm", {{finding::kMissing, "web"}});
+    EXPECT_EQ(faults(),
+              "web doesn't run on elm, although it has a service file there.\n    on elm: "
+              "memberctl checks web\n");
+    fail("web", "elm", 1, "its unit has failed", FailedProgram::Kind::Own);
+    EXPECT_EQ(status()["faults"].size(), 1U);
+}
+
+TEST_F(StatusTest, AStopThatHangsNamesTheProcessAndTheDisk) {
+    stop("db");
+    serve("db", {"birch"});
+    instance("db", "birch").state = ServiceState::Draining;
+    instance("db", "birch").reason = "it moves, but redis (pid 7) has not ended";
+    report("birch", {{finding::kFullDisk, "/data", "100 %"}});
+    EXPECT_EQ(code(), 2);
+    EXPECT_EQ(status()["faults"][0]["text"],
+              "No member serves db: its stop hangs on birch: it moves, but redis (pid 7) has not "
+              "ended. The disk /data is 100 % full there.");
+}
+
+TEST_F(StatusTest, AnUnreachableHolderThatRenewsItsLeaseIsNoOutage) {
+    kill("birch", kCauseNoAnswer);
+    EXPECT_EQ(code(), 2);
+    report("cedar", {{finding::kHolder, "db", "birch"}});
+    EXPECT_EQ(code(), 1);
+    EXPECT_EQ(status()["title"], "db is unreachable on birch, which still holds its lease.");
+}
+
+TEST_F(StatusTest, TwoHealthyInstancesOfThreeAreNotUnhealthy) {
+    stop("api");
+    serve("api", {"elm", "elm", "elm"});
+    instance("api", "elm").state = ServiceState::Unhealthy;
+    instance("api", "elm").reason = "its check fails: exit code 1";
+    EXPECT_EQ(status()["title"], "api has 1 of 3 instances unhealthy.");
+    const std::string screen = ctl::status_text(status(), {});
+    EXPECT_NE(screen.find("\napi   elm (2 of 3 ready)\n"), std::string::npos) << screen;
+}
+
+TEST_F(StatusTest, TheSameFileOnManyMembersIsOneFault) {
+    for (const char* const name : {"ash", "elm"}) {
+        report(name, {{finding::kIgnoredFile, "/etc/my db.conf"}});
+    }
+    EXPECT_EQ(faults(),
+              "/etc/my db.conf on ash and elm is ignored: the name of a service file ends in "
+              ".toml.\n    on ash: ls -l '/etc/my db.conf'\n");
+    report("elm", {{"of a later version", "{}"}});
+    EXPECT_EQ(status()["faults"].size(), 2U);
 }
 
 TEST(StatusTags, AreTheSameAfterTheWayThroughTags) {

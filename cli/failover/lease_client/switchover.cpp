@@ -7,6 +7,7 @@
 
 #include <fmt/format.h>
 
+#include "membership/config/words.hpp"
 #include "membership/lease/lease_machine.hpp"
 #include "membership/os/os_clock.hpp"
 
@@ -133,8 +134,9 @@ std::string stuck_text(const std::string& service, const failover::Entries& entr
         if (failover::is_lease_key(key) && value.state == "stuck") {
             return fmt::format(
                 "{0} has not ended on {1}, where {2}. Let {1} start again. Or switch it off, and "
-                "say so: memberctl move {0} --to MACHINE --lost {1}",
-                service, failover::name_from_store(value.member), value.stuck.cause);
+                "say so: memberctl move {3} --to MACHINE --lost {4}",
+                service, failover::name_from_store(value.member), value.stuck.cause,
+                shell_word(service), shell_word(failover::name_from_store(value.member)));
         }
     }
     return "";

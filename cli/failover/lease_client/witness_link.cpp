@@ -19,6 +19,8 @@ namespace memberd::failover {
 namespace {
 
 constexpr Duration kConnectAgain = std::chrono::milliseconds(200);
+// An agent before 0.5 refuses the argument `holder`. After this time, it may have been upgraded.
+constexpr Duration kOlderAgentFor = std::chrono::minutes(10);
 // More questions than this get no answer. A holder asks a few in a second.
 constexpr std::size_t kOpenMax = 256;
 
@@ -35,6 +37,9 @@ local::MessageBytes request_for(std::uint64_t id,
         arguments["store_silent_s"] = static_cast<std::uint64_t>(silent.count());
         if (!question.role.empty()) {
             arguments["role"] = question.role;
+        }
+        if (!question.holder.empty()) {
+            arguments["holder"] = question.holder;
         }
     }
     if (question.newest_write != 0) {
@@ -77,6 +82,9 @@ class OpenQuestions {
           service_(service) {}
 
     void add(Instant now, Question question) {
+        if (now < without_holder_until_) {
+            question.holder.clear();
+        }
         if (open_.size() < kOpenMax) {
             open_.emplace(++last_id_, Open{std::move(question), now + WitnessLink::kAnswerLimit});
         }
@@ -96,6 +104,10 @@ class OpenQuestions {
             const auto question = reply ? open_.find(reply->id) : open_.end();
             if (question == open_.end()) {
                 continue;
+            }
+            if (reply->status != local::ReplyStatus::Ok &&
+                !question->second.question.holder.empty()) {
+                without_holder_until_ = now + kOlderAgentFor;
             }
             if (auto answer = answer_in(*reply, question->second.question.number)) {
                 answers.push_back(*std::move(answer));
@@ -150,6 +162,7 @@ class OpenQuestions {
     const std::string& service_;
     std::unique_ptr<ZmqStream> agent_;  // empty: not connected
     Instant connect_at_;
+    Instant without_holder_until_ = Instant::min();
     std::map<std::uint64_t, Open> open_;  // by the id of the request
     std::uint64_t last_id_ = 0;
 };

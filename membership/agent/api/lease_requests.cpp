@@ -74,6 +74,7 @@ void LeaseRequests::serve(const Requester& requester, const local::Request& requ
                            arguments.number("newest_write", 0, kNumberMax, 0)};
     const std::uint64_t silent_s = arguments.number("store_silent_s", 0, kUnknown, kUnknown);
     const std::string role = request.arguments.contains("role") ? arguments.text("role") : "";
+    const std::string holder = request.arguments.contains("holder") ? arguments.text("holder") : "";
     const std::string member = request.arguments.contains("member")
                                    ? listed_name(core_.recorder.view(), arguments.text("member"))
                                    : own_name;
@@ -89,6 +90,10 @@ void LeaseRequests::serve(const Requester& requester, const local::Request& requ
     }
     question.kind = *kind;
     note_user(question.service, silent_s, role);
+    if (const auto user = store_users_.find(question.service);
+        user != store_users_.end() && !role.empty()) {
+        user->second.holder = listed_name(core_.recorder.view(), shortened(holder));
+    }
     if (member == own_name) {
         reply(requester, member, answer_to(question, own_name));
         return;
@@ -143,6 +148,16 @@ std::vector<std::string> LeaseRequests::services_as(std::string_view role) const
     for (const auto& [service, user] : store_users_) {
         if (user.role == role && core_.now < user.role_until) {
             result.push_back(service);
+        }
+    }
+    return result;
+}
+
+std::map<std::string, std::string> LeaseRequests::supervised() const {
+    std::map<std::string, std::string> result;
+    for (const auto& [service, user] : store_users_) {
+        if (user.role != "lock" && core_.now < user.role_until) {
+            result[service] = user.holder;
         }
     }
     return result;

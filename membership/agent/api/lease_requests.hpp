@@ -47,6 +47,9 @@ class LeaseRequests {
     // The services in turns that run on this machine ("active"), or wait here ("standby").
     [[nodiscard]] std::vector<std::string> services_as(std::string_view role) const;
 
+    // The services whose supervisor runs here, each with the holder that it sees renew the lease.
+    [[nodiscard]] std::map<std::string, std::string> supervised() const;
+
     // How long a program of this machine has waited for a lock, at most. Nothing: none waits.
     [[nodiscard]] std::optional<Duration> wait_for_lock() const;
 
@@ -63,6 +66,7 @@ class LeaseRequests {
         std::string role;  // "active", "standby" or "lock"
         Instant role_since;
         Instant role_until;
+        std::string holder;  // see Question::holder
     };
 
     void note_user(const std::string& service, std::uint64_t silent_s, const std::string& role);

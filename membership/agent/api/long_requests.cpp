@@ -128,8 +128,8 @@ LongRequests::Question LongRequests::question_of(const std::string& op) {
     }
     return [members, view = core_.recorder.shared_view(), info = info_(), losses = losses_(),
             now = core_.moment()] {
-        const Document status =
-            status_document({view->members(), *losses.lost, *losses.unserved, info, now});
+        const Document status = status_document(
+            {view->members(), *losses.lost, *losses.unserved, info, now, losses.expected.get()});
         return answer_overview(*view, members(), info, status);
     };
 }

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "membership/member/core/arguments.hpp"
+#include "membership/member/core/unknown_member.hpp"
 
 namespace memberd {
 namespace {
@@ -27,7 +28,7 @@ void Pings::serve(const Requester& requester, const local::Request& request) {
     for (const std::string& wanted : {name, from}) {
         if (core_.recorder.view().find(wanted) == nullptr) {
             core_.replies.refuse(requester, "unknown_member",
-                                 fmt::format("no member {} is listed here", wanted));
+                                 unknown_member_text(wanted, core_.recorder.view()));
             return;
         }
     }

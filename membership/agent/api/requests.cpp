@@ -7,6 +7,7 @@
 
 #include "membership/agent/api/check_secrets.hpp"
 #include "membership/agent/state/documents.hpp"
+#include "membership/config/words.hpp"
 #include "membership/member/core/arguments.hpp"
 
 namespace memberd {
@@ -48,6 +49,9 @@ Requests::Requests(AgentCore& core, std::shared_ptr<Inbox> inbox, const Parts& p
       failover_(core, os_now),
       cordons_(parts.member.cordons),
       rotation_(parts.rotation),
+      departure_(parts.member.departure),
+      status_(parts.status),
+      announce_(parts.announce),
       ops_{
           {"info", {Who::Reader, with(core, parts.info)}},
           {"version", {Who::Reader, with(core, version_document)}},
@@ -93,7 +97,7 @@ Requests::Requests(AgentCore& core, std::shared_ptr<Inbox> inbox, const Parts& p
           {"join", {Who::Owner, by(parts.member.bootstrap, &Bootstrap::serve_join)}},
           {"join_forget", {Who::Owner, by(parts.member.bootstrap, &Bootstrap::serve_join_forget)}},
           {"forget", {Who::Owner, by(*this, &Requests::serve_forget)}},
-          {"leave", {Who::Owner, by(parts.member.departure, &Departure::serve_leave)}},
+          {"leave", {Who::Owner, by(*this, &Requests::serve_leave)}},
       } {}
 
 void Requests::serve(const Requester& requester, const local::Request& request) {
@@ -115,9 +119,42 @@ void Requests::serve(const Requester& requester, const local::Request& request) 
                              "this user may only ask: commands need the agent's group");
     } else if (op.who != Who::Reader && core_.is_stopping && request.op != "leave") {
         core_.replies.refuse(requester, "unavailable", "this agent is leaving");
+    } else if (request.op == "why" || request.op == "ping" || request.op == "forget") {
+        op.serve(requester, with_known_names(request));
     } else {
         op.serve(requester, request);
     }
+}
+
+// Also of absent members that declare something.
+std::vector<std::string> Requests::known_names() const {
+    std::vector<std::string> names = status_.declaring_members();
+    std::erase_if(names,
+                  [this](const auto& name) { return core_.recorder.view().find(name) != nullptr; });
+    for (const auto& [name, member] : core_.recorder.view().members()) {
+        names.push_back(name);
+    }
+    return names;
+}
+
+// A member's name is found whatever its letter case.
+local::Request Requests::with_known_names(local::Request request) const {
+    for (const char* const key : {"name", "from"}) {
+        const std::string name = text_at(request.arguments, key);
+        if (!name.empty() && core_.recorder.view().find(name) == nullptr) {
+            request.arguments[key] = known_spelling(name, known_names());
+        }
+    }
+    return request;
+}
+
+void Requests::serve_leave(const Requester& requester, const local::Request& request) {
+    const Document* const for_good = value_of(request.arguments, "for_good");
+    if (for_good != nullptr && *for_good == 1) {
+        status_.retire();
+        announce_();
+    }
+    departure_.serve_leave(requester, request);
 }
 
 // `memberctl ready` here also ends what was ordered elsewhere.
@@ -136,11 +173,17 @@ void Requests::serve_forget(const Requester& requester, const local::Request& re
         return;
     }
     const MemberInfo* member = core_.recorder.view().find(name);
-    if (rotation_.forget(name) && member == nullptr) {
+    const bool has_declared =
+        (member == nullptr || !member->is_on_ring()) && status_.forget(name, core_.moment());
+    if (has_declared) {
+        announce_();
+    }
+    if ((rotation_.forget(name) || has_declared) && member == nullptr) {
         core_.replies.reply(requester, Document{{"name", name}});
     } else if (member == nullptr) {
         core_.replies.refuse(requester, "unknown_member",
-                             fmt::format("no member {} is listed here", name));
+                             fmt::format("no member {} is listed here{}", shortened(name),
+                                         suggestion_for(name, known_names())));
     } else if (name == core_.config.name) {
         core_.replies.refuse(requester, "refused",
                              "this agent belongs to the member itself; to remove it, let it leave");

@@ -22,6 +22,7 @@
 #include "membership/agent/api/why_requests.hpp"
 #include "membership/agent/services/offered_services.hpp"
 #include "membership/agent/state/snapshot.hpp"
+#include "membership/agent/status/status_keeper.hpp"
 #include "membership/member/cluster_member.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/member/keyring/key_rotation.hpp"
@@ -32,8 +33,8 @@ namespace memberd {
 
 class Requests {
   public:
-    // The parts that answer requests, a function that makes the answer of `info`, and one that says
-    // what isn't served any more.
+    // The parts that answer requests, a function that makes the answer of `info`, one that gives
+    // what the status needs, and one that announces the status tags at once.
     struct Parts {
         ClusterMember& member;
         KeysInUse& keys;
@@ -42,8 +43,10 @@ class Requests {
         OfferedServices& services;
         MaintenanceMode& maintenance;
         EventFeed& feed;
+        StatusKeeper& status;
         std::function<Document()> info;
         std::function<ServiceLosses()> losses;
+        std::function<void()> announce;
     };
 
     // `core` and the parts must outlive this object.
@@ -69,6 +72,10 @@ class Requests {
         return failover_.services_as(role);
     }
 
+    [[nodiscard]] std::map<std::string, std::string> supervised() const {
+        return failover_.supervised();
+    }
+
     [[nodiscard]] std::optional<Duration> wait_for_lock() const {
         return failover_.wait_for_lock();
     }
@@ -89,6 +96,9 @@ class Requests {
         std::function<void(const Requester&, const local::Request&)> serve;
     };
 
+    [[nodiscard]] std::vector<std::string> known_names() const;
+    [[nodiscard]] local::Request with_known_names(local::Request request) const;
+    void serve_leave(const Requester& requester, const local::Request& request);
     void end_drain(const local::Request& request);
     void serve_forget(const Requester& requester, const local::Request& request);
 
@@ -100,6 +110,9 @@ class Requests {
     LeaseRequests failover_;
     Cordons& cordons_;
     KeyRotation& rotation_;
+    Departure& departure_;
+    StatusKeeper& status_;
+    std::function<void()> announce_;
     std::map<std::string, Op, std::less<>> ops_;
 };
 

@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "membership/member/core/arguments.hpp"
+#include "membership/member/core/unknown_member.hpp"
 
 namespace memberd {
 namespace {
@@ -96,7 +97,7 @@ void WhyRequests::answer(const Question& question) {
     }
     if (answer.evidence.empty() && !answer.state) {
         core_.replies.refuse(question.requester, "unknown_member",
-                             fmt::format("no member {} is known here", question.name));
+                             unknown_member_text(question.name, core_.recorder.view()));
         return;
     }
     long_requests_.answer(question.requester,

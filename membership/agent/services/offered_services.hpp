@@ -52,6 +52,8 @@ class OfferedServices {
         return offers_.programs.failures();
     }
 
+    [[nodiscard]] const Document* declared() const { return offers_.programs.declared(); }
+
     // The jobs that have ended on this machine, for the answer of the op `info`.
     [[nodiscard]] Document jobs(const Moment& now) const;
 

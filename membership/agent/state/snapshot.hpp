@@ -9,11 +9,14 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "detector/time.hpp"
 #include "gossip/engine.hpp"
+#include "membership/agent/state/declarations.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/member/core/event_recorder.hpp"
 #include "membership/ring/ring.hpp"
@@ -24,7 +27,7 @@ namespace memberd {
 // By member: the instances that a member offered when it died or left.
 using LostServices = std::map<std::string, std::vector<ServiceInstance>, std::less<>>;
 
-// Services without any instance, and since when; see missing_services.hpp.
+// Services without a ready instance, and since when.
 using MissingServices = std::map<std::string, Instant, std::less<>>;
 
 using ServiceStarts = std::map<std::string, std::uint64_t, std::less<>>;
@@ -38,12 +41,32 @@ Observations observations_of(const Engine& engine, Instant now);
 // longer listed.
 void note_lost_services(const View& before, const View& after, LostServices& lost);
 
-// What isn't served any more.
+// By service without a ready instance: the dead members that had its last instances.
+using CrashedServices = std::map<std::string, std::set<std::string>, std::less<>>;
+
+// Members that use an encryption key which other members don't accept.
+struct KeyMismatch {
+    std::vector<std::string> users;
+    std::vector<std::string> refusers;
+
+    bool operator==(const KeyMismatch&) const = default;
+};
+
+// What the status compares the view with. StatusKeeper makes it.
+struct Expectations {
+    // Of all members, also absent ones. Shared by all Expectations until one changes.
+    std::shared_ptr<const Declarations> declared = std::make_shared<const Declarations>();
+    CrashedServices crashes = {};
+    // When too few machines of the lease store ran for the last time.
+    std::optional<Instant> quorum_lost_at = {};
+    std::vector<KeyMismatch> key_mismatches = {};
+};
+
+// What the status needs beside the view. Shared with the threads that answer requests.
 struct ServiceLosses {
-    // With their members.
     std::shared_ptr<const LostServices> lost = std::make_shared<const LostServices>();
-    // Nobody serves them.
     std::shared_ptr<const MissingServices> unserved = std::make_shared<const MissingServices>();
+    std::shared_ptr<const Expectations> expected = std::make_shared<const Expectations>();
 };
 
 struct Snapshot {
@@ -51,7 +74,7 @@ struct Snapshot {
     // These four are shared by all snapshots between two changes.
     std::shared_ptr<const View> view;
     std::shared_ptr<const LostServices> lost_services;
-    std::shared_ptr<const MissingServices> missing_services = {};
+    std::shared_ptr<const Expectations> expected = std::make_shared<const Expectations>();
     std::shared_ptr<const MissingServices> unserved_services =
         std::make_shared<const MissingServices>();
     // How often instances of each service have begun, since this agent knows the others.

@@ -16,7 +16,9 @@ namespace memberd {
 namespace {
 
 constexpr std::string_view kFirstLine = "memberd-state 1";
-constexpr std::size_t kStateBytesMax = std::size_t{256} * 1024;
+// The largest declarations of the most members that an agent keeps.
+constexpr std::size_t kDeclarationsBytesMax = std::size_t{16} << 20U;
+constexpr std::size_t kReadAtOnceBytes = std::size_t{64} << 10U;
 
 std::string checksum(std::string_view text) {
     const std::uint64_t hash = XXH3_64bits(text.data(), text.size());
@@ -211,11 +213,16 @@ std::optional<SavedState> decode_state(std::string_view text) {
     }
 }
 
+std::string declarations_path(const std::string& data_dir) {
+    return data_dir + "/declarations";
+}
+
 StateFile::StateFile(const std::string& data_dir, FileCalls calls)
     : path_(data_dir + "/state"),
       maintenance_path_(data_dir + "/maintenance"),
       corrections_path_(data_dir + "/weights"),
       orders_path_(data_dir + "/orders"),
+      declarations_path_(declarations_path(data_dir)),
       id_path_(data_dir + "/id"),
       calls_(std::move(calls)) {}
 
@@ -226,7 +233,8 @@ Error StateFile::failed(const std::string& doing) const {
                  doing + ": " + std::generic_category().message(number)};
 }
 
-Result<std::optional<std::string>> StateFile::read_all(const std::string& path) {
+Result<std::optional<std::string>> StateFile::read_all(const std::string& path,
+                                                       std::size_t bytes_max) {
     const int fd = calls_.open(path.c_str(), O_RDONLY | O_CLOEXEC, 0);
     if (fd < 0) {
         if (errno == ENOENT) {
@@ -234,10 +242,11 @@ Result<std::optional<std::string>> StateFile::read_all(const std::string& path) 
         }
         return failed("reading " + path);
     }
-    std::string text(kStateBytesMax, '\0');
+    std::string text;
     std::size_t size = 0;
     ssize_t got = 1;
-    while (got > 0 && size < text.size()) {
+    while (got > 0 && size < bytes_max) {
+        text.resize(std::min(bytes_max, size + kReadAtOnceBytes));
         got = calls_.read(fd, text.data() + size, text.size() - size);
         size += got > 0 ? static_cast<std::size_t>(got) : 0;
     }
@@ -318,6 +327,11 @@ std::vector<KnownOrder> StateFile::load_orders() {
         }
     }
     return orders;
+}
+
+std::string StateFile::load_declarations() {
+    const auto text = read_all(declarations_path_, kDeclarationsBytesMax);
+    return text ? text->value_or("") : "";
 }
 
 Status StateFile::save(const SavedState& state) {

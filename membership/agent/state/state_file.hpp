@@ -27,6 +27,9 @@ std::string encode_state(const SavedState& state);
 // Returns nothing if the text is not what encode_state() writes.
 std::optional<SavedState> decode_state(std::string_view text);
 
+// The file with the declarations of all members. Older agents ignore it.
+std::string declarations_path(const std::string& data_dir);
+
 class StateFile {
   public:
     // Does not access the disk yet.
@@ -48,6 +51,9 @@ class StateFile {
     // Those that can be read. Without them, the others tell them again.
     std::vector<KnownOrder> load_orders();
 
+    // The text of declarations_path(). Empty if there is none: then other agents relay them.
+    std::string load_declarations();
+
     // If this fails, the old file is still there. Only if the very last step fails, it is the new
     // one.
     Status save(const SavedState& state);
@@ -58,7 +64,8 @@ class StateFile {
     [[nodiscard]] std::uint64_t id() const { return id_; }
 
   private:
-    Result<std::optional<std::string>> read_all(const std::string& path);
+    Result<std::optional<std::string>> read_all(const std::string& path,
+                                                std::size_t bytes_max = std::size_t{256} * 1024);
     Status replace(const std::string& path, std::string_view text);
     [[nodiscard]] Error failed(const std::string& doing) const;
 
@@ -69,6 +76,7 @@ class StateFile {
     std::string corrections_;  // what its file contains
     std::string orders_path_;
     std::string orders_;  // what its file contains
+    std::string declarations_path_;
     std::string id_path_;
     std::uint64_t id_ = 0;
     FileCalls calls_;

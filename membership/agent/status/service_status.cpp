@@ -1,6 +1,7 @@
 #include "membership/agent/status/service_status.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <set>
 #include <string_view>
 #include <utility>
@@ -29,8 +30,15 @@ void add(const std::string& name, Names& names) {
     }
 }
 
-bool is_of_memberd(std::string_view service) {
-    return service == kStoreService || service == kStoreSetupService;
+// ". The disk /var/lib/redis is 100 % full there", for each such disk.
+std::string full_disks_text(const MemberInfo& member) {
+    std::string text;
+    for (const MemberFinding& found : findings_in_tags(member.tags)) {
+        if (found.kind == finding::kFullDisk) {
+            text += fmt::format(". The disk {} is {} full there", found.subject, found.detail);
+        }
+    }
+    return text;
 }
 
 void add_instance(const MemberInfo& member,
@@ -46,14 +54,21 @@ void add_instance(const MemberInfo& member,
     switch (instance.state) {
         case ServiceState::Ready:
             add(member.name, service_status.runs);
+            ++service_status.ready_counts[member.name];
             if (!instance.problem.empty()) {
                 service_status.doubted.push_back({member.name, instance.problem});
             }
             break;
         case ServiceState::Draining:
             add(member.name, service_status.drains);
+            ++service_status.draining_count;
+            if (is_hung(instance)) {
+                service_status.hung.push_back(
+                    {member.name, instance.reason + full_disks_text(member)});
+            }
             break;
         case ServiceState::Unhealthy:
+            ++service_status.unhealthy_count;
             if (instance.reason.starts_with(kIsStarting)) {
                 add(member.name, service_status.starts);
             } else {
@@ -120,8 +135,8 @@ std::string cause_of_failures(const std::vector<ServiceStatus::Failure>& failure
 
 std::string next_of_failure(const std::string& service, const ServiceStatus::Failure& failure) {
     return failure.reason.starts_with("its check") || failure.reason.starts_with("its unit")
-               ? fmt::format("on {}: memberctl checks {}", failure.member, service)
-               : "memberctl why --service " + service;
+               ? fmt::format("on {}: memberctl checks {}", failure.member, shell_word(service))
+               : "memberctl why --service " + shell_word(service);
 }
 
 std::string waiting_text(const Names& waits) {
@@ -129,7 +144,178 @@ std::string waiting_text(const Names& waits) {
                        waits.size() == 1 ? "waits" : "wait");
 }
 
+bool offers_instance_of(const MemberInfo& member, const std::string& service) {
+    return std::any_of(member.services.begin(), member.services.end(), [&](const auto& instance) {
+        return instance.service == service && instance.state != ServiceState::Ended;
+    });
+}
+
+void add_findings_of(const MemberInfo& member, ServiceStatuses& statuses) {
+    for (const MemberFinding& found : findings_in_tags(member.tags)) {
+        if (found.kind == finding::kMissing || found.kind == finding::kNoCandidate) {
+            add(member.name, statuses[found.subject].missing);
+        } else if (found.kind == finding::kHolder) {
+            Names& names = statuses[found.subject].unreachable_holders;
+            if (std::find(names.begin(), names.end(), found.detail) == names.end()) {
+                names.push_back(found.detail);
+            }
+        }
+    }
+}
+
+void add_expectations(const StatusSources& sources, ServiceStatuses& statuses) {
+    for (const auto& [service, names] : sources.expectations().crashes) {
+        for (const std::string& name : names) {
+            if (const auto member = sources.members.find(name); member != sources.members.end()) {
+                statuses[service].has_crashed = true;
+                statuses[service].lost.emplace(name, member->second.since);
+            }
+        }
+    }
+    for (const auto& [name, declaration] : *sources.expectations().declared) {
+        const auto member = sources.members.find(name);
+        const bool is_absent = member == sources.members.end() || !member->second.is_on_ring();
+        const bool is_counted = is_absent && member != sources.members.end() &&
+                                member->second.state == MemberState::Dead &&
+                                sources.lost.contains(name);
+        const auto note = [&, &declarer = name](const std::string& service, bool has_instance) {
+            ServiceStatus& service_status = statuses[service];
+            add(declarer, service_status.declared);
+            if (is_absent) {
+                add(declarer, service_status.absent);
+                service_status.lost_count += has_instance && !is_counted ? 1 : 0;
+            }
+        };
+        for (const std::string& service : declaration.services) {
+            note(service, true);
+        }
+        for (const std::string& service : declaration.failover) {
+            note(service, false);
+            statuses[service].is_in_turns = true;
+        }
+        if (!declaration.store.empty()) {
+            note(std::string(kStoreService), true);
+        }
+    }
+}
+
+void note_outage_begin(const StatusSources& sources,
+                       const std::string& service,
+                       ServiceStatus& service_status) {
+    const auto since = sources.unserved.find(service);
+    if (since == sources.unserved.end() || service_status.is_served()) {
+        return;
+    }
+    const WallTime ended = wall_time_of(since->second, sources.now);
+    service_status.unserved_since = rfc3339(ended);
+    std::erase_if(service_status.failures, [&ended](const ServiceStatus::Failure& failure) {
+        return wall_time_in(failure.last_at).nanoseconds <
+               ended.nanoseconds - std::chrono::nanoseconds(kOldFailure).count();
+    });
+}
+
+bool has_lasted(const std::string& since, Duration length, WallTime now) {
+    return !since.empty() && wall_time_in(since).nanoseconds <= now.nanoseconds - length.count();
+}
+
+Fault outage_of(const std::string& service, const ServiceStatus& service_status) {
+    return {FaultLevel::Unserved,
+            "No member serves " + service + ": ",
+            "memberctl services " + shell_word(service),
+            service,
+            {},
+            service_status.unserved_since};
+}
+
+// Other instances of the service are ready.
+void add_sick_instances(const std::string& service,
+                        const ServiceStatus& service_status,
+                        std::vector<Fault>& faults) {
+    const std::string next = "memberctl services " + shell_word(service);
+    const std::size_t sick = service_status.unhealthy.size();
+    const std::size_t all = service_status.ready_count() + service_status.draining_count + sick;
+    for (const std::string& cause : causes_of_unhealthy(service_status.unhealthy)) {
+        // "it doesn't run on ash: ..." is about the service.
+        const bool is_about_it = cause.starts_with("it ");
+        faults.push_back({FaultLevel::Look,
+                          is_about_it ? fmt::format("{}{}.", service, cause.substr(2))
+                                      : fmt::format("{} has {} of {} instances unhealthy: {}.",
+                                                    service, sick, all, cause),
+                          next, service});
+        for (const auto& trouble : service_status.unhealthy) {
+            add(trouble.member, faults.back().members);
+        }
+    }
+    for (const auto& [member, reason] : service_status.hung) {
+        faults.push_back({FaultLevel::Look,
+                          fmt::format("{} doesn't stop on {}: {}.", service, member, reason),
+                          next,
+                          service,
+                          {member}});
+    }
+}
+
+// Its instances are drained, or nothing has failed: they just aren't there.
+std::optional<Fault> find_declared_outage(const std::string& service,
+                                          const ServiceStatus& service_status,
+                                          WallTime now) {
+    Fault fault = outage_of(service, service_status);
+    if (!service_status.hung.empty()) {
+        const auto& [member, reason] = service_status.hung.front();
+        fault.members = {member};
+        fault.text += fmt::format("its stop hangs on {}: {}.", member, reason);
+        return fault;
+    }
+    if (service_status.declared.empty() || !has_lasted(fault.since, kTransitionMax, now)) {
+        return std::nullopt;
+    }
+    if (!service_status.drains.empty()) {
+        fault.members = service_status.drains;
+        fault.text += fmt::format("it is draining on {}.", few_of(fault.members, kNamesInFault));
+        return fault;
+    }
+    const Names& absent = service_status.absent;
+    Names present;
+    std::set_difference(service_status.declared.begin(), service_status.declared.end(),
+                        absent.begin(), absent.end(), std::back_inserter(present));
+    Names causes;
+    if (!present.empty()) {
+        causes.push_back("it doesn't run on " + few_of(present, kNamesInFault));
+    }
+    if (!absent.empty()) {
+        causes.push_back(fmt::format("{} {} absent", few_of(absent, kNamesInFault),
+                                     absent.size() == 1 ? "is" : "are"));
+    }
+    fault.members = service_status.declared;
+    fault.text += enumeration(causes, ", and ") + '.';
+    fault.next = present.empty() ? fmt::format("on {}: systemctl status memberd", absent.front())
+                                 : next_of_missing(service, service_status, present.front());
+    return fault;
+}
+
 }  // namespace
+
+std::size_t ServiceStatus::ready_count() const {
+    std::size_t all = 0;
+    for (const auto& [member, count] : ready_counts) {
+        all += count;
+    }
+    return all;
+}
+
+// The supervisor and the follower of service files give these reasons.
+bool is_hung(const ServiceInstance& instance) {
+    return instance.state == ServiceState::Draining &&
+           (instance.reason.ends_with(" has not ended") ||
+            instance.reason.find(" can't be killed") != std::string::npos);
+}
+
+std::string next_of_missing(const std::string& service,
+                            const ServiceStatus& service_status,
+                            const std::string& member) {
+    return fmt::format("on {}: memberctl {} {}", member,
+                       service_status.is_in_turns ? "services" : "checks", shell_word(service));
+}
 
 ServiceStatuses service_statuses(const StatusSources& sources) {
     ServiceStatuses statuses;
@@ -137,6 +323,7 @@ ServiceStatuses service_statuses(const StatusSources& sources) {
         if (const auto lost = sources.lost.find(name);
             member.state == MemberState::Dead && lost != sources.lost.end()) {
             for (const ServiceInstance& instance : lost->second) {
+                ++statuses[instance.service].lost_count;
                 if (instance.state != ServiceState::Draining &&
                     instance.state != ServiceState::Ended) {
                     statuses[instance.service].lost[name] = member.since;
@@ -165,22 +352,16 @@ ServiceStatuses service_statuses(const StatusSources& sources) {
             statuses[service].waits.push_back(name);
         }
         for (const FailureTag& failure : facts.failures) {
-            statuses[failure.service].failures.push_back({failure, name});
+            ServiceStatus& service_status = statuses[failure.service];
+            service_status.failures.push_back({failure, name});
+            service_status.unhealthy_count += offers_instance_of(member, failure.service) ? 0 : 1;
         }
+        add_findings_of(member, statuses);
     }
-    std::erase_if(statuses, [](const auto& entry) { return is_of_memberd(entry.first); });
+    add_expectations(sources, statuses);
     for (auto& [service, service_status] : statuses) {
         leave_out_failing(service_status);
-        const auto since = sources.unserved.find(service);
-        if (since == sources.unserved.end() || service_status.is_served()) {
-            continue;
-        }
-        const WallTime ended = wall_time_of(since->second, sources.now);
-        service_status.unserved_since = rfc3339(ended);
-        std::erase_if(service_status.failures, [&ended](const ServiceStatus::Failure& failure) {
-            return wall_time_in(failure.last_at).nanoseconds <
-                   ended.nanoseconds - std::chrono::nanoseconds(kOldFailure).count();
-        });
+        note_outage_begin(sources, service, service_status);
     }
     return statuses;
 }
@@ -189,13 +370,13 @@ std::optional<Fault> find_outage(const std::string& service,
                                  const ServiceStatus& service_status,
                                  WallTime now) {
     if (service_status.is_served() || service_status.is_switched_off ||
-        !service_status.drains.empty()) {
+        !service_status.unreachable_holders.empty()) {
         return std::nullopt;
     }
-    const std::string& since = service_status.unserved_since;
-    Fault fault{FaultLevel::Unserved, "No member serves " + service + ": ",
-                "memberctl services " + service, service};
-    fault.since = since;
+    if (!service_status.drains.empty()) {
+        return find_declared_outage(service, service_status, now);
+    }
+    Fault fault = outage_of(service, service_status);
     const auto blame = [&fault](const auto& all) {
         for (const auto& one : all) {
             add(one.member, fault.members);
@@ -212,22 +393,24 @@ std::optional<Fault> find_outage(const std::string& service,
         fault.text += cause_of_failures(service_status.failures) + '.';
         return fault;
     }
-    fault.next = "memberctl why --service " + service;
-    if (!service_status.lost.empty()) {
+    fault.next = "memberctl why --service " + shell_word(service);
+    if (service_status.has_crashed) {
         const auto& [member, died_at] = *service_status.lost.rbegin();
         for (const auto& [name, at] : service_status.lost) {
             fault.members.push_back(name);
         }
-        fault.next = "memberctl why " + member;
+        fault.next = "memberctl why " + shell_word(member);
         fault.text += fmt::format("{} died {} ago.", few_of(fault.members, kNamesInFault),
                                   age_text(died_at, now));
         fault.text +=
             service_status.waits.empty() ? "" : ' ' + waiting_text(service_status.waits) + '.';
         return fault;
     }
-    const bool may_move = since.empty() || wall_time_in(since).nanoseconds >
-                                               now.nanoseconds - Duration(kMovesFor).count();
-    if (may_move || (service_status.waits.empty() && service_status.starts.empty())) {
+    if (service_status.waits.empty() && service_status.starts.empty()) {
+        return find_declared_outage(service, service_status, now);
+    }
+    if (!has_lasted(fault.since, service_status.declared.empty() ? kMovesFor : kTransitionMax,
+                    now)) {
         return std::nullopt;
     }
     fault.members = service_status.starts.empty() ? service_status.waits : service_status.starts;
@@ -240,21 +423,19 @@ std::optional<Fault> find_outage(const std::string& service,
 
 std::vector<Fault> find_weakness(const std::string& service, const ServiceStatus& service_status) {
     std::vector<Fault> faults;
+    if (const Names& holders = service_status.unreachable_holders; !holders.empty()) {
+        faults.push_back(
+            {FaultLevel::Look,
+             fmt::format("{} is unreachable on {}, which still holds its lease. It may serve at "
+                         "its virtual IP, but service discovery can't find it.",
+                         service, few_of(holders, kNamesInFault)),
+             "memberctl why " + shell_word(holders.front()), service, holders});
+    }
     if (!service_status.is_served()) {
         return faults;
     }
-    const std::string next = "memberctl services " + service;
-    for (const std::string& cause : causes_of_unhealthy(service_status.unhealthy)) {
-        // "it doesn't run on ash: ..." is about the service.
-        const bool is_about_it = cause.starts_with("it ");
-        faults.push_back({FaultLevel::Look,
-                          is_about_it ? fmt::format("{}{}.", service, cause.substr(2))
-                                      : fmt::format("{} is unhealthy: {}.", service, cause),
-                          next, service});
-        for (const auto& trouble : service_status.unhealthy) {
-            add(trouble.member, faults.back().members);
-        }
-    }
+    const std::string next = "memberctl services " + shell_word(service);
+    add_sick_instances(service, service_status, faults);
     for (const ServiceStatus::Failure& failure : service_status.failures) {
         // One that ends once without a word was perhaps stopped. And one that has failed here in
         // its turn runs elsewhere.

@@ -1,6 +1,8 @@
-// Who serves what, who waits for it, and why nobody does. Pure functions.
+// Which members serve a service, which wait for its lease, and why none serves it. Pure functions.
 #pragma once
 
+#include <chrono>
+#include <cstddef>
 #include <map>
 #include <optional>
 #include <string>
@@ -12,6 +14,9 @@
 
 namespace memberd {
 
+// A declared service may be without a ready instance for so long: while it starts, drains or moves.
+inline constexpr Duration kTransitionMax = std::chrono::seconds(10);
+
 struct ServiceStatus {
     // Names of members, sorted.
     std::vector<std::string> runs;
@@ -19,6 +24,17 @@ struct ServiceStatus {
     std::vector<std::string> starts;
     std::vector<std::string> waits;           // for their turn
     std::map<std::string, std::string> lost;  // who has died with it, and when
+    std::vector<std::string> declared;        // have a service file for it
+    std::vector<std::string> absent;          // of these: not on the ring
+    std::vector<std::string> missing;  // of these: have had no instance or candidate for too long
+    // Gossip doesn't reach them, but a candidate sees them renew the lease.
+    std::vector<std::string> unreachable_holders;
+
+    // Numbers of instances.
+    std::map<std::string, std::size_t> ready_counts;  // by member
+    std::size_t draining_count = 0;
+    std::size_t unhealthy_count = 0;  // with those that start, or have failed to
+    std::size_t lost_count = 0;       // of dead members, or declared by absent ones
 
     struct Trouble {
         std::string member;
@@ -28,6 +44,7 @@ struct ServiceStatus {
     std::vector<Trouble> unhealthy;
     std::vector<Trouble> doubted;       // It runs, but requests of other members fail.
     std::vector<Trouble> shared_ports;  // Workers of keep() that a client can't tell apart.
+    std::vector<Trouble> hung;          // It was told to stop, and its process doesn't end.
 
     struct Failure : FailureTag {
         std::string member;
@@ -36,22 +53,33 @@ struct ServiceStatus {
     std::vector<Failure> failures;
 
     bool is_in_turns = false;
+    bool has_crashed = false;      // Its last instance died with its member.
     bool is_switched_off = false;  // by `memberctl stop`, so it needs no instance
     std::string unserved_since;    // RFC 3339, UTC; empty if it is served, or that isn't known
+
+    [[nodiscard]] std::size_t ready_count() const;
 
     [[nodiscard]] bool is_served() const { return !runs.empty(); }
 };
 
 using ServiceStatuses = std::map<std::string, ServiceStatus>;
 
-// Without the services that memberd itself offers.
+// With the services that memberd itself offers.
 ServiceStatuses service_statuses(const StatusSources& sources);
 
-// Nobody serves it, and nobody has wanted that.
+// It has no ready instance, although it is declared or has failed.
 std::optional<Fault> find_outage(const std::string& service,
                                  const ServiceStatus& service_status,
                                  WallTime now);
 // It works, but not everywhere.
 std::vector<Fault> find_weakness(const std::string& service, const ServiceStatus& service_status);
+
+// Whether the instance was told to stop, and its process doesn't end.
+bool is_hung(const ServiceInstance& instance);
+
+// The command that says why a member has no instance of a service that it declares.
+std::string next_of_missing(const std::string& service,
+                            const ServiceStatus& service_status,
+                            const std::string& member);
 
 }  // namespace memberd

@@ -10,8 +10,11 @@
 
 #include <fmt/format.h>
 
+#include "membership/agent/status/cluster_status.hpp"
+#include "membership/agent/status/differences.hpp"
 #include "membership/agent/status/fault.hpp"
 #include "membership/agent/status/service_status.hpp"
+#include "membership/agent/status/store_status.hpp"
 #include "membership/config/own_services.hpp"
 #include "membership/config/words.hpp"
 #include "membership/member/core/overrides.hpp"
@@ -84,81 +87,6 @@ void find_ignorance(const StatusSources& sources, Faults& faults) {
     faults.push_back(std::move(fault));
 }
 
-// --- the store ---
-
-// How the cluster's own store is, as its checks say. Of an older store, instances may be left.
-void find_trouble_of_own_store(const StatusSources& sources, Faults& faults) {
-    std::map<std::string, std::map<std::string, bool>> stores;  // by id: who is well
-    for (const auto& [name, member] : sources.members) {
-        const auto lost = sources.lost.find(name);
-        const bool is_lost = !member.is_on_ring() && lost != sources.lost.end();
-        for (const ServiceInstance& instance : is_lost ? lost->second : member.services) {
-            const auto id = std::find_if(instance.tags.begin(), instance.tags.end(),
-                                         [](const auto& tag) { return tag.first == "id"; });
-            if (instance.service == kStoreService && id != instance.tags.end()) {
-                stores[id->second][name] = member.is_on_ring() && instance.problem.empty() &&
-                                           (instance.state == ServiceState::Ready ||
-                                            instance.state == ServiceState::Draining);
-            }
-        }
-    }
-    if (stores.empty() || !text_at(sources.info, "store").empty()) {
-        return;
-    }
-    Fault fault{FaultLevel::Unserved, "", "memberctl store"};
-    const auto& places = stores.rbegin()->second;
-    for (const auto& [name, is_well] : places) {
-        if (!is_well) {
-            fault.members.push_back(name);
-        }
-    }
-    if (fault.members.size() == places.size()) {
-        fault.text = "The lease store doesn't work. Failover and locks have stopped.";
-    } else if (!fault.members.empty()) {
-        fault.level = FaultLevel::Look;
-        fault.text = fmt::format("The lease store works, but not on {}.",
-                                 few_of(fault.members, kNamesInFault));
-    } else {
-        return;
-    }
-    faults.push_back(std::move(fault));
-}
-
-void find_silent_store(const StatusSources& sources, Faults& faults) {
-    Fault fault{FaultLevel::Unserved, "", "memberctl store"};
-    bool answers_others = false;
-    for (const auto& [name, member] : sources.members) {
-        const StatusTags facts = status_tags_in(member.tags);
-        if (!member.is_on_ring()) {
-            continue;
-        }
-        if (facts.store_silent_since.empty()) {
-            answers_others = answers_others || !facts.waits.empty();
-            continue;
-        }
-        fault.members.push_back(name);
-        fault.since = fault.since.empty() ? facts.store_silent_since
-                                          : std::min(fault.since, facts.store_silent_since);
-    }
-    if (fault.members.empty()) {
-        find_trouble_of_own_store(sources, faults);
-        return;
-    }
-    const std::string age = age_text(fault.since, sources.now.wall);
-    fault.title = "The lease store doesn't answer";
-    if (answers_others) {
-        fault.level = FaultLevel::Look;
-        fault.text =
-            fmt::format("The lease store has not answered {} for {}, though it answers others.",
-                        few_of(fault.members, kNamesInFault), age);
-        fault.next = fmt::format("on {}: memberctl store", fault.members.front());
-    } else {
-        fault.text = fmt::format(
-            "The lease store has not answered for {}. Failover and locks have stopped.", age);
-    }
-    faults.push_back(std::move(fault));
-}
-
 // --- the members ---
 
 std::string cause_of_death(const std::string& cause) {
@@ -204,7 +132,7 @@ void find_deaths(const StatusSources& sources, const ServiceStatuses& services, 
                  fmt::format("{} died {} ago{}.{}", member->name,
                              age_text(member->since, sources.now.wall),
                              cause_of_death(member->cause), replaced_text(member->name, services)),
-                 "memberctl why " + member->name,
+                 "memberctl why " + shell_word(member->name),
                  "",
                  {member->name},
                  member->since,
@@ -237,11 +165,22 @@ void find_sick_members(const StatusSources& sources, Faults& faults) {
         if (!trouble.empty()) {
             faults.push_back({FaultLevel::Look,
                               name + trouble,
-                              "memberctl why " + name,
+                              "memberctl why " + shell_word(name),
                               "",
                               {name},
                               member.state == MemberState::Suspect ? member.since : ""});
         }
+    }
+}
+
+void find_key_mismatches(const StatusSources& sources, Faults& faults) {
+    for (const auto& [users, refusers] : sources.expectations().key_mismatches) {
+        faults.push_back(
+            {FaultLevel::Look,
+             fmt::format("The encryption key of {} is unknown to {}: new connections between them "
+                         "may fail.",
+                         few_of(users, kNamesInFault), few_of(refusers, kNamesInFault)),
+             "memberctl keys list", "", users});
     }
 }
 
@@ -263,32 +202,21 @@ void find_own_troubles(const StatusSources& sources, Faults& faults) {
     if (const auto names = texts("broken_links"); !names.empty()) {
         add(fmt::format("{} {} others, but not {}.", few_of(names, kNamesInFault),
                         names.size() == 1 ? "answers" : "answer", self),
-            "memberctl ping " + names.front());
+            "memberctl ping " + shell_word(names.front()));
     }
     if (const auto addresses = texts("not_returned"); !addresses.empty()) {
         add(fmt::format("No member has come back at {} since this agent's start.",
                         few_of(addresses, kNamesInFault)),
             "on that machine: systemctl status memberd");
     }
-    for (const std::string& sentence : texts("missing_servers")) {
-        add(sentence + ". The agent keeps trying.", "memberctl info");
-    }
-    const Document* const data = value_of(info, "data_dir");
-    if (data != nullptr && !text_at(*data, "error").empty()) {
-        add(fmt::format(
-                "{} can't save its state: {}. Repair that before you restart memberd, or it "
-                "may forget what was set by command.",
-                self, text_at(*data, "error")),
-            "df " + text_at(*data, "path"));
-    }
 }
 
 // --- all together ---
 
-std::vector<std::string> notes_of(const Members& members) {
+std::vector<std::string> notes_of(const StatusSources& sources, const ServiceStatuses& services) {
     std::vector<std::string> resting;
     std::vector<std::string> restarting;
-    for (const auto& [name, member] : members) {
+    for (const auto& [name, member] : sources.members) {
         if (const std::string reason = maintenance_of(member);
             !reason.empty() && member.state != MemberState::Left) {
             resting.push_back(reason == "on" ? name : fmt::format("{} ({})", name, reason));
@@ -297,7 +225,23 @@ std::vector<std::string> notes_of(const Members& members) {
             restarting.push_back(name);
         }
     }
+    for (const auto& [name, declaration] : *sources.expectations().declared) {
+        const auto member = sources.members.find(name);
+        if (declaration.is_in_maintenance &&
+            (member == sources.members.end() || member->second.state == MemberState::Left)) {
+            resting.push_back(name + " (absent)");
+        }
+    }
+    std::vector<std::string> switched_off;
+    for (const auto& [service, service_status] : services) {
+        if (service_status.is_switched_off) {
+            switched_off.push_back(service);
+        }
+    }
     std::vector<std::string> notes;
+    if (!switched_off.empty()) {
+        notes.push_back(fmt::format("Switched off: {}.", few_of(switched_off, kNamesInFault)));
+    }
     if (!resting.empty()) {
         notes.push_back(fmt::format("In maintenance: {}.", few_of(resting, kNamesInFault)));
     }
@@ -331,10 +275,17 @@ Document to_document(const Fault& fault) {
 }
 
 Document to_document(const std::string& service, const ServiceStatus& service_status) {
-    std::vector<std::string> unhealthy;
+    std::map<std::string, std::size_t> unhealthy_counts;
     for (const auto& trouble : service_status.unhealthy) {
-        if (unhealthy.empty() || unhealthy.back() != trouble.member) {
-            unhealthy.push_back(trouble.member);
+        ++unhealthy_counts[trouble.member];
+    }
+    std::vector<std::string> unhealthy;
+    Document partly = Document::array();
+    for (const auto& [member, count] : unhealthy_counts) {
+        unhealthy.push_back(member);
+        if (const auto ready = service_status.ready_counts.find(member);
+            ready != service_status.ready_counts.end()) {
+            partly.push_back({{"member", member}, {"ready", ready->second}, {"unhealthy", count}});
         }
     }
     return Document{{"service", service},
@@ -342,10 +293,15 @@ Document to_document(const std::string& service, const ServiceStatus& service_st
                     {"waits", service_status.waits},
                     {"drains", service_status.drains},
                     {"starts", service_status.starts},
-                    {"unhealthy", unhealthy}};
+                    {"unhealthy", unhealthy},
+                    {"partly_unhealthy", std::move(partly)},
+                    {"declared", service_status.declared},
+                    {"switched_off", service_status.is_switched_off}};
 }
 
-Faults all_faults(const StatusSources& sources, const ServiceStatuses& services) {
+Faults all_faults(const StatusSources& sources,
+                  const ServiceStatuses& services,
+                  const std::optional<Fault>& store_fault) {
     Faults faults;
     find_ignorance(sources, faults);
     if (!faults.empty()) {
@@ -356,15 +312,21 @@ Faults all_faults(const StatusSources& sources, const ServiceStatuses& services)
             faults.push_back(*std::move(outage));
         }
     }
-    find_silent_store(sources, faults);
+    if (store_fault) {
+        faults.push_back(*store_fault);
+    }
     for (const auto& [service, service_status] : services) {
         for (Fault& weakness : find_weakness(service, service_status)) {
             faults.push_back(std::move(weakness));
         }
     }
     find_deaths(sources, services, faults);
+    find_absent_members(sources, faults);
     find_sick_members(sources, faults);
+    find_key_mismatches(sources, faults);
+    find_reported_faults(sources, faults);
     find_own_troubles(sources, faults);
+    find_missing_instances(services, faults);
     std::stable_sort(faults.begin(), faults.end(),
                      [](const Fault& a, const Fault& b) { return a.level > b.level; });
     return faults;
@@ -378,9 +340,36 @@ std::string age_text(const std::string& since, WallTime now) {
                : duration_text(Duration(now.nanoseconds - wall_time_in(since).nanoseconds));
 }
 
+const Expectations& StatusSources::expectations() const {
+    static const Expectations none;
+    return expected == nullptr ? none : *expected;
+}
+
+StatusSources status_sources(const Snapshot& snapshot, const Moment& now) {
+    return {snapshot.view->members(),
+            *snapshot.lost_services,
+            *snapshot.unserved_services,
+            snapshot.info,
+            now,
+            snapshot.expected.get()};
+}
+
+ClusterStatus cluster_status(const StatusSources& sources) {
+    ClusterStatus status;
+    status.services = service_statuses(sources);
+    for (const std::string_view own : {kStoreService, kStoreSetupService}) {
+        status.own_services.insert(status.services.extract(std::string(own)));
+    }
+    const std::optional<Fault> store_fault = find_store_fault(sources);
+    status.store = store_fault ? store_fault->level : FaultLevel::None;
+    status.faults = all_faults(sources, status.services, store_fault);
+    return status;
+}
+
 Document status_document(const StatusSources& sources) {
-    const ServiceStatuses statuses = service_statuses(sources);
-    const Faults faults = all_faults(sources, statuses);
+    const ClusterStatus status = cluster_status(sources);
+    const ServiceStatuses& statuses = status.services;
+    const Faults& faults = status.faults;
     const auto count = static_cast<std::size_t>(
         std::count_if(sources.members.begin(), sources.members.end(),
                       [](const auto& entry) { return entry.second.state != MemberState::Left; }));
@@ -394,7 +383,8 @@ Document status_document(const StatusSources& sources) {
         const bool is_out = outages.contains(service);
         const bool is_there = !service_status.runs.empty() || !service_status.waits.empty() ||
                               !service_status.drains.empty() || !service_status.starts.empty() ||
-                              !service_status.unhealthy.empty();
+                              !service_status.unhealthy.empty() ||
+                              !service_status.declared.empty() || service_status.is_switched_off;
         if (is_out || is_there) {
             (is_out ? unserved : served).push_back(to_document(service, service_status));
         }
@@ -408,19 +398,18 @@ Document status_document(const StatusSources& sources) {
     }
     const std::string services =
         unserved.empty() ? "no services" : count_text(unserved.size(), "service");
-    return Document{{"exit", faults.empty() ? 0 : static_cast<int>(faults.front().level)},
+    return Document{{"exit", static_cast<int>(status.level())},
                     {"members", count},
                     {"title", faults.empty() ? fmt::format("All is well: {}, {}.",
                                                            count_text(count, "member"), services)
                                              : title_of(faults.front()) + '.'},
-                    {"notes", notes_of(sources.members)},
+                    {"notes", notes_of(sources, statuses)},
                     {"faults", std::move(list)},
                     {"services", std::move(unserved)}};
 }
 
 Document status_document(const Snapshot& snapshot, const Moment& now) {
-    return status_document({snapshot.view->members(), *snapshot.lost_services,
-                            *snapshot.unserved_services, snapshot.info, now});
+    return status_document(status_sources(snapshot, now));
 }
 
 }  // namespace memberd

@@ -1,9 +1,11 @@
 // What is wrong in the cluster now, the worst first, and what runs where. `memberctl` prints it,
 // the web page shows it, and /v1/status serves it. Everything comes from what this agent knows, so
-// it needs no answer from anybody.
+// it asks no other member.
 //
-// What somebody may have wanted is no fault: a drain, maintenance, a program that was stopped
-// properly, a member that has left. A fault is over as soon as it is mended.
+// A fault is a difference between what is declared and what is observed, and it ends when the
+// difference does. Service files declare: see declarations.hpp. An instance that a program has
+// registered itself may end in order, but not crash. A transition, such as a start or a move, is no
+// fault for a bounded time.
 #pragma once
 
 #include "membership/agent/state/snapshot.hpp"
@@ -19,7 +21,13 @@ struct StatusSources {
     const MissingServices& unserved;  // services without a ready instance, and since when
     const Document& info;             // the answer of the op `info`
     Moment now;
+    const Expectations* expected = nullptr;  // null: nothing is declared
+
+    [[nodiscard]] const Expectations& expectations() const;
 };
+
+// The snapshot must outlive the result.
+StatusSources status_sources(const Snapshot& snapshot, const Moment& now);
 
 // The document of LOCAL_API.md, "status".
 Document status_document(const StatusSources& sources);

@@ -77,7 +77,7 @@ bool OwnProfile::renew() {
     attributes.key_id = attributes_.key_id;
     attributes.accepted_keys = attributes_.accepted_keys;
     attributes.takes_keys = attributes_.takes_keys;
-    return announce(std::move(attributes));
+    return announce_before_facts(attributes);
 }
 
 void OwnProfile::set_keys(std::uint32_t in_use,
@@ -105,6 +105,28 @@ bool OwnProfile::set_own_tags(std::string_view prefix, TagList tags) {
                   [this](const auto& tag) { return has_key(own_tags_, tag.first); });
     const TagList before = std::exchange(own_tags_, std::move(tags));
     if (!announce(std::move(attributes))) {
+        own_tags_ = before;
+        return false;
+    }
+    return true;
+}
+
+bool OwnProfile::has_own_tags(std::string_view prefix, const TagList& tags) const {
+    TagList present;
+    std::copy_if(own_tags_.begin(), own_tags_.end(), std::back_inserter(present),
+                 [prefix](const auto& tag) { return tag.first.starts_with(prefix); });
+    return present == tags;
+}
+
+// The operator's tags come first. If the agent's own leave no room for them, those go, and
+// StatusAnnouncer puts back what fits. `attributes` has only the operator's.
+bool OwnProfile::announce_before_facts(const Attributes& attributes) {
+    if (announce(attributes)) {
+        return true;
+    }
+    const TagList before = own_tags_;
+    std::erase_if(own_tags_, [](const auto& tag) { return tag.first.starts_with(kFactTag); });
+    if (!announce(attributes)) {
         own_tags_ = before;
         return false;
     }
@@ -190,7 +212,7 @@ void OwnProfile::serve_tags(const Requester& requester, const local::Request& re
         core_.replies.refuse(requester, "limit", status.error().text);
         return;
     }
-    if (attributes.tags != attributes_.tags && !announce(attributes)) {
+    if (attributes.tags != attributes_.tags && !announce_before_facts(attributes)) {
         core_.replies.refuse(requester, "limit",
                              "name, zone and tags together are larger than a member may be");
         return;

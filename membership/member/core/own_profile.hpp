@@ -47,6 +47,8 @@ class OwnProfile {
     // Tags that memberd sets by itself, in place of those whose keys begin with `prefix`. They win
     // over all others. Returns false and changes nothing if that is more than a member may say.
     bool set_own_tags(std::string_view prefix, TagList tags);
+    // Whether set_own_tags() would change nothing.
+    [[nodiscard]] bool has_own_tags(std::string_view prefix, const TagList& tags) const;
     // The requests tags_set, tags_unset and tags_reset.
     void serve_tags(const Requester& requester, const local::Request& request);
 
@@ -74,6 +76,7 @@ class OwnProfile {
 
   private:
     bool announce(Attributes attributes);
+    bool announce_before_facts(const Attributes& attributes);
     void note_settled();
     void follow_removal();
     void watch_loss(std::uint64_t requests_received);

@@ -7,6 +7,7 @@
 
 #include "gossip/wire/messages.hpp"
 #include "gossip/zmq/cluster_keys.hpp"
+#include "membership/config/words.hpp"
 
 namespace memberd {
 namespace {
@@ -121,7 +122,9 @@ std::string rotation_refusal(const std::vector<KeyHolder>& others, bool has_leak
                 "{0} can't get a new key from others, because its memberd is older than 0.4. "
                 "Upgrade it first, or replace the keys in steps: memberctl help keys{1}",
                 member.name,
-                member.is_here() ? "" : ". If it won't come back: memberctl forget " + member.name);
+                member.is_here()
+                    ? ""
+                    : ". If it won't come back: memberctl forget " + shell_word(member.name));
         }
         if (matters && !*member.takes_keys) {
             return fmt::format(

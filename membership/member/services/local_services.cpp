@@ -190,6 +190,9 @@ Document LocalServices::answer(Instant now,
     }
     const Document* const report = value_of(request, "report");
     if (op == "report" && report != nullptr && report->is_object()) {
+        if (std::string problem = problem_of_report(*report); !problem.empty()) {
+            return failure(std::move(problem));
+        }
         reports_.on_report(now, fd, *report);
         return Document{{"ok", true}};
     }

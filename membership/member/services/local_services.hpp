@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -98,6 +99,9 @@ class LocalServices {
     // See ProgramReports.
     [[nodiscard]] const std::vector<EndedJob>& jobs() const { return reports_.jobs(); }
 
+    // What the helper says about the operator's service files. Null before it has read them.
+    [[nodiscard]] const Document* declared() const { return declared_.get(); }
+
     // The checks that programs have asked for. The helper runs them, and tells what it finds.
     [[nodiscard]] Document wanted_checks() const;
 
@@ -171,7 +175,8 @@ class LocalServices {
     std::vector<RegisteredService> registered_;
     // What the operator has said about each service. It also counts for the next process.
     std::map<std::string, Word, std::less<>> operator_words_;
-    ServiceOwner file_reader_;  // the helper that follows service files
+    ServiceOwner file_reader_;                  // the helper that follows service files
+    std::shared_ptr<const Document> declared_;  // needs no complete type, unlike unique_ptr
     bool is_changed_ = false;
     Instant next_look_ = Instant::min();
     std::optional<ListenProbe> listen_probe_ = ListenProbe();

@@ -3,9 +3,27 @@
 #include <algorithm>
 #include <utility>
 
+#include <fmt/format.h>
+
+#include "gossip/wire/messages.hpp"
+#include "gossip/wire/msgpack.hpp"
 #include "membership/member/services/service_request.hpp"
+#include "membership/msgpack_scan.hpp"
 
 namespace memberd {
+
+std::string problem_of_report(const Document& report) {
+    const std::string service = text_at(report, "service");
+    if (service.size() > kServiceBytesMax || service.find('/') != std::string::npos ||
+        !wire::is_plain_text(service)) {
+        return fmt::format("the name of a service has 1 to {} bytes without /", kServiceBytesMax);
+    }
+    // As in the answer of the op `checks`: inside its envelope and its array.
+    const Document answer = Document::array({Document::array({report})});
+    return local::is_acceptable(Document::to_msgpack(answer))
+               ? ""
+               : "the report is nested too deeply, or has too many keys";
+}
 
 // Nullptr if there are too many.
 ProgramReports::Failure* ProgramReports::know(const std::string& service) {
@@ -102,6 +120,10 @@ void ProgramReports::note_begin(Instant now, const std::string& service) {
 }
 
 void ProgramReports::expire(Instant now) {
+    std::erase_if(jobs_, [now](const EndedJob& job) {
+        const auto age = std::chrono::duration_cast<std::chrono::seconds>(now - job.at);
+        return age >= kJobLastsMin && age >= 3 * std::chrono::seconds(job.period_s);
+    });
     std::erase_if(failures_, [now](const auto& entry) {
         const Failure& failure = entry.second;
         const bool is_back =

@@ -46,6 +46,8 @@ class ProgramReports {
     static constexpr Duration kFailureLasts = std::chrono::hours(1);
     static constexpr std::size_t kFailuresMax = 64;
     static constexpr std::size_t kJobsMax = 256;
+    // A job that hasn't ended here for three periods, and for this long, was removed or has moved.
+    static constexpr Duration kJobLastsMin = std::chrono::hours(24);
 
     // The report of the program at the other end of a connection; see LOCAL_API.md section 6.
     void on_report(Instant now, int connection, Document report);
@@ -86,10 +88,15 @@ class ProgramReports {
     std::vector<EndedJob> jobs_;
 };
 
+// Why a report can't be accepted, as a sentence. Empty if it can. All members hear a part of it,
+// and `memberctl checks` gets all reports in one answer, so a bad one would spoil the others.
+std::string problem_of_report(const Document& report);
+
 // How long a program must run before its failure is over. It had failed after `ran` before. So one
-// that ends again and again isn't taken for well in between.
+// that ends again and again isn't taken for well in between. After a run of a minute, the
+// failure was a single one.
 constexpr Duration proven_after(Duration ran) {
-    return 2 * ran + std::chrono::seconds(1);
+    return (ran < std::chrono::minutes(1) ? 2 * ran : Duration::zero()) + std::chrono::seconds(1);
 }
 
 }  // namespace memberd

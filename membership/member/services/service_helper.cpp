@@ -61,6 +61,9 @@ Document LocalServices::take_files(Instant now,
                                    const Document& request,
                                    ServiceChanges& changes) {
     file_reader_ = socket_.owner(fd);
+    if (const Document* const files = value_of(request, "declared")) {
+        declared_ = std::make_shared<const Document>(*files);
+    }
     const Document* const list = value_of(request, "services");
     for (RegisteredService& registered : registered_) {
         if (is_file_reader(registered.connection) &&

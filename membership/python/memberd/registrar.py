@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import atexit
 import contextlib
 import inspect
 import ipaddress
@@ -10,8 +11,10 @@ import logging
 import math
 import os
 import socket
+import sys
 import threading
 import time
+import weakref
 from collections.abc import Callable, Iterable
 from typing import Any
 
@@ -198,6 +201,7 @@ class Registrar:
         self.sent: tuple[str, Registration, int] | None = None  # the line that waits for its reply
         self.seen_at, self.is_absence_logged = time.monotonic(), False
         self.removal = ""  # why others have the keys of all places, as a sentence
+        registrars.add(self)
 
     def serve(self, place: Registration, patience: float) -> None:
         with self.answered:
@@ -389,3 +393,19 @@ class Registrar:
         number = {"number": place.number} if place.number else {}
         self.sent = op, place, changes
         self.stream.send(json.dumps({"op": op, "service": place.service, **number, **values}).encode() + b"\n")
+
+
+def stop_at_exit() -> None:
+    """The agent takes an instance whose process just ends for a crash. After an uncaught exception, it is one.
+
+    This is registered first, so it runs after the handoffs of keep().
+    """
+    if isinstance(getattr(sys, "last_value", None), Exception):
+        return
+    for registrar in list(registrars):
+        if registrar.process == os.getpid() and any(not place.has_ended for place in registrar.places):
+            registrar.stop_all(patience=1)
+
+
+registrars: weakref.WeakSet[Registrar] = weakref.WeakSet()
+atexit.register(stop_at_exit)

@@ -5,17 +5,16 @@
 #include <cstdint>
 #include <dirent.h>
 #include <fstream>
-#include <map>
+#include <set>
 #include <string_view>
 #include <sys/resource.h>
 #include <unistd.h>
 #include <utility>
+#include <vector>
 
 #include <fmt/format.h>
 
-#include "membership/agent/services/missing_services.hpp"
-#include "membership/agent/state/status_tags.hpp"
-#include "membership/agent/status/status.hpp"
+#include "membership/agent/status/cluster_status.hpp"
 
 namespace memberd {
 namespace {
@@ -151,11 +150,13 @@ void add_info(MetricsWriter& writer, const Document& info) {
 }
 
 // How many things are wrong, as `memberctl` says without a command.
-void add_faults(MetricsWriter& writer, const Document& status) {
+void add_faults(MetricsWriter& writer, const ClusterStatus& status) {
     constexpr std::array kLevels{"look", "unserved", "unknown"};
     std::array<int, kLevels.size()> counts{};
-    for (const Document& fault : status.at("faults")) {
-        ++counts.at(fault.at("level").get<std::size_t>() - 1);
+    std::set<std::string> down;
+    for (const Fault& fault : status.faults) {
+        ++counts.at(static_cast<std::size_t>(fault.level) - 1);
+        down.insert(fault.level == FaultLevel::Unserved ? fault.service : "");
     }
     for (std::size_t i = 0; i < kLevels.size(); ++i) {
         writer.add("memberd_faults", kGauge,
@@ -163,20 +164,25 @@ void add_faults(MetricsWriter& writer, const Document& status) {
                    "service is down, or this agent can't tell.",
                    fmt::format("level=\"{}\"", kLevels.at(i)), counts.at(i));
     }
+    if (status.level() == FaultLevel::Unknown) {
+        return;  // Other agents know better, and this one must not contradict them.
+    }
+    for (const auto& [service, service_status] : status.services) {
+        writer.add("memberd_service_down", kGauge,
+                   "1 if a service should have a ready instance, and has none.",
+                   "service=" + label_text(service), down.contains(service) ? 1.0 : 0.0);
+    }
+    writer.add("memberd_store_fault_level", kGauge,
+               "1 if the lease store fails on some machines, 2 if it doesn't work, else 0.", "",
+               static_cast<int>(status.store));
 }
 
-// Only services that run on some machines in turns have these.
-void add_turns(MetricsWriter& writer, const Snapshot& snapshot) {
-    std::map<std::string, int> waiting;
-    for (const auto& [name, member] : snapshot.view->members()) {
-        if (member.is_on_ring()) {
-            const StatusTags facts = status_tags_in(member.tags);
-            for (const std::string& service : facts.turns) {
-                waiting.try_emplace(service);
-            }
-            for (const std::string& service : facts.waits) {
-                ++waiting[service];
-            }
+// Only services that run under a lease have these.
+void add_turns(MetricsWriter& writer, const ServiceStatuses& services, const Snapshot& snapshot) {
+    std::vector<std::pair<std::string, double>> waiting;
+    for (const auto& [service, service_status] : services) {
+        if (service_status.is_in_turns && !service_status.is_switched_off) {
+            waiting.emplace_back(service, static_cast<double>(service_status.waits.size()));
         }
     }
     for (const auto& [service, count] : waiting) {
@@ -212,50 +218,21 @@ void add_jobs(MetricsWriter& writer, const Document& info) {
     }
 }
 
-// Instances whose member is dead are counted as `lost` until the member is forgotten, and a service
-// without any instance stays for a while. So the count of ready instances falls to 0 for an alert,
-// instead of disappearing.
-void add_services(MetricsWriter& writer, const Snapshot& snapshot) {
-    constexpr std::array kStates{"ready", "draining", "unhealthy", "lost"};
-    std::map<std::string, std::array<int, kStates.size()>> services;
-    for (const auto& [name, member] : snapshot.view->members()) {
-        for (const ServiceInstance& instance : member.services) {
-            if (member.is_on_ring() && instance.state != ServiceState::Ended) {
-                ++services[instance.service][static_cast<std::size_t>(instance.state)];
+// A service that is declared, or has failed, keeps its series. So the count of its ready instances
+// falls to 0, instead of disappearing.
+void add_services(MetricsWriter& writer, const ClusterStatus& status) {
+    writer.add("memberd_services", kGauge, "Services that members offer or declare.", "",
+               static_cast<double>(status.services.size() + status.own_services.size()));
+    for (const ServiceStatuses* const services : {&status.services, &status.own_services}) {
+        for (const auto& [service, one] : *services) {
+            for (const auto& [state, count] :
+                 {std::pair("ready", one.ready_count()), std::pair("draining", one.draining_count),
+                  std::pair("unhealthy", one.unhealthy_count), std::pair("lost", one.lost_count)}) {
+                writer.add("memberd_service_instances", kGauge,
+                           "Instances of a service by state, in the whole cluster.",
+                           fmt::format("service={},state=\"{}\"", label_text(service), state),
+                           static_cast<double>(count));
             }
-        }
-        // What should serve here, and never did, has no instance.
-        for (const FailureTag& failure : status_tags_in(member.tags).failures) {
-            const bool is_there = std::any_of(
-                member.services.begin(), member.services.end(), [&](const ServiceInstance& each) {
-                    return each.service == failure.service && each.state != ServiceState::Ended;
-                });
-            if (member.is_on_ring() && !is_there) {
-                ++services[failure.service][static_cast<std::size_t>(ServiceState::Unhealthy)];
-            }
-        }
-        const auto lost = snapshot.lost_services->find(name);
-        if (member.state == MemberState::Dead && lost != snapshot.lost_services->end()) {
-            for (const ServiceInstance& instance : lost->second) {
-                ++services[instance.service].back();
-            }
-        }
-    }
-    writer.add("memberd_services", kGauge, "Services that members offer.", "",
-               static_cast<double>(services.size()));
-    if (snapshot.missing_services) {
-        for (const auto& [service, since] : *snapshot.missing_services) {
-            if (snapshot.taken - since < kMissedFor) {
-                services.try_emplace(service);
-            }
-        }
-    }
-    for (const auto& [service, counts] : services) {
-        for (std::size_t i = 0; i < kStates.size(); ++i) {
-            writer.add("memberd_service_instances", kGauge,
-                       "Instances of a service by state, in the whole cluster.",
-                       fmt::format("service={},state=\"{}\"", label_text(service), kStates[i]),
-                       counts[i]);
         }
     }
 }
@@ -297,9 +274,10 @@ std::string metrics_text(const Snapshot& snapshot, const ProcessUsage& usage) {
                            label_text(info.value("/versions/memberd"_json_pointer, ""))),
                1.0);
     add_info(writer, info);
-    add_services(writer, snapshot);
-    add_turns(writer, snapshot);
-    add_faults(writer, status_document(snapshot, os_moment()));
+    const ClusterStatus status = cluster_status(status_sources(snapshot, os_moment()));
+    add_services(writer, status);
+    add_turns(writer, status.services, snapshot);
+    add_faults(writer, status);
     add_jobs(writer, info);
     writer.add("process_cpu_seconds_total", kCounter, "CPU time of the agent.", "",
                usage.cpu_seconds);

@@ -1,0 +1,47 @@
+// Tells the agent what the operator's service files declare, and which of them don't apply as they
+// are on the disk. The agent announces both to all members.
+#pragma once
+
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "cli/service_files/service_file.hpp"
+#include "detector/time.hpp"
+#include "membership/document.hpp"
+
+namespace memberd::services {
+
+class DeclaredFiles {
+  public:
+    // An empty `folder`: there are no such files.
+    explicit DeclaredFiles(std::string folder) : folder_(std::move(folder)) {}
+
+    // These files apply from now on: the agent has started, or was reloaded.
+    void on_loaded(Instant now, ServiceFolder loaded);
+    // Whether this machine holds the lease of a file with `active`. Its supervisor takes over a
+    // changed file only while it doesn't.
+    void on_role(const ServiceFile& file, bool is_holder);
+
+    // Compares the folder with the loaded files, if that is due. Returns true if document() may
+    // have changed since the last call.
+    bool work(Instant now);
+
+    [[nodiscard]] Instant wake_at() const { return look_at_; }
+
+    // The argument `declared` of the op `files`: LOCAL_API.md section 6.
+    [[nodiscard]] Document document() const;
+
+  private:
+    const std::string folder_;
+    ServiceFolder loaded_;
+    Instant look_at_ = kNever;
+    bool is_loaded_anew_ = false;
+    // Names of files. The empty name stands for the folder.
+    std::set<std::string> differing_;  // from the loaded ones, at the latest look
+    std::set<std::string> changed_;    // at the look before too, so no reload has followed
+    std::map<std::string, FailoverPolicy> held_;  // what the holder has begun with
+};
+
+}  // namespace memberd::services

@@ -1,0 +1,96 @@
+// What a member announces so that every agent can compare it with what it observes: what is
+// declared on the member, and what the member has found wrong on its own machine. Both travel as
+// JSON in tags, which older agents pass on (PROTOCOL.md, "Status tags"). Pure functions.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "membership/document.hpp"
+#include "membership/member/core/overrides.hpp"
+
+namespace memberd {
+
+using MemberTags = std::map<std::string, std::string>;
+
+// A document is cut into pieces, whose keys are one of these and a number from 1.
+inline constexpr std::string_view kDeclaresTag = "memberd-declares-";
+inline constexpr std::string_view kRelaysTag = "memberd-relays-";
+inline constexpr std::string_view kFindingsTag = "memberd-findings-";
+
+// What the service files of one member say should be there.
+struct Declaration {
+    // Orders the declarations of one member, and rises with each change: milliseconds since 1970,
+    // or one more than the version before.
+    std::uint64_t version = 0;
+    std::vector<std::string> services = {};  // sorted; one entry for each file without `active`
+    std::vector<std::string> failover = {};  // the same for files with `active`
+    std::string store = {};                  // the id of the lease store that has a place here
+    bool is_in_maintenance = false;          // so the member may be absent
+
+    bool operator==(const Declaration&) const = default;
+
+    [[nodiscard]] bool is_empty() const {
+        return services.empty() && failover.empty() && store.empty();
+    }
+};
+
+// By member. An empty declaration is a tombstone: it replaces older ones that other agents keep.
+using Declarations = std::map<std::string, Declaration, std::less<>>;
+
+Document to_document(const Declaration& declaration);
+// Leaves out what has an unknown form.
+Declaration declaration_in(const Document& document);
+
+// A fact that only one member can observe. status/differences.cpp makes faults of them.
+struct MemberFinding {
+    std::string kind;          // one of those below
+    std::string subject = {};  // a path or a service
+    std::string detail = {};
+
+    auto operator<=>(const MemberFinding&) const = default;
+};
+
+namespace finding {
+
+// The subject is a service file.
+inline constexpr const char* kWrongFile = "wrong";        // or unreadable
+inline constexpr const char* kIgnoredFile = "ignored";    // for its ending
+inline constexpr const char* kFlawedFile = "flawed";      // applies, but `detail` has no effect
+inline constexpr const char* kChangedFile = "changed";    // since the latest reload
+inline constexpr const char* kDeferredFile = "deferred";  // changed while its lease is held here
+// The subject is a service.
+inline constexpr const char* kMissing = "missing";           // is declared here, and doesn't run
+inline constexpr const char* kNoCandidate = "no-candidate";  // neither holds its lease nor waits
+inline constexpr const char* kHolder = "holder";  // `detail` is unreachable, but renews the lease
+// The subject is a path.
+inline constexpr const char* kFullDisk = "full-disk";  // only while a stop hangs
+inline constexpr const char* kDataDir = "data-dir";    // can't be written
+// No subject.
+inline constexpr const char* kConfig = "config";    // a change of memberd.toml isn't applied
+inline constexpr const char* kServer = "server";    // for HTTP, DNS or Consul's API doesn't run
+inline constexpr const char* kRemoved = "removed";  // repeatedly, so the member owns no keys
+inline constexpr const char* kCrowded = "crowded";  // its tags have no room for all of this
+
+}  // namespace finding
+
+Document to_document(const MemberFinding& finding);
+// Reads an array of those documents. Cuts texts that are too long, and leaves out other entries.
+std::vector<MemberFinding> findings_in(const Document& list);
+std::vector<MemberFinding> findings_in_tags(const MemberTags& tags);
+
+// JSON in ASCII, which may be cut anywhere.
+std::string compact_text(const Document& document);
+void add_pieces(std::string_view prefix, const Document& document, TagList& tags);
+// Null if there are no such tags, or if they aren't JSON.
+Document document_in_pieces(std::string_view prefix, const MemberTags& tags);
+// Whether the tags have a declaration of this version. Cheaper than reading it.
+bool has_declaration(const MemberTags& tags, std::uint64_t version);
+
+}  // namespace memberd

@@ -1,0 +1,26 @@
+// The result of the one function that judges the cluster. The status document and the metrics only
+// present it, so they can't disagree.
+#pragma once
+
+#include <vector>
+
+#include "membership/agent/status/fault.hpp"
+#include "membership/agent/status/service_status.hpp"
+#include "membership/agent/status/status.hpp"
+
+namespace memberd {
+
+struct ClusterStatus {
+    std::vector<Fault> faults;  // the worst first
+    ServiceStatuses services;
+    ServiceStatuses own_services;         // that memberd itself offers
+    FaultLevel store = FaultLevel::None;  // of the lease store's fault
+
+    [[nodiscard]] FaultLevel level() const {
+        return faults.empty() ? FaultLevel::None : faults.front().level;
+    }
+};
+
+ClusterStatus cluster_status(const StatusSources& sources);
+
+}  // namespace memberd

@@ -1,0 +1,129 @@
+#include "membership/agent/status/declaration_ledger.hpp"
+
+#include <algorithm>
+#include <cstdint>
+
+#include <nlohmann/json.hpp>
+
+#include "membership/local_protocol.hpp"
+
+namespace memberd {
+namespace {
+
+std::uint64_t version_after(const Declaration* before, WallTime now) {
+    const auto now_ms =
+        static_cast<std::uint64_t>(std::max<std::int64_t>(1, now.nanoseconds / 1'000'000));
+    return before == nullptr ? now_ms : std::max(before->version + 1, now_ms);
+}
+
+}  // namespace
+
+bool DeclarationLedger::restore(std::string_view text, WallTime now) {
+    const Document document = Document::parse(text, nullptr, false);
+    const Document* const list = value_of(document, "declarations");
+    if (list == nullptr || !list->is_array()) {
+        return text.empty();
+    }
+    if (text_at(document, "cluster") != cluster_) {
+        return true;
+    }
+    for (const Document& entry : *list) {
+        set(text_at(entry, "member"), declaration_in(entry));
+    }
+    if (const std::string name = text_at(document, "name"); name != self_) {
+        forget(name, now);  // The machine was renamed, so no member should miss the old name.
+    }
+    return true;
+}
+
+std::string DeclarationLedger::saved() const {
+    Document list = Document::array();
+    for (const auto& [member, declaration] : declarations_) {
+        list.push_back(to_document(declaration));
+        list.back()["member"] = member;
+    }
+    return compact_text({{"cluster", cluster_}, {"name", self_}, {"declarations", list}}) + '\n';
+}
+
+void DeclarationLedger::declare(Declaration own, WallTime now, bool is_new_run) {
+    const Declaration* const before = find(self_);
+    if (before == nullptr && own.is_empty()) {
+        return;
+    }
+    own.is_in_maintenance = own.is_in_maintenance && !own.is_empty();
+    own.version = before == nullptr ? 0 : before->version;
+    // A new run needs a new version too: it must win against a `forget` of the run before.
+    if (before == nullptr || own != *before || is_new_run) {
+        own.version = version_after(before, now);
+        set(self_, std::move(own));
+    }
+}
+
+void DeclarationLedger::read(const Members& members) {
+    for (const auto& [name, member] : members) {
+        const Declaration* const known = find(name);
+        if (name == self_ || (known != nullptr && has_declaration(member.tags, known->version))) {
+            continue;
+        }
+        const Document announced = document_in_pieces(kDeclaresTag, member.tags);
+        if (!announced.is_null() && member.is_on_ring()) {
+            set(name, declaration_in(announced));
+        } else if (!announced.is_null()) {
+            adopt(name, declaration_in(announced));
+        } else if (member.is_on_ring() && known != nullptr && !known->is_empty()) {
+            // It was built anew, or runs an older version. A generation is a time in seconds.
+            set(name, {std::max(known->version + 1, member.generation * 1000)});
+        }
+    }
+}
+
+void DeclarationLedger::adopt(const std::string& member, Declaration declaration) {
+    const Declaration* const known = find(member);
+    const auto order = [](const Declaration& one) {
+        return std::pair(one.version, one.is_empty());
+    };
+    if (member != self_ && (known == nullptr || order(declaration) > order(*known))) {
+        set(member, std::move(declaration));
+    }
+}
+
+bool DeclarationLedger::forget(const std::string& member, WallTime now) {
+    const Declaration* const known = find(member);
+    if (known == nullptr || known->is_empty()) {
+        return false;
+    }
+    set(member, {version_after(known, now)});
+    return true;
+}
+
+const Declaration* DeclarationLedger::find(std::string_view member) const {
+    const auto found = declarations_.find(member);
+    return found == declarations_.end() ? nullptr : &found->second;
+}
+
+const std::shared_ptr<const Declarations>& DeclarationLedger::shared() {
+    if (!shared_) {
+        shared_ = std::make_shared<const Declarations>(declarations_);
+    }
+    return shared_;
+}
+
+void DeclarationLedger::set(const std::string& member, Declaration declaration) {
+    const Declaration* const known = find(member);
+    if (member.empty() || (known != nullptr && *known == declaration)) {
+        return;
+    }
+    declarations_.insert_or_assign(member, std::move(declaration));
+    shared_.reset();
+    if (declarations_.size() > kMembersMax) {
+        const auto worth = [this](const auto& entry) {
+            return std::pair(entry.first == self_ || !entry.second.is_empty(),
+                             entry.second.version);
+        };
+        declarations_.erase(
+            std::min_element(declarations_.begin(), declarations_.end(),
+                             [&](const auto& a, const auto& b) { return worth(a) < worth(b); }));
+    }
+}
+
+}  // namespace memberd

@@ -1,0 +1,65 @@
+// The declarations of all members, also of absent ones.
+//
+// A member that is on the ring announces its own declaration, and that counts. For an absent
+// member, the highest version counts, from whichever source: its last profile, the saved file, or
+// another agent's relay (relays.hpp). A declaration ends only by an empty one of a higher version.
+// So an agent that was off during `memberctl forget` can't bring the declaration back.
+//
+// No clock, socket, thread or file.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "membership/agent/state/declarations.hpp"
+#include "membership/os/os_clock.hpp"
+#include "membership/view.hpp"
+
+namespace memberd {
+
+class DeclarationLedger {
+  public:
+    // Beyond so many members, the oldest tombstones go first.
+    static constexpr std::size_t kMembersMax = 4096;
+
+    DeclarationLedger(std::string self, std::string cluster)
+        : self_(std::move(self)),
+          cluster_(std::move(cluster)) {}
+
+    // Takes over what saved() returned in an earlier run, unless that was in another cluster.
+    // Returns false if the text is damaged.
+    bool restore(std::string_view text, WallTime now);
+    [[nodiscard]] std::string saved() const;
+
+    // Sets this member's declaration, with a new version if it differs or if `is_new_run`.
+    void declare(Declaration own, WallTime now, bool is_new_run);
+    // Reads the declarations in the profiles of the other members. O(members).
+    void read(const Members& members);
+    // Another agent relays this about a member that is not on the ring.
+    void adopt(const std::string& member, Declaration declaration);
+    // Ends the member's declaration. Returns false if it had none.
+    bool forget(const std::string& member, WallTime now);
+
+    // Null if this member has never declared anything.
+    [[nodiscard]] const Declaration* own() const { return find(self_); }
+
+    [[nodiscard]] const Declaration* find(std::string_view member) const;
+
+    [[nodiscard]] const Declarations& all() const { return declarations_; }
+
+    // A copy for other threads. It is the same object until a declaration changes.
+    const std::shared_ptr<const Declarations>& shared();
+
+  private:
+    void set(const std::string& member, Declaration declaration);
+
+    const std::string self_;
+    const std::string cluster_;
+    Declarations declarations_;
+    std::shared_ptr<const Declarations> shared_;
+};
+
+}  // namespace memberd

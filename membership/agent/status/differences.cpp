@@ -1,0 +1,170 @@
+#include "membership/agent/status/differences.hpp"
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "membership/config/words.hpp"
+
+namespace memberd {
+namespace {
+
+// More absent members than this share a sentence.
+constexpr std::size_t kAbsentMax = 3;
+
+// {0} stands for the members, {1} for the subject and {2} for the detail. In `next`, {0} is the
+// subject as a word for the shell.
+struct FindingWords {
+    std::string_view kind;
+    std::string_view text;
+    std::string_view next;
+};
+
+constexpr std::array kFindingWords{
+    FindingWords{finding::kWrongFile, "{1} on {0} is wrong or can't be read.", "memberctl checks"},
+    FindingWords{finding::kIgnoredFile,
+                 "{1} on {0} is ignored: the name of a service file ends in .toml.", "ls -l {0}"},
+    FindingWords{finding::kFlawedFile, "{1} on {0} applies only in part: {2}.", "editor {0}"},
+    FindingWords{finding::kChangedFile, "{1} on {0} has changed, and memberd wasn't reloaded.",
+                 "systemctl reload memberd"},
+    FindingWords{finding::kDeferredFile,
+                 "{1} on {0} has a pending change: it applies when the lease is released there.",
+                 "systemctl restart memberd-unit@{0}"},
+    FindingWords{finding::kDataDir,
+                 "{0} can't save its state: {2}. Repair that before you restart memberd, or it may "
+                 "forget what was set by command.",
+                 "df {0}"},
+    FindingWords{finding::kConfig, "The configuration of {0} isn't applied: {2}.",
+                 "systemctl status memberd"},
+    FindingWords{finding::kServer, "A server of {0} doesn't run: {2}. The agent keeps trying.",
+                 "memberctl info"},
+    FindingWords{finding::kRemoved,
+                 "{0} owns no keys for now: the other members have declared it dead repeatedly.",
+                 "memberctl info"},
+    FindingWords{finding::kCrowded,
+                 "The status of {0} is incomplete: its tags have no room for all of its service "
+                 "files and faults.",
+                 "memberctl checks"},
+};
+
+// For a kind of a later version.
+constexpr FindingWords kUnknownFinding{"", "{0} reports a fault that this agent can't explain.",
+                                       "memberctl"};
+
+bool is_about_service(const MemberFinding& found) {
+    return found.kind == finding::kMissing || found.kind == finding::kNoCandidate ||
+           found.kind == finding::kHolder || found.kind == finding::kFullDisk;
+}
+
+// "db.toml" gives "db".
+std::string stem_of(const std::string& path) {
+    const std::string name = path.substr(path.rfind('/') + 1);
+    return name.substr(0, name.rfind('.'));
+}
+
+std::string declared_text(const Declaration& declaration) {
+    std::set<std::string> names(declaration.services.begin(), declaration.services.end());
+    names.insert(declaration.failover.begin(), declaration.failover.end());
+    std::vector<std::string> words(names.begin(), names.end());
+    if (!declaration.store.empty()) {
+        words.emplace_back("a place in the lease store");
+    }
+    return few_of(std::move(words), kNamesInFault);
+}
+
+}  // namespace
+
+void find_absent_members(const StatusSources& sources, std::vector<Fault>& faults) {
+    std::vector<Fault> found;
+    std::vector<std::string> names;
+    for (const auto& [name, declaration] : *sources.expectations().declared) {
+        const auto member = sources.members.find(name);
+        if (declaration.is_empty() || declaration.is_in_maintenance ||
+            (member != sources.members.end() && member->second.state != MemberState::Left)) {
+            continue;
+        }
+        names.push_back(name);
+        found.push_back({FaultLevel::Look,
+                         fmt::format("{} is absent: it has service files for {}. If it is gone for "
+                                     "good, run `memberctl forget {}`.",
+                                     name, declared_text(declaration), shell_word(name)),
+                         fmt::format("on {}: systemctl status memberd", name),
+                         "",
+                         {name}});
+    }
+    if (found.size() > kAbsentMax) {
+        found.resize(1);
+        found.front().members = names;
+        found.front().text = fmt::format(
+            "{} members with service files are absent: {}. `memberctl forget NAME` removes one "
+            "that is gone for good.",
+            names.size(), few_of(names, kNamesInFault));
+    }
+    faults.insert(faults.end(), found.begin(), found.end());
+}
+
+void find_reported_faults(const StatusSources& sources, std::vector<Fault>& faults) {
+    std::map<MemberFinding, std::vector<std::string>> members;  // The same file may be on many.
+    for (const auto& [name, member] : sources.members) {
+        if (!member.is_on_ring()) {
+            continue;
+        }
+        for (const MemberFinding& found : findings_in_tags(member.tags)) {
+            if (!is_about_service(found) &&
+                (members[found].empty() || members[found].back() != name)) {
+                members[found].push_back(name);
+            }
+        }
+    }
+    for (const auto& [found, names] : members) {
+        const auto* const known =
+            std::find_if(kFindingWords.begin(), kFindingWords.end(),
+                         [&kind = found.kind](const auto& words) { return words.kind == kind; });
+        const FindingWords& words = known == kFindingWords.end() ? kUnknownFinding : *known;
+        const std::string word = shell_word(
+            found.kind == finding::kDeferredFile ? stem_of(found.subject) : found.subject);
+        faults.push_back(
+            {FaultLevel::Look,
+             fmt::format(fmt::runtime(words.text), few_of(names, kNamesInFault), found.subject,
+                         found.detail),
+             fmt::format("on {}: {}", names.front(), fmt::format(fmt::runtime(words.next), word)),
+             "", names});
+    }
+}
+
+void find_missing_instances(const ServiceStatuses& services, std::vector<Fault>& faults) {
+    std::set<std::pair<std::string, std::string>> explained;  // service and member
+    for (const Fault& fault : faults) {
+        for (const std::string& member : fault.members) {
+            explained.emplace(fault.service, member);
+        }
+    }
+    for (const auto& [service, service_status] : services) {
+        std::vector<std::string> names;
+        for (const std::string& member : service_status.missing) {
+            if (!explained.contains({service, member})) {
+                names.push_back(member);
+            }
+        }
+        if (names.empty() || !service_status.is_served() || service_status.is_switched_off) {
+            continue;
+        }
+        const std::string where = few_of(names, kNamesInFault);
+        faults.push_back(
+            {FaultLevel::Look,
+             service_status.is_in_turns
+                 ? fmt::format("{} can't fail over to {}: it is stopped there, or can't start.",
+                               service, where)
+                 : fmt::format("{} doesn't run on {}, although it has a service file there.",
+                               service, where),
+             next_of_missing(service, service_status, names.front()), service, names});
+    }
+}
+
+}  // namespace memberd

@@ -1,0 +1,21 @@
+// The faults that follow from declarations and findings, apart from outages. Pure functions.
+#pragma once
+
+#include <vector>
+
+#include "membership/agent/status/fault.hpp"
+#include "membership/agent/status/service_status.hpp"
+
+namespace memberd {
+
+// Members that declare something, and have left or are no longer listed.
+void find_absent_members(const StatusSources& sources, std::vector<Fault>& faults);
+
+// What members have found on their own machines, such as a wrong service file.
+void find_reported_faults(const StatusSources& sources, std::vector<Fault>& faults);
+
+// Services that are served, but not by each member that declares them. Leaves out what `faults`
+// explains already, so call it last.
+void find_missing_instances(const ServiceStatuses& services, std::vector<Fault>& faults);
+
+}  // namespace memberd

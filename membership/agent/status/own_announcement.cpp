@@ -1,0 +1,174 @@
+// What StatusKeeper announces about this member.
+#include <algorithm>
+
+#include <nlohmann/json.hpp>
+
+#include "membership/agent/status/service_status.hpp"
+#include "membership/agent/status/status_keeper.hpp"
+
+namespace memberd {
+namespace {
+
+// A holder that only sends may return from the dead for a moment, again and again.
+constexpr Duration kHolderNamedFor = std::chrono::seconds(15);
+
+// Returns false if some names had to go.
+bool keep_what_fits(std::vector<std::string>& names, std::size_t& room) {
+    for (std::size_t i = 0; i < names.size(); ++i) {
+        const std::size_t size = compact_text(names[i]).size() + 1;
+        if (size > room) {
+            names.resize(i);
+            return false;
+        }
+        room -= size;
+    }
+    return true;
+}
+
+void add_findings(const std::vector<MemberFinding>& findings, TagList& tags) {
+    Document list = Document::array();
+    std::size_t bytes = 0;
+    for (const MemberFinding& one : findings) {
+        Document document = to_document(one);
+        bytes += compact_text(document).size() + 1;
+        if (bytes > StatusKeeper::kFindingsBytesMax) {
+            list.push_back(to_document(MemberFinding{finding::kCrowded}));
+            break;
+        }
+        list.push_back(std::move(document));
+    }
+    if (!list.empty()) {
+        add_pieces(kFindingsTag, list, tags);
+    }
+}
+
+}  // namespace
+
+std::vector<TagList> StatusKeeper::tags(LocalFacts facts, const Moment& now) {
+    std::vector<MemberFinding> findings;
+    declare(facts, now.wall, findings);
+    find_holders(facts, now.at, findings);
+    findings.insert(findings.end(), facts.findings.begin(), facts.findings.end());
+    find_missing(facts, now.at, findings);
+    drop_outlived(facts.programs.failures, now.wall);
+
+    TagList declaration;
+    if (const Declaration* const own = ledger_.own()) {
+        add_pieces(kDeclaresTag, to_document(*own), declaration);
+    }
+    const auto with = [&facts](TagList tags, const std::vector<MemberFinding>& named) {
+        const TagList programs = tags_of(facts.programs);
+        tags.insert(tags.end(), programs.begin(), programs.end());
+        add_findings(named, tags);
+        return tags;
+    };
+    std::vector<TagList> choices{with(declaration, findings)};
+    const Document relayed =
+        relays_.choose(now.at, wanted_relays(now.at), carriers_, view_->members());
+    if (!relayed.empty()) {
+        choices.push_back(choices.front());  // Another member will carry the relays.
+        add_pieces(kRelaysTag, relayed, choices.front());
+    }
+    const std::vector<MemberFinding> crowded{{finding::kCrowded}};
+    choices.push_back(with(declaration, crowded));
+    while (!facts.programs.failures.empty()) {
+        facts.programs.failures.pop_back();  // The newest come first.
+        choices.push_back(with(declaration, crowded));
+    }
+    choices.push_back(with({}, crowded));
+    choices.push_back(with({}, {}));
+    choices.emplace_back();
+    return choices;
+}
+
+void StatusKeeper::declare(const LocalFacts& facts,
+                           WallTime now,
+                           std::vector<MemberFinding>& findings) {
+    const Declaration* const before = ledger_.own();
+    Declaration own = is_retired_         ? Declaration()
+                      : facts.declared    ? *facts.declared
+                      : before != nullptr ? *before
+                                          : Declaration();
+    own.is_in_maintenance = facts.is_in_maintenance;
+    std::size_t room = kDeclaredBytesMax;
+    const bool has_all_failover = keep_what_fits(own.failover, room);
+    if (!keep_what_fits(own.services, room) || !has_all_failover) {
+        findings.push_back({finding::kCrowded});
+    }
+    const MemberInfo* const member = view_->find(self_);
+    const std::uint64_t generation = member == nullptr ? generation_ : member->generation;
+    ledger_.declare(std::move(own), now, std::exchange(generation_, generation) != generation);
+}
+
+// Each member times its own differences, so that all agents report them alike.
+void StatusKeeper::find_missing(const LocalFacts& facts,
+                                Instant now,
+                                std::vector<MemberFinding>& findings) {
+    const Declaration* const own = ledger_.own();
+    const MemberInfo* const member = view_->find(self_);
+    const std::map<std::string, Instant> before = std::exchange(missing_since_, {});
+    if (own == nullptr || member == nullptr || facts.is_in_maintenance) {
+        return;
+    }
+    const auto note = [&](const char* kind, const std::string& service) {
+        const auto known = before.find(service);
+        const Instant since = known == before.end() ? now : known->second;
+        if (missing_since_.emplace(service, since).second && now >= since + kTransitionMax) {
+            findings.push_back({kind, service});
+        }
+    };
+    std::map<std::string_view, int> spare;  // instances that no file has claimed yet
+    for (const ServiceInstance& instance : member->services) {
+        spare[instance.service] += instance.state == ServiceState::Ended ? 0 : 1;
+    }
+    for (const std::string& service : own->failover) {
+        if (!facts.supervised.contains(service) && spare[service] == 0) {
+            note(finding::kNoCandidate, service);
+        }
+    }
+    for (const std::string& service : own->services) {
+        if (--spare[service] < 0) {
+            note(finding::kMissing, service);
+        }
+    }
+}
+
+// Gossip and the lease store may take different paths. Only a candidate sees both.
+void StatusKeeper::find_holders(const LocalFacts& facts,
+                                Instant now,
+                                std::vector<MemberFinding>& findings) {
+    std::erase_if(unreached_at_,
+                  [now](const auto& entry) { return now >= entry.second + kHolderNamedFor; });
+    for (const auto& [service, holder] : facts.supervised) {
+        if (holder.empty()) {
+            continue;
+        }
+        const MemberInfo* const member = view_->find(holder);
+        if (member == nullptr || !member->is_on_ring()) {
+            unreached_at_[service] = now;
+        }
+        // From the suspicion on, so that the other members know it before the death.
+        if (unreached_at_.contains(service) || member->state == MemberState::Suspect) {
+            findings.push_back({finding::kHolder, service, holder});
+        }
+    }
+}
+
+// A single crash doesn't explain why a service that other instances have served since then ends
+// later. So the member stops announcing it.
+void StatusKeeper::drop_outlived(std::vector<FailureTag>& failures, WallTime now) {
+    const auto before = std::exchange(outlived_, {});
+    std::erase_if(failures, [&](const FailureTag& failure) {
+        const Duration age(now.nanoseconds - wall_time_in(failure.last_at).nanoseconds);
+        const bool is_outlived =
+            failure.kind == FailedProgram::Kind::Gone && failure.count == 1 &&
+            age >= kTransitionMax &&
+            (before.contains(failure.service) || served_.contains(failure.service));
+        if (is_outlived) {
+            outlived_.insert(failure.service);
+        }
+        return is_outlived;
+    });
+}
+
+}  // namespace memberd

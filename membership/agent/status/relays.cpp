@@ -1,0 +1,67 @@
+#include "membership/agent/status/relays.hpp"
+
+#include <algorithm>
+#include <bit>
+
+#include "membership/agent/state/declarations.hpp"
+#include "membership/ring/ring.hpp"
+
+namespace memberd {
+namespace {
+
+// Ranking costs O(members) for each item, and the agent's loop must stay short.
+constexpr std::size_t kRankedAtOnceMax = 32;
+
+}  // namespace
+
+Document Relays::choose(Instant now,
+                        const Wanted& wanted,
+                        const Carriers& carriers,
+                        const Members& members) {
+    std::erase_if(waiting_, [&wanted](const auto& entry) { return !wanted.contains(entry.first); });
+    Document items = Document::array();
+    std::size_t bytes = 0;
+    std::size_t ranked = 0;
+    const auto carry = [&](const Item& item) {
+        const std::size_t size = compact_text(item.document).size() + 1;
+        if (bytes + size > kBytesMax) {
+            return false;
+        }
+        bytes += size;
+        items.push_back(item.document);
+        return true;
+    };
+    for (const auto& [key, item] : wanted) {
+        if (item.is_urgent) {
+            carry(item);
+        }
+    }
+    for (const auto& [key, item] : wanted) {
+        Waiting& own = waiting_.try_emplace(key, Waiting{now}).first->second;
+        const auto other = carriers.find(key);
+        if (item.is_urgent ||
+            (other != carriers.end() && !(own.is_carried && self_ < other->second))) {
+            own = {now};
+            continue;
+        }
+        if (own.due_at == kNever && now >= own.wanted_at + kFirstWait &&
+            ++ranked <= kRankedAtOnceMax) {
+            own.due_at = now + wait_for(key, members);
+        }
+        own.is_carried = now >= own.due_at && carry(item);
+    }
+    return items;
+}
+
+Duration Relays::wait_for(const std::string& key, const Members& members) const {
+    const std::uint64_t salt = ring_key_hash(key);
+    const std::uint64_t own = ring_key_hash(self_) ^ salt;
+    const auto rank = static_cast<std::size_t>(
+        std::count_if(members.begin(), members.end(), [&](const auto& entry) {
+            return entry.second.is_on_ring() && (ring_key_hash(entry.first) ^ salt) < own;
+        }));
+    // Two seconds: one until the first carrier's next tick, and one for gossip.
+    return std::chrono::seconds(2 * static_cast<int>(std::bit_width(rank)));
+}
+
+}  // namespace memberd

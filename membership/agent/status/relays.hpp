@@ -1,0 +1,65 @@
+// Spreads what agents know about absent members, which can't announce it themselves. An agent that
+// has restarted or joined since then needs it to reach the same status as the others.
+//
+// One carrier for each item is enough. So an agent puts an item into its tags only after no other
+// member has for a while, and takes it out if a member with a lower name carries it too. The wait
+// grows with the agent's rank for this item, so the number of agents that are due doubles every
+// two seconds, and usually only the first one sends. A cluster without absent members relays
+// nothing.
+//
+// No clock, socket, thread or file.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <utility>
+
+#include <nlohmann/json.hpp>
+
+#include "detector/time.hpp"
+#include "membership/document.hpp"
+#include "membership/view.hpp"
+
+namespace memberd {
+
+class Relays {
+  public:
+    // Of all items of one member: the largest declaration fits. Other members carry the rest.
+    static constexpr std::size_t kBytesMax = 3900;
+    // A member that only restarts is back by then.
+    static constexpr Duration kFirstWait = std::chrono::seconds(3);
+
+    struct Item {
+        Document document;
+        bool is_urgent = false;  // Only this agent knows it, so it doesn't wait.
+    };
+
+    // Both by a key that identifies the item.
+    using Wanted = std::map<std::string, Item>;
+    using Carriers = std::map<std::string, std::string>;  // the lowest name, apart from this member
+
+    explicit Relays(std::string self) : self_(std::move(self)) {}
+
+    // The array of items that this member carries now. Call it once a second.
+    Document choose(Instant now,
+                    const Wanted& wanted,
+                    const Carriers& carriers,
+                    const Members& members);
+
+  private:
+    struct Waiting {
+        Instant wanted_at;  // since when no other member carries it
+        Instant due_at = kNever;
+        bool is_carried = false;
+    };
+
+    [[nodiscard]] Duration wait_for(const std::string& key, const Members& members) const;
+
+    const std::string self_;
+    std::map<std::string, Waiting> waiting_;
+};
+
+}  // namespace memberd

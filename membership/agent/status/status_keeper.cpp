@@ -1,0 +1,239 @@
+// What StatusKeeper learns from the view. own_announcement.cpp has what it announces.
+#include "membership/agent/status/status_keeper.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "membership/agent/status/service_status.hpp"
+#include "membership/agent/status/store_status.hpp"
+#include "membership/local_protocol.hpp"
+
+namespace memberd {
+namespace {
+
+// For services that no member declares.
+constexpr Duration kUnservedFor = std::chrono::hours(24);
+// What an agent finds unserved so soon after its start has been unserved before.
+constexpr Duration kFirstLook = std::chrono::seconds(3);
+// A new tombstone is relayed for so long. Later only in answer to an older declaration.
+constexpr Duration kForgetRelayedFor = std::chrono::seconds(30);
+
+std::string relay_key(const std::string& member, const Declaration& declaration) {
+    return fmt::format("{}/{}", declaration.version, member);
+}
+
+std::string relay_key(const std::string& member, const std::string& crashed) {
+    return fmt::format("crashed/{}/{}", crashed, member);
+}
+
+const MemberInfo* member_named(const Members& members, const std::string& name) {
+    const auto found = members.find(name);
+    return found == members.end() ? nullptr : &found->second;
+}
+
+std::set<std::string, std::less<>> served_by(const Members& members) {
+    std::set<std::string, std::less<>> served;
+    for (const auto& [name, member] : members) {
+        for (const ServiceInstance& instance : member.services) {
+            if (member.is_on_ring() && instance.state == ServiceState::Ready) {
+                served.insert(instance.service);
+            }
+        }
+    }
+    return served;
+}
+
+}  // namespace
+
+StatusKeeper::StatusKeeper(const std::string& self, std::string cluster, Instant now)
+    : self_(self),
+      started_at_(now),
+      ledger_(self, std::move(cluster)),
+      saved_(ledger_.shared()),
+      relays_(self) {}
+
+bool StatusKeeper::restore(std::string_view text, WallTime now) {
+    return ledger_.restore(text, now);
+}
+
+std::optional<std::string> StatusKeeper::take_unsaved() {
+    if (std::exchange(saved_, ledger_.shared()) == ledger_.shared()) {
+        return std::nullopt;
+    }
+    return ledger_.saved();
+}
+
+void StatusKeeper::observe(const std::shared_ptr<const View>& view, const Moment& now) {
+    if (view == view_ && ledger_.shared() == losses_.expected->declared) {
+        return;
+    }
+    const Members& members = view->members();
+    Expectations expected = *losses_.expected;
+    if (view_) {
+        LostServices lost = *losses_.lost;
+        note_lost_services(*view_, *view, lost);
+        losses_.lost = std::make_shared<const LostServices>(std::move(lost));
+    }
+    ledger_.read(members);
+    hear_relays(members, expected.crashes);
+    expected.declared = ledger_.shared();
+    Services served = served_by(members);
+    note_crashes(members, served, expected.crashes);
+    note_unserved(members, served, now.at);
+    const bool has_quorum = store_status(members, *losses_.lost, *expected.declared).may_work();
+    if ((!std::exchange(has_quorum_, has_quorum) || !has_quorum) &&
+        now.at >= started_at_ + kFirstLook) {
+        expected.quorum_lost_at = now.at;
+    }
+    losses_.expected = std::make_shared<const Expectations>(std::move(expected));
+    served_ = std::move(served);
+    view_ = view;
+}
+
+void StatusKeeper::hear_relays(const Members& members, CrashedServices& crashes) {
+    carriers_.clear();
+    std::vector<std::pair<std::string, std::uint64_t>> versions;
+    for (const auto& [carrier, member] : members) {
+        const Document items = carrier != self_ && member.is_on_ring()
+                                   ? document_in_pieces(kRelaysTag, member.tags)
+                                   : Document();
+        for (std::size_t i = 0; items.is_array() && i < items.size(); ++i) {
+            const std::string name = text_at(items[i], "member");
+            const MemberInfo* const subject = member_named(members, name);
+            if (subject != nullptr && subject->is_on_ring()) {
+                continue;
+            }
+            if (const std::string crashed = text_at(items[i], "crashed"); !crashed.empty()) {
+                carriers_.emplace(relay_key(name, crashed), carrier);
+                crashes[crashed].insert(name);
+                continue;
+            }
+            Declaration declaration = declaration_in(items[i]);
+            carriers_.emplace(relay_key(name, declaration), carrier);
+            versions.emplace_back(name, declaration.version);
+            ledger_.adopt(name, std::move(declaration));
+        }
+    }
+    outdated_.clear();
+    for (const auto& [name, version] : versions) {
+        if (const Declaration* const known = ledger_.find(name);
+            known != nullptr && known->version > version) {
+            outdated_.insert(name);
+        }
+    }
+}
+
+// A crash explains an outage only until the service has been served again.
+void StatusKeeper::note_crashes(const Members& members,
+                                const Services& served,
+                                CrashedServices& crashes) const {
+    for (const auto& [name, member] : members) {
+        const MemberInfo* const before =
+            member.state == MemberState::Dead && view_ ? view_->find(name) : nullptr;
+        if (before == nullptr || !before->is_on_ring()) {
+            continue;
+        }
+        for (const ServiceInstance& instance : before->services) {
+            if (instance.state != ServiceState::Draining && instance.state != ServiceState::Ended) {
+                crashes[instance.service].insert(name);
+            }
+        }
+        for (const FailureTag& failure : status_tags_in(before->tags).failures) {
+            crashes[failure.service].insert(name);
+        }
+    }
+    for (auto& [service, names] : crashes) {
+        std::erase_if(names, [&members](const std::string& name) {
+            const MemberInfo* const member = member_named(members, name);
+            return member == nullptr || member->state != MemberState::Dead;
+        });
+    }
+    std::erase_if(crashes, [&served](const auto& entry) {
+        return entry.second.empty() || served.contains(entry.first);
+    });
+}
+
+void StatusKeeper::note_unserved(const Members& members, const Services& served, Instant now) {
+    Services declared;
+    for (const auto& [name, declaration] : ledger_.all()) {
+        declared.insert(declaration.services.begin(), declaration.services.end());
+        declared.insert(declaration.failover.begin(), declaration.failover.end());
+    }
+    MissingServices unserved = *losses_.unserved;
+    std::erase_if(unserved, [&](const auto& entry) {
+        return served.contains(entry.first) ||
+               (now - entry.second >= kUnservedFor && !declared.contains(entry.first));
+    });
+    const auto note = [&](const auto& services, Instant since) {
+        for (const std::string& service : services) {
+            if (!served.contains(service)) {
+                unserved.emplace(service, since);
+            }
+        }
+    };
+    note(served_, now);
+    // Else each restart of an agent would hide an outage for the length of a transition.
+    note(declared, now < started_at_ + kFirstLook ? now - kTransitionMax : now);
+    for (const auto& [name, member] : members) {
+        note(status_tags_in(member.tags).waits, now);
+    }
+    losses_.unserved = std::make_shared<const MissingServices>(std::move(unserved));
+}
+
+void StatusKeeper::set_key_mismatches(std::vector<KeyMismatch> mismatches) {
+    if (mismatches != losses_.expected->key_mismatches) {
+        Expectations expected = *losses_.expected;
+        expected.key_mismatches = std::move(mismatches);
+        losses_.expected = std::make_shared<const Expectations>(std::move(expected));
+    }
+}
+
+Relays::Wanted StatusKeeper::wanted_relays(Instant now) const {
+    Relays::Wanted wanted;
+    for (const auto& [name, declaration] : ledger_.all()) {
+        const MemberInfo* const member = view_->find(name);
+        if (name == self_ || (member != nullptr && member->is_on_ring())) {
+            continue;
+        }
+        // Anti-entropy gives new agents the profiles of dead members, but not of those that left.
+        const bool is_in_profile = member != nullptr && member->state == MemberState::Dead &&
+                                   has_declaration(member->tags, declaration.version);
+        const auto forgotten = forgotten_.find(name);
+        const bool is_urgent =
+            forgotten != forgotten_.end() && now < forgotten->second + kForgetRelayedFor;
+        if (is_urgent || outdated_.contains(name) || (!declaration.is_empty() && !is_in_profile)) {
+            Document document = to_document(declaration);
+            document["member"] = name;
+            wanted[relay_key(name, declaration)] = {std::move(document), is_urgent};
+        }
+    }
+    for (const auto& [service, names] : losses_.expected->crashes) {
+        const std::string& name = *names.rbegin();  // One is enough for the outage.
+        wanted[relay_key(name, service)].document = {{"member", name}, {"crashed", service}};
+    }
+    return wanted;
+}
+
+bool StatusKeeper::forget(const std::string& member, const Moment& now) {
+    if (member == self_ || !ledger_.forget(member, now.wall)) {
+        return false;
+    }
+    std::erase_if(forgotten_,
+                  [&now](const auto& entry) { return now.at >= entry.second + kForgetRelayedFor; });
+    forgotten_[member] = now.at;
+    return true;
+}
+
+std::vector<std::string> StatusKeeper::declaring_members() const {
+    std::vector<std::string> names;
+    for (const auto& [name, declaration] : ledger_.all()) {
+        if (!declaration.is_empty()) {
+            names.push_back(name);
+        }
+    }
+    return names;
+}
+
+}  // namespace memberd

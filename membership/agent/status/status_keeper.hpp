@@ -1,0 +1,107 @@
+// Everything that the status needs and that one view doesn't show: what all members declare, what
+// dead members offered, and since when a service has no ready instance. It also makes the tags by
+// which this member contributes to the status of all others.
+//
+// No clock, socket, thread or file, so the simulator runs it too.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "membership/agent/state/snapshot.hpp"
+#include "membership/agent/state/status_tags.hpp"
+#include "membership/agent/status/declaration_ledger.hpp"
+#include "membership/agent/status/relays.hpp"
+
+namespace memberd {
+
+// What the agent observes on its own machine.
+struct LocalFacts {
+    // What the service files say. Nothing: they have not been read in this run yet.
+    std::optional<Declaration> declared = {};
+    bool is_in_maintenance = false;
+    StatusTags programs = {};
+    // The services whose supervisor runs here, in any role. With each: the other member that it has
+    // just seen renew the lease, or an empty text.
+    std::map<std::string, std::string> supervised = {};
+    std::vector<MemberFinding> findings = {};
+};
+
+class StatusKeeper {
+  public:
+    // Of the names in a declaration: 256 services with 10 letters each, or 52 with the longest.
+    static constexpr std::size_t kDeclaredBytesMax = 3500;
+    static constexpr std::size_t kFindingsBytesMax = 1500;
+
+    StatusKeeper(const std::string& self, std::string cluster, Instant now);
+
+    // See DeclarationLedger.
+    bool restore(std::string_view text, WallTime now);
+    // The text for restore(), once after each change.
+    std::optional<std::string> take_unsaved();
+
+    // Call this with the present view before losses() and tags(). O(instances) if it has changed.
+    void observe(const std::shared_ptr<const View>& view, const Moment& now);
+
+    [[nodiscard]] const ServiceLosses& losses() const { return losses_; }
+
+    void set_key_mismatches(std::vector<KeyMismatch> mismatches);
+
+    // The tags that this member should have, and then smaller sets for a profile that has no room
+    // for them. Call this once a second.
+    std::vector<TagList> tags(LocalFacts facts, const Moment& now);
+
+    // The operator removes an absent member. Returns false if it declares nothing.
+    bool forget(const std::string& member, const Moment& now);
+
+    // This member leaves for good, so it declares nothing any more.
+    void retire() { is_retired_ = true; }
+
+    // The members that declare something.
+    [[nodiscard]] std::vector<std::string> declaring_members() const;
+
+  private:
+    using Services = std::set<std::string, std::less<>>;
+
+    void hear_relays(const Members& members, CrashedServices& crashes);
+    void note_crashes(const Members& members,
+                      const Services& served,
+                      CrashedServices& crashes) const;
+    void note_unserved(const Members& members, const Services& served, Instant now);
+    void declare(const LocalFacts& facts, WallTime now, std::vector<MemberFinding>& findings);
+    void find_missing(const LocalFacts& facts, Instant now, std::vector<MemberFinding>& findings);
+    void find_holders(const LocalFacts& facts, Instant now, std::vector<MemberFinding>& findings);
+    void drop_outlived(std::vector<FailureTag>& failures, WallTime now);
+    [[nodiscard]] Relays::Wanted wanted_relays(Instant now) const;
+
+    const std::string self_;
+    const Instant started_at_;
+    DeclarationLedger ledger_;
+    std::shared_ptr<const Declarations> saved_;  // as take_unsaved() has returned them
+    Relays relays_;
+    std::shared_ptr<const View> view_;
+    Services served_;  // in `view_`
+    bool has_quorum_ = true;
+    ServiceLosses losses_;
+
+    Relays::Carriers carriers_;
+    std::set<std::string> outdated_;  // members of which another agent relays an older declaration
+    std::map<std::string, Instant> forgotten_;  // by member: when the operator removed it here
+
+    std::uint64_t generation_ = 0;
+    bool is_retired_ = false;
+    std::map<std::string, Instant> missing_since_;  // by service that is declared here
+    std::map<std::string, Instant> unreached_at_;   // by service: the holder, for the last time
+    std::set<std::string> outlived_;  // services whose failure here is no longer announced
+};
+
+}  // namespace memberd

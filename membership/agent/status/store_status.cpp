@@ -1,0 +1,129 @@
+#include "membership/agent/status/store_status.hpp"
+
+#include <algorithm>
+#include <chrono>
+
+#include <fmt/format.h>
+#include <nlohmann/json.hpp>
+
+#include "membership/agent/state/status_tags.hpp"
+#include "membership/config/own_services.hpp"
+#include "membership/config/words.hpp"
+
+namespace memberd {
+namespace {
+
+// While the quorum is lost, the health check fails on healthy machines too. It runs every 30 s, so
+// its result may be that old.
+constexpr Duration kOldCheckCountsFor = std::chrono::seconds(45);
+
+StoreStatus::Place place_of(const MemberInfo& member, const ServiceInstance& instance) {
+    if (!member.is_on_ring() || instance.state == ServiceState::Ended) {
+        return StoreStatus::Place::Down;
+    }
+    return instance.state == ServiceState::Unhealthy || !instance.problem.empty()
+               ? StoreStatus::Place::Failing
+               : StoreStatus::Place::Well;
+}
+
+// `is_answering`: candidates get answers from the store, so it has a quorum.
+std::optional<Fault> find_fault_of_own_store(const StatusSources& sources, bool is_answering) {
+    using Place = StoreStatus::Place;
+    const StoreStatus store =
+        store_status(sources.members, sources.lost, *sources.expectations().declared);
+    const std::optional<Instant> lost_at = sources.expectations().quorum_lost_at;
+    const bool are_checks_old =
+        lost_at && store.count(Place::Well) > 0 && sources.now.at < *lost_at + kOldCheckCountsFor;
+    Fault fault{FaultLevel::Unserved, "", "memberctl store"};
+    for (const auto& [name, place] : store.places) {
+        if (place == Place::Down ||
+            (place == Place::Failing && store.may_work() && !are_checks_old)) {
+            fault.members.push_back(name);
+        }
+    }
+    if (fault.members.empty() || !text_at(sources.info, "store").empty()) {
+        return std::nullopt;
+    }
+    const std::string names = few_of(fault.members, kNamesInFault);
+    const std::size_t well = store.places.size() - fault.members.size();
+    if (well == 0) {
+        fault.text = "The lease store doesn't work. Failover and locks have stopped.";
+    } else if (well < store.quorum() && !is_answering) {
+        fault.text = fmt::format(
+            "The lease store has lost its quorum: it needs {} of its {} machines, and doesn't "
+            "work on {}. Failover and locks have stopped.",
+            store.quorum(), store.voters(), names);
+    } else {
+        fault.level = FaultLevel::Look;
+        fault.text = fmt::format(
+            "The lease store works, but not on {}.{}", names,
+            well <= store.quorum() ? " It has no spare: the next failure may stop it." : "");
+    }
+    return fault;
+}
+
+}  // namespace
+
+std::size_t StoreStatus::count(Place state) const {
+    return static_cast<std::size_t>(std::count_if(
+        places.begin(), places.end(), [state](const auto& one) { return one.second == state; }));
+}
+
+StoreStatus store_status(const Members& members,
+                         const LostServices& lost,
+                         const Declarations& declared) {
+    std::map<std::string, StoreStatus> stores;  // by id; the newest has the highest
+    for (const auto& [name, declaration] : declared) {
+        if (!declaration.store.empty()) {
+            stores[declaration.store].places[name] = StoreStatus::Place::Down;
+        }
+    }
+    for (const auto& [name, member] : members) {
+        const auto offered = lost.find(name);
+        const bool is_lost = !member.is_on_ring() && offered != lost.end();
+        for (const ServiceInstance& instance : is_lost ? offered->second : member.services) {
+            const auto id = std::find_if(instance.tags.begin(), instance.tags.end(),
+                                         [](const auto& tag) { return tag.first == "id"; });
+            if (instance.service == kStoreService && id != instance.tags.end()) {
+                stores[id->second].places[name] = place_of(member, instance);
+            }
+        }
+    }
+    return stores.empty() ? StoreStatus() : stores.rbegin()->second;
+}
+
+std::optional<Fault> find_store_fault(const StatusSources& sources) {
+    Fault fault{FaultLevel::Unserved, "", "memberctl store"};
+    bool answers_others = false;
+    for (const auto& [name, member] : sources.members) {
+        const StatusTags facts = status_tags_in(member.tags);
+        if (!member.is_on_ring()) {
+            continue;
+        }
+        if (facts.store_silent_since.empty()) {
+            answers_others = answers_others || !facts.waits.empty();
+            continue;
+        }
+        fault.members.push_back(name);
+        fault.since = fault.since.empty() ? facts.store_silent_since
+                                          : std::min(fault.since, facts.store_silent_since);
+    }
+    if (fault.members.empty()) {
+        return find_fault_of_own_store(sources, answers_others);
+    }
+    const std::string age = age_text(fault.since, sources.now.wall);
+    fault.title = "The lease store doesn't answer";
+    if (answers_others) {
+        fault.level = FaultLevel::Look;
+        fault.text =
+            fmt::format("The lease store has not answered {} for {}, though it answers others.",
+                        few_of(fault.members, kNamesInFault), age);
+        fault.next = fmt::format("on {}: memberctl store", fault.members.front());
+    } else {
+        fault.text = fmt::format(
+            "The lease store has not answered for {}. Failover and locks have stopped.", age);
+    }
+    return fault;
+}
+
+}  // namespace memberd

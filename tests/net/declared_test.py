@@ -1,0 +1,340 @@
+#!/usr/bin/python3
+"""The status compares what service files declare with what runs: situations that need real agents, but no systemd.
+
+    declared_test.py MEMBERD MEMBERCTL README_EXAMPLE [TEST]...
+
+The tests mostly wait, so they run side by side, each with a cluster of its own. system/declared_units_test.py has the other situations.
+"""
+import concurrent.futures
+import json
+import os
+import pathlib
+import re
+import shlex
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+import urllib.request
+
+from support.agents import free_ports
+
+MEMBERD, MEMBERCTL, README_EXAMPLE = sys.argv[1:4]
+SOURCES = pathlib.Path(__file__).resolve().parents[2]
+WITH_PARENT = ["setpriv", "--pdeathsig", "KILL"]
+PATIENCE_S = 90
+PORTS = free_ports(60)
+
+
+def until(is_true, explain):
+    end = time.monotonic() + PATIENCE_S
+    while not (found := is_true()):
+        assert time.monotonic() < end, explain()
+        time.sleep(0.5)
+    return found
+
+
+class Machine:
+    def __init__(self, town, name, settings):
+        self.town, self.name, self.folder, self.http = town, name, town.folder / name, PORTS.pop()
+        self.files, self.config, self.run = self.folder / "services", self.folder / "memberd.toml", self.folder / "run"
+        self.files.mkdir(parents=True)
+        port = PORTS.pop()
+        town.seed = town.seed or port
+        self.config.write_text(f'name = "{name}"\ncluster = "{town.folder.name}"\nbind = "127.0.0.1:{port}"\njoin = ["127.0.0.1:{town.seed}"]\n'
+                               f'runtime_dir = "{self.run}"\ndata_dir = "{self.folder}/data"\nhttp = "127.0.0.1:{self.http}"\n{settings(self)}')
+        self.start()
+
+    def start(self):
+        self.agent = self.town.start(MEMBERD, "--config", self.config, stdout=subprocess.PIPE)
+        assert self.agent.stdout.readline().startswith(b"memberd ready"), self.name
+
+    def stop(self, number=signal.SIGTERM):
+        self.agent.send_signal(number)
+        self.agent.wait(PATIENCE_S)
+
+    def restart(self):
+        self.stop(signal.SIGUSR1)
+        self.start()
+
+    def reload(self):
+        self.agent.send_signal(signal.SIGHUP)
+
+    def run_program(self, service):
+        program = self.town.start("sleep", "600")
+        (self.folder / f"{service}.pid").write_text(f"{program.pid}\n")
+        return program
+
+    def declare(self, service, more=""):
+        """Returns the program, which runs."""
+        program = self.run_program(service)
+        (self.files / f"{service}.toml").write_text(f'service = "{service}"\npid_file = "{self.folder}/{service}.pid"\n{more}')
+        self.reload()
+        return program
+
+    def ctl(self, *words):
+        return subprocess.run([MEMBERCTL, "--runtime-dir", self.run, *words], capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+
+    def get(self, path):
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{self.http}{path}", timeout=30) as reply:
+            return reply.read().decode()
+
+    def status(self):
+        try:
+            return json.loads(self.get("/v1/status"))
+        except OSError as error:
+            return {"exit": None, "error": str(error)}
+
+    def expect(self, code, is_right=lambda status: True):
+        """Waits for this status. The screen and the metrics must say the same."""
+        def is_there():
+            status = self.status()
+            if status["exit"] != code or not is_right(status) or self.ctl().returncode != code:
+                return None
+            counts = re.findall(r"(?m)^memberd_faults\S* (\d+)$", self.get("/metrics"))
+            return counts == [str(sum(fault["level"] == level for fault in status["faults"])) for level in (1, 2, 3)] and status
+        return until(is_there, lambda: f"{self.name} should say {code}: {self.status()}")
+
+    def send(self, line):
+        """One request on a new connection to services.sock, which stays open."""
+        connection = socket.socket(socket.AF_UNIX)
+        self.town.connections.append(connection)
+        connection.connect(str(self.run / "services.sock"))
+        connection.sendall((line if isinstance(line, str) else json.dumps(line)).encode() + b"\n")
+        return json.loads(connection.makefile().readline())
+
+
+class Town:
+    def __init__(self, folder):
+        self.folder, self.seed, self.processes, self.connections = pathlib.Path(folder), 0, [], []
+
+    def start(self, *command, stdout=subprocess.DEVNULL, **more):
+        self.processes.append(subprocess.Popen([*WITH_PARENT, *command], stdin=subprocess.DEVNULL, stdout=stdout, stderr=subprocess.DEVNULL, **more))
+        return self.processes[-1]
+
+    def machines(self, *names, settings=lambda machine: ""):
+        machines = [Machine(self, name, settings) for name in names]
+        for machine in machines:
+            machine.expect(0, lambda status: status["members"] == len(names))
+        return machines
+
+    def close(self):
+        for connection in self.connections:
+            connection.close()
+        for process in self.processes:
+            process.kill()
+            process.communicate()
+
+
+def runs(service, *names):
+    return lambda status: any(one["service"] == service and one["runs"] == list(names) for one in status["services"])
+
+
+def blames(*names, **fields):
+    return lambda status: any(fault["members"] == list(names) and fields.items() <= fault.items() for fault in status["faults"])
+
+
+def test_the_only_db_is_gone(town):
+    ash, birch, cedar = town.machines("ash", "birch", "cedar")
+    program = birch.declare("db")
+    ash.expect(0, lambda status: runs("db", "birch")(status) and status["services"][0]["declared"] == ["birch"])
+
+    birch.stop()
+    program.kill()
+    ash.expect(2, blames("birch", service="db"))
+    ash.restart()
+    ash.expect(2, blames("birch", service="db"))
+    assert 'memberd_service_instances{service="db",state="ready"} 0\n' in ash.get("/metrics")
+    assert 'memberd_service_down{service="db"} 1\n' in ash.get("/metrics")
+    elm = Machine(town, "elm", lambda machine: "")  # It has never seen birch.
+    elm.expect(2, blames("birch", service="db"))
+
+    birch.start()  # but not its program
+    for machine in (ash, birch):
+        machine.expect(2, blames("birch", service="db", next="on birch: memberctl checks db"))
+    birch.run_program("db")
+    ash.expect(0, runs("db", "birch"))
+
+    birch.stop()
+    ash.restart()
+    assert ash.ctl("forget", "BIRCH").returncode == 0
+    for machine in (ash, cedar, elm):
+        machine.expect(0, lambda status: not status["services"])
+
+
+def test_an_instance_is_missing_until_its_file_is_removed(town):
+    ash, birch = town.machines("ash", "birch")
+    ash.declare("web")
+    program = birch.declare("web")
+    ash.expect(0, runs("web", "ash", "birch"))
+    program.kill()
+    program.wait()
+    ash.expect(1, blames("birch", service="web"))
+    (birch.files / "web.toml").unlink()
+    birch.reload()
+    ash.expect(0)
+
+
+def test_the_store_has_no_spare_and_then_no_quorum(town):
+    """Other programs stand for etcd. Only their end matters."""
+    ash, birch, cedar = machines = town.machines("ash", "birch", "cedar")
+    etcd = [machine.declare("memberd-store", 'hold = "30d"\ntags = {id = "7"}\n') for machine in machines]
+    until(lambda: 'memberd_service_instances{service="memberd-store",state="ready"} 3\n' in ash.get("/metrics"), ash.status)
+    until(lambda: "cedar" in (ash.folder / "data/declarations").read_text() if (ash.folder / "data/declarations").exists() else False, ash.status)
+
+    cedar.stop()
+    for machine in (ash, birch):
+        machine.stop(signal.SIGKILL)
+    for machine in (ash, birch):
+        machine.start()
+    birch.expect(1, blames("cedar", next="memberctl store"))
+    assert "\nmemberd_store_fault_level 1\n" in birch.get("/metrics")
+
+    etcd[1].kill()
+    etcd[1].wait()
+    ash.expect(2, blames("birch", "cedar", next="memberctl store"))
+    birch.run_program("memberd-store")
+    cedar.start()
+    ash.expect(0)
+
+
+def test_a_service_file_does_not_apply(town):
+    ash, birch = town.machines("ash", "birch")
+    for service in ("wrong", "unreadable", "changed", "fine"):
+        birch.declare(service)
+    birch.declare("empty", 'check = ""\n')
+    birch.declare("misplaced", '[tags]\ncheck = "false"\n')
+    ash.expect(1, lambda status: all(runs(service, "birch")(status) for service in ("wrong", "unreadable", "changed", "misplaced")))
+    good = {path: path.read_text() for path in birch.files.iterdir()}
+    (birch.files / "wrong.toml").write_text("password = s3cret\n")
+    (birch.files / "unreadable.toml").unlink()
+    (birch.files / "unreadable.toml").mkdir()  # Root may read any file.
+    for name in ("ignored.conf", "fine.toml~"):
+        (birch.files / name).write_text('service = "other"\n')
+    birch.reload()
+    ash.expect(1, lambda status: len(status["faults"]) == 5)
+    (birch.files / "changed.toml").write_text(good[birch.files / "changed.toml"] + "weight = 2\n")
+    (birch.files / "fine.toml").write_text(good[birch.files / "fine.toml"] + "# a comment\n")
+
+    status = ash.expect(1, lambda status: len(status["faults"]) == 6)
+    named = sorted(pathlib.Path(fault["text"].split()[0]).name for fault in status["faults"] if fault["members"] == ["birch"])
+    assert named == ["changed.toml", "empty.toml", "ignored.conf", "misplaced.toml", "unreadable.toml", "wrong.toml"], status
+    assert "s3cret" not in ash.get("/v1/overview")
+
+    shutil.rmtree(birch.files)
+    birch.reload()
+    ash.expect(0, lambda status: not status["services"])
+    birch.restart()  # Without the folder, no helper follows it.
+    birch.files.mkdir()
+    (birch.files / "fine.toml").write_text(good[birch.files / "fine.toml"])
+    ash.expect(1, blames("birch", next="on birch: systemctl reload memberd"))
+    birch.reload()
+    ash.expect(0, runs("fine", "birch"))
+
+
+def test_a_member_uses_an_unknown_key(town):
+    def generate(folder):
+        return json.loads(subprocess.run([MEMBERCTL, "--json", "keys", "generate", folder], capture_output=True, check=True).stdout)["id"]
+
+    def with_keys(machine):
+        shutil.copytree(town.folder / "keys", machine.folder / "keys")
+        return f'keys = "{machine.folder}/keys"\n'
+
+    first = generate(town.folder / "keys")
+    ash, birch, _ = town.machines("ash", "birch", "cedar", settings=with_keys)
+    second = generate(birch.folder / "keys")
+    use = birch.folder / "keys/in-use"
+    use.write_text(second + "\n")
+    birch.reload()
+    ash.expect(1, blames("birch", next="memberctl keys list"))
+    use.write_text(first + "\n")
+    birch.reload()
+    ash.expect(0)
+
+
+def test_a_member_flaps_and_owns_no_keys(town):
+    ash, _, cedar = town.machines("ash", "birch", "cedar")
+
+    def seen():
+        return next(member for member in json.loads(ash.get("/v1/members")) if member["name"] == "cedar")
+
+    for _ in range(6):
+        cedar.agent.send_signal(signal.SIGSTOP)
+        until(lambda: seen()["state"] == "dead", seen)
+        cedar.agent.send_signal(signal.SIGCONT)
+        until(lambda: seen()["state"] == "alive", seen)
+        if seen()["weight"] == 0:
+            break
+    ash.expect(1, blames("cedar", next="on cedar: memberctl info"))
+
+
+def test_a_program_ends_in_order_or_crashes(town):
+    ash, birch = town.machines("ash", "birch")
+    environment = {**os.environ, "MEMBERD_RUNTIME_DIR": str(birch.run), "PYTHONPATH": str(SOURCES / "membership/python")}
+    readme = next(code for code in re.findall(r"(?s)```python\n(.*?)```", (SOURCES / "README.md").read_text()) if '"cache"' in code)
+    for command in ([README_EXAMPLE], [sys.executable, "-B", "-c", readme]):
+        assert town.start(*command, env=environment).wait(PATIENCE_S) == 0
+        time.sleep(2.5)  # The agent announces a crash within a second.
+        assert ash.status()["exit"] == 0, (command, ash.status())
+    town.start(sys.executable, "-B", "-c", readme + "1 / 0", env=environment)
+    ash.expect(2, blames("birch", service="cache"))
+    assert "did not answer" not in ash.ctl("why", "--service", "cache").stdout
+
+
+def test_advice_can_be_typed(town):
+    ash, birch = town.machines("ash", "Birch")
+    hostile = "web;touch it's"
+    assert birch.send({"op": "serve", "service": hostile, "state": "unhealthy"})["ok"]
+    for name in ("x" * 600, "two\nlines"):
+        assert not birch.send({"op": "report", "report": {"service": name, "outage": "exit code 1"}})["ok"]
+    for levels in (20, 30000):
+        assert not birch.send('{"op": "report", "report": {"a": ' + "[" * levels + "]" * levels + "}}")["ok"]
+    assert birch.send({"op": "report", "report": {"service": "mail", "outage": "exit code 1"}})["ok"]
+    status = ash.expect(2, lambda status: len(status["faults"]) == 2)
+    assert [shlex.split(fault["next"])[-1] for fault in status["faults"]] == ["mail", hostile], status
+    assert json.loads(birch.ctl("checks", "--json").stdout)
+
+    assert json.loads(ash.ctl("why", "BIRCH", "--json").stdout)["name"] == "Birch"
+    assert ash.ctl("ping", "birch").returncode == 0
+    assert ash.ctl("drain", "mail", "--member", "birch", "--for", "1m", "--force").stderr.count("is listed here") == 0
+    for words in (["why", "birh"], ["ping", "birh"], ["forget", "birh"], ["maintenance", "on", "--member", "birh", "--for", "1m"]):
+        assert "did you mean Birch?" in ash.ctl(*words).stderr, words
+
+
+def test_the_tags_of_the_operator_come_first(town):
+    ash, birch = town.machines("ash", "birch")
+    birch.declare("db")
+    ash.expect(0, runs("db", "birch"))
+    until(lambda: "memberd-declares-1" in ash.get("/v1/members"), ash.status)
+    assert birch.ctl("tags", "set", *(f"k{number}=v" for number in range(64))).returncode == 0
+    assert birch.ctl("tags", "reset").returncode == 0
+    until(lambda: "memberd-declares-1" in ash.get("/v1/members"), ash.status)
+
+
+def run_test(test):
+    with tempfile.TemporaryDirectory(prefix="memberd-declared-") as folder:
+        town, begin = Town(folder), time.monotonic()
+        try:
+            test(town)
+            print(f"ok: {test.__name__}, {time.monotonic() - begin:.0f} s", flush=True)
+            return True
+        except Exception:  # pylint: disable=broad-except
+            print(f"FAILED: {test.__name__}\n{traceback.format_exc()}", flush=True)
+            return False
+        finally:
+            town.close()
+            time.sleep(0.5)  # Helpers end after their agents, and may still write.
+
+
+def main():
+    tests = [test for name, test in globals().items() if name.startswith("test_") and (name in sys.argv[4:] or not sys.argv[4:])]
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        sys.exit(0 if tests and all(list(pool.map(run_test, tests))) else 1)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,171 @@
+// What one agent keeps and announces. sim/status_property_test.cpp has whole clusters.
+#include "membership/agent/status/status_keeper.hpp"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include <gtest/gtest.h>
+#include <nlohmann/json.hpp>
+
+#include "membership/config/config.hpp"
+#include "membership/config/words.hpp"
+#include "tests/unit/support/service_samples.hpp"
+
+namespace memberd {
+namespace {
+
+class StatusKeeperTest : public ::testing::Test {
+  protected:
+    StatusKeeperTest() { members["ash"] = sample_member("ash", {}); }
+
+    void add_declaring(const std::string& name, const Declaration& declaration) {
+        TagList tags;
+        add_pieces(kDeclaresTag, to_document(declaration), tags);
+        members[name] = sample_member(name, {});
+        members[name].tags = {tags.begin(), tags.end()};
+    }
+
+    // A second later.
+    std::vector<TagList> choices(const LocalFacts& facts = {}) {
+        now.at += std::chrono::seconds(1);
+        now.wall.nanoseconds += 1'000'000'000;
+        keeper.observe(std::make_shared<const View>(View(1, 1, "", members)), now);
+        return keeper.tags(facts, now);
+    }
+
+    MemberTags announced(const LocalFacts& facts = {}) {
+        const TagList tags = choices(facts).front();
+        EXPECT_TRUE(check_tags(tags));
+        return {tags.begin(), tags.end()};
+    }
+
+    Moment now{Instant(std::chrono::seconds(1000)), WallTime{1'790'000'000'000'000'000}};
+    Members members;
+    StatusKeeper keeper{"ash", "prod", now.at};
+};
+
+TEST_F(StatusKeeperTest, AMemberWithoutServiceFilesHasNoTagsAndNoFile) {
+    members["old"] = sample_member("old", {});
+    EXPECT_TRUE(announced({Declaration()}).empty());
+    EXPECT_FALSE(keeper.take_unsaved());
+}
+
+TEST_F(StatusKeeperTest, TheNextRunKnowsAllDeclarationsAndAnnouncesItsOwnAtOnce) {
+    add_declaring("birch", {7, {"d\xc3\xa4 \"b\""}, {"mail"}, "store-1", true});
+    announced({Declaration{0, {"web"}}});
+    const std::string saved = keeper.take_unsaved().value();
+    EXPECT_FALSE(keeper.take_unsaved());
+    members.erase("birch");
+
+    StatusKeeper next("ash", "prod", now.at);
+    ASSERT_TRUE(next.restore(saved, now.wall));
+    next.observe(std::make_shared<const View>(View(1, 1, "", members)), now);
+    const TagList tags = next.tags({}, now).front();
+
+    EXPECT_EQ(next.losses().expected->declared->at("birch"),
+              (Declaration{7, {"d\xc3\xa4 \"b\""}, {"mail"}, "store-1", true}));
+    EXPECT_EQ(declaration_in(document_in_pieces(kDeclaresTag, {tags.begin(), tags.end()})).services,
+              std::vector<std::string>{"web"});
+
+    StatusKeeper renamed("elm", "prod", now.at);
+    EXPECT_TRUE(renamed.restore(saved, now.wall));
+    EXPECT_EQ(renamed.declaring_members(), std::vector<std::string>{"birch"});
+    StatusKeeper moved("ash", "test", now.at);
+    EXPECT_TRUE(moved.restore(saved, now.wall));
+    EXPECT_TRUE(moved.declaring_members().empty());
+    EXPECT_FALSE(moved.restore(saved.substr(0, 40), now.wall));
+}
+
+TEST_F(StatusKeeperTest, AMemberThatReturnsWithAnOlderVersionDeclaresNothing) {
+    add_declaring("birch", {7, {"db"}});
+    announced();
+    members["birch"].tags.clear();
+    announced();
+    EXPECT_TRUE(keeper.declaring_members().empty());
+}
+
+TEST_F(StatusKeeperTest, TagsOfAnotherFormAreIgnored) {
+    for (const char* const text :
+         {"", "{", "7", "[[1],{\"member\":3}]", "{\"version\":-1,\"services\":[1]}"}) {
+        members["birch"] = sample_member("birch", {});
+        members["birch"].tags = {
+            {"memberd-declares-1", text}, {"memberd-relays-1", text}, {"memberd-findings-1", text}};
+        announced();
+        EXPECT_TRUE(keeper.declaring_members().empty()) << text;
+        EXPECT_TRUE(findings_in_tags(members["birch"].tags).empty()) << text;
+    }
+}
+
+TEST_F(StatusKeeperTest, WhatHasNoRoomInTheTagsIsReported) {
+    const auto files = [](std::size_t length) {
+        LocalFacts facts{Declaration()};
+        for (int i = 100; i < 356; ++i) {
+            facts.declared->services.push_back(std::to_string(i) + std::string(length - 3, 'x'));
+        }
+        return facts;
+    };
+    const auto is_crowded = [](const MemberTags& tags) {
+        const auto findings = findings_in_tags(tags);
+        return !findings.empty() && (findings.front().kind == finding::kCrowded ||
+                                     findings.back().kind == finding::kCrowded);
+    };
+    const MemberTags all = announced(files(10));
+    EXPECT_EQ(declaration_in(document_in_pieces(kDeclaresTag, all)).services.size(), 256U);
+    EXPECT_FALSE(is_crowded(all));
+    EXPECT_TRUE(is_crowded(announced(files(64))));
+
+    for (int i = 0; i < 11; ++i) {
+        announced(files(10));
+    }
+    EXPECT_TRUE(is_crowded(announced(files(10)))) << "none of them runs";
+    EXPECT_TRUE(choices(files(10)).back().empty()) << "the last choice always fits";
+}
+
+TEST_F(StatusKeeperTest, OfManyAbsentMembersItRelaysWhatFitsAndOfDeadOnesNothing) {
+    for (int i = 0; i < 200; ++i) {
+        add_declaring("oak" + std::to_string(i), {7, {"web"}});
+        members["oak" + std::to_string(i)].state = MemberState::Dead;
+    }
+    for (int i = 0; i < 12; ++i) {
+        EXPECT_TRUE(announced().empty());
+    }
+    std::erase_if(members, [](const auto& entry) { return entry.first != "ash"; });
+    for (int i = 0; i < 12; ++i) {
+        announced();
+    }
+    const Document relayed = document_in_pieces(kRelaysTag, announced());
+    EXPECT_GT(relayed.size(), 50U);
+    EXPECT_LE(compact_text(relayed).size(), Relays::kBytesMax + 1);
+    EXPECT_EQ(keeper.declaring_members().size(), 200U);
+}
+
+TEST_F(StatusKeeperTest, ACandidateNamesTheHolderOnlyIfGossipDoesNotReachIt) {
+    members["birch"] = sample_member("birch", {});
+    LocalFacts facts;
+    facts.supervised = {{"db", "birch"}};
+    EXPECT_TRUE(announced(facts).empty());
+    members["birch"].state = MemberState::Dead;
+    EXPECT_EQ(findings_in_tags(announced(facts)),
+              (std::vector<MemberFinding>{{finding::kHolder, "db", "birch"}}));
+    facts.supervised = {{"db", ""}};
+    EXPECT_TRUE(announced(facts).empty()) << "it no longer renews the lease";
+}
+
+TEST(Words, AreQuotedForTheShellAndNamesAreFoundInAnyCase) {
+    EXPECT_EQ(shell_word("Web-1.example.org"), "Web-1.example.org");
+    EXPECT_EQ(shell_word("web;touch x"), "'web;touch x'");
+    EXPECT_EQ(shell_word("it's $HOME"), "'it'\\''s $HOME'");
+    EXPECT_EQ(shell_word(""), "''");
+
+    const std::vector<std::string> known{"Birch", "ash", "ASH"};
+    EXPECT_EQ(known_spelling("bIRCH", known), "Birch");
+    EXPECT_EQ(known_spelling("ASH", known), "ASH");
+    EXPECT_EQ(known_spelling("Ash", known), "Ash") << "two members could be meant";
+    EXPECT_EQ(suggestion_for("BIRH", known), "; did you mean Birch?");
+    EXPECT_EQ(suggestion_for("cedar", known), "");
+}
+
+}  // namespace
+}  // namespace memberd
