@@ -461,5 +461,25 @@ class PythonClient(unittest.TestCase):
         self.assertNotIn("casefold", pydoc.render_doc(memberd, renderer=pydoc.plaintext))
 
 
+class Interfaces(unittest.TestCase):
+    def addresses(self, end):
+        """The kernel sends one address, and then `end`."""
+        body = struct.pack("BBBBIHH", socket.AF_INET, 24, 0, 0, 2, 8, 2) + socket.inet_aton("192.0.2.1")
+        with unittest.mock.patch("socket.socket") as made:
+            made().__enter__().recv.side_effect = [struct.pack("IHHII", 16 + len(body), 20, 2, 1, 0) + body, end]
+            made().__exit__.return_value = False
+            return memberd.interfaces.interface_addresses()
+
+    def test_a_dump_that_fails_gives_no_addresses(self):
+        def last(kind, number):
+            return struct.pack("IHHIIi", 20, kind, 2, 1, 0, -number)
+
+        error, done = 2, 3
+        self.assertEqual(self.addresses(last(done, 0)), ["192.0.2.1"])
+        for end in last(done, 12), last(error, 12), TimeoutError(), b"":
+            with self.subTest(end):
+                self.assertEqual(self.addresses(end), [])
+
+
 if __name__ == "__main__":
     unittest.main()
