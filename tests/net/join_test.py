@@ -200,6 +200,13 @@ class Join(JoinCase):
         with memberd.connect(first.runtime_dir) as again:
             self.until(lambda: again.service("cache").instances())
 
+    def test_its_files_stay_too_new_for_a_cleaner_of_tmp(self):
+        folder = pathlib.Path(self.join().runtime_dir)
+        for path in folder, *folder.iterdir():
+            os.utime(path, (0, 0))
+        with mock.patch.object(memberd.joining, "TOUCH_PAUSE_S", 0):
+            self.until(lambda: all(path.stat().st_mtime for path in (folder, *folder.iterdir())))
+
     def test_a_later_failure_is_the_problem_and_in_the_log_until_it_is_mended(self):
         keys = self.make_keys("keys")
         cluster = self.join(keys=keys)
@@ -245,6 +252,7 @@ class Join(JoinCase):
             self.assertRaises(memberd.Error, memberd.join, cluster, listen=self.listen)
         for options in {"keys": ""}, {"keys": self.root / "none"}, {"listen": "127.0.0.1:0"}, {"listen": 7748}, {"name": "a\0"}, {"zone": 1}:
             self.refusal(**options)
+        self.assertIn("python -m memberd keys", self.refusal(keys=self.root))
         self.assertIn("seed", self.refusal(("host", 7748)))
         self.assertIn("seeds must be HOST:PORT", self.refusal("no-port"))
         with socket.create_server(("127.0.0.1", int(self.listen.split(":")[1]))):

@@ -42,6 +42,7 @@ PIPE_BYTES = 65_536
 RESTART_PAUSE_S = 1  # between two starts by one process
 FAILURE_PAUSE_S = 2  # between a failure and the next start by any process
 LEAVE_S = 3
+TOUCH_PAUSE_S = 600
 WAIT_TURN_S = 0.01
 FLAGS = {"cluster": "--cluster", "keys": "--keys", "name": "--name", "listen": "--bind", "advertise": "--advertise", "zone": "--zone",
          "http": "--http"}
@@ -125,6 +126,13 @@ def choose_folder(options: Options) -> str:
     raise Error(f"the agent has no folder for its sockets; set TMPDIR to a writable one ({'; '.join(reasons)})")
 
 
+def touch_all(folder: str) -> None:
+    """A cleaner of /tmp may delete by age and ignore the agent's lock on the folder. No further process could join then."""
+    with contextlib.suppress(OSError):
+        for name in ".", *os.listdir(folder):
+            os.utime(f"{folder}/{name}", follow_symlinks=False)
+
+
 def read_fifo(fd: int) -> tuple[bytes, bool]:
     """What the FIFO holds, and whether it has a writer. Never waits."""
     data = b""
@@ -184,7 +192,7 @@ class SharedAgent:
         self._lifeline: Fifo | None = None
         self._log: Fifo | None = None
         self._own_failure = ""  # why this process can't start the agent
-        self._started_at = -math.inf
+        self._started_at = self._touched_at = -math.inf
         self._entries: list[tuple[int, str]] = []  # levels and texts that are still to be logged
         self._last_logged = ""
         self._is_released = False
@@ -218,6 +226,9 @@ class SharedAgent:
                 self._own_failure = str(error) if isinstance(error, Error) else f"the agent can't be started: {error}"
                 self._entries += [(logging.ERROR, self._own_failure)] * self.logs_failures
             self.readable = self._log.fd if is_running and self._log else None
+            if is_running and time.monotonic() > self._touched_at + TOUCH_PAUSE_S:
+                self._touched_at = time.monotonic()
+                touch_all(self.folder)
         self._pass_on()
 
     def failure(self) -> str:
@@ -230,7 +241,7 @@ class SharedAgent:
             sentence = ""
         if "--lifeline" in sentence and "--help" in sentence:
             sentence = f"{self._program} is too old for join(), which needs version 0.5.0"
-        return self._own_failure or sentence
+        return self._own_failure or sentence.replace("memberctl keys generate", "python -m memberd keys")  # The wheel has no memberctl.
 
     def release(self) -> None:
         """This process no longer needs the agent. The last one waits until it has left, because a container ends with its first process."""
@@ -329,7 +340,7 @@ class SharedAgent:
             theirs = json.loads(options.read_text(encoding="utf-8") or "{}")
             if different := [f"{name}={theirs[name]!r}, not {value!r}" for name, value in self._options.items() if theirs.get(name, value) != value]:
                 raise Error(f"a running program has joined {self._options['cluster']} on port {port_of(self._options)} with "
-                            f"{', and '.join(different)}: give the same options to share its agent, or another port in listen")
+                            f"{', and '.join(different)}: give the same options to share its agent, another port in listen, or close() it first")
         elif has_writer(log_path):
             return False
         else:
