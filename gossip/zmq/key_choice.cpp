@@ -72,7 +72,20 @@ bool KeyChoice::note_failure(Instant now, const Endpoint& peer) {
         }
         return false;
     }
+    known.postponements = 0;
     known.retry_at = now + kPause;
+    deadline_ = std::min(deadline_, known.retry_at);
+    return true;
+}
+
+bool KeyChoice::postpone(Instant now, const Endpoint& peer) {
+    const auto found = peers_.find(peer);
+    if (found == peers_.end() || found->second.message.empty() ||
+        found->second.postponements == kPostponementsMax) {
+        return false;
+    }
+    Peer& known = found->second;
+    known.retry_at = now + kPause * (1 << ++known.postponements);
     deadline_ = std::min(deadline_, known.retry_at);
     return true;
 }

@@ -36,6 +36,7 @@ class KeyChoice {
     // libzmq needs a moment to remove the failed connection. A new one before that would be removed
     // with it.
     static constexpr Duration kPause = std::chrono::milliseconds(5);
+    static constexpr int kPostponementsMax = 6;
     static constexpr std::size_t kPeersMax = 1024;
     static constexpr int kTriesMax = 20;
     // After a refusal, it waits so long, and then tries only a few times.
@@ -57,6 +58,10 @@ class KeyChoice {
     // enough tries.
     bool note_failure(Instant now, const Endpoint& peer);
 
+    // A new connection has ended before the message could be sent, and its reason is unknown. The
+    // message is tried again, after twice as long each time. Returns false if it isn't.
+    bool postpone(Instant now, const Endpoint& peer);
+
     // True while it isn't worth while to open a connection.
     [[nodiscard]] bool rests(Instant now, const Endpoint& peer) const;
     // A request came from this machine, so it has one of the keys. Its port doesn't matter.
@@ -74,6 +79,7 @@ class KeyChoice {
         Instant retry_at = kNever;
         std::vector<std::uint8_t> message;     // the latest without an answer
         Instant rests_until = Instant::min();  // after a refusal
+        int postponements = 0;                 // since the last failure
     };
 
     [[nodiscard]] std::size_t index_of(std::uint32_t key_id) const;

@@ -11,6 +11,7 @@
 #include "gossip/zmq/accept_limit.hpp"
 #include "gossip/zmq/cppzmq.hpp"
 #include "gossip/zmq/options.hpp"
+#include "gossip/zmq/routing_ids.hpp"
 #include "gossip/zmq/socket_address.hpp"
 
 namespace memberd {
@@ -21,39 +22,6 @@ constexpr QueueLimits kLimits{ZmqTransport::kSendQueueMax, ZmqTransport::kReceiv
 
 std::string zmq_address(const Endpoint& endpoint) {
     return "tcp://" + to_string(endpoint);
-}
-
-// The id of a connection that `out` has opened: 'c' and its number. (An id must not begin with 0.)
-constexpr std::size_t kOutIdBytes = 1 + sizeof(std::uint64_t);
-
-std::array<std::uint8_t, kOutIdBytes> out_id(std::uint64_t number) {
-    std::array<std::uint8_t, kOutIdBytes> id{'c'};
-    std::memcpy(id.data() + 1, &number, sizeof number);
-    return id;
-}
-
-// libzmq gives each incoming connection an id of 0 and a 32-bit number. Its reply token is that
-// number with one more bit set, so that a token is never 0.
-constexpr std::size_t kInIdBytes = 1 + sizeof(std::uint32_t);
-constexpr ReplyToken kTokenTag = ReplyToken{1} << 32U;
-
-std::optional<ReplyToken> token_of(Bytes id) {
-    if (id.size() != kInIdBytes || id[0] != 0) {
-        return std::nullopt;
-    }
-    std::uint32_t number = 0;
-    std::memcpy(&number, id.data() + 1, sizeof number);
-    return kTokenTag | number;
-}
-
-std::optional<std::array<std::uint8_t, kInIdBytes>> in_id(ReplyToken token) {
-    if (token >> 32U != kTokenTag >> 32U) {
-        return std::nullopt;
-    }
-    const auto number = static_cast<std::uint32_t>(token);
-    std::array<std::uint8_t, kInIdBytes> id{};
-    std::memcpy(id.data() + 1, &number, sizeof number);
-    return id;
 }
 
 // libzmq tells the address of a peer without its port.
@@ -270,6 +238,8 @@ void ZmqTransport::request(const Endpoint& to, Bytes bytes, bool fresh) {
         handle_monitor_events();  // about this connection, before a new one replaces it
         note_end(*connection);
         disconnect(to);
+        // On a busy machine, a connection can end before the send, and without an event.
+        key_choice_.postpone(now_, to);
     }
     ++counters_.dropped_unreachable;
 }

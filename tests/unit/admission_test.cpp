@@ -105,6 +105,18 @@ TEST_F(KeyChoices, AfterARefusalTheNextKeyIsTriedWithTheSameMessage) {
     EXPECT_FALSE(choice_.next(kStart + 1h));
 }
 
+TEST_F(KeyChoices, AMessageWhoseConnectionEndsBeforeTheSendIsTriedAgainAFewTimes) {
+    choice_.note_request(peer_, message_);
+    int tries = 0;
+    for (Instant now = kStart; choice_.postpone(now, peer_) && tries < 100; ++tries) {
+        now = choice_.next_deadline();
+        ASSERT_TRUE(choice_.next(now));
+    }
+
+    EXPECT_EQ(tries, KeyChoice::kPostponementsMax);
+    EXPECT_EQ(choice_.key_for(peer_)->id, 2U);
+}
+
 TEST_F(KeyChoices, APeerThatRefusesAllTriesIsLeftAlone) {
     Instant now = kStart;
     int tries = 1;
