@@ -35,3 +35,8 @@ file(GLOB HANDOFF_MODEL_SOURCES CONFIGURE_DEPENDS model/handoff/*.cpp)
 add_executable(handoff_model ${HANDOFF_MODEL_SOURCES})
 memberd_compile_for_speed(handoff_model)
 target_link_libraries(handoff_model PRIVATE memberd_detector memberd::client memberd_options nlohmann_json::nlohmann_json)
+# The same for key rotation.
+file(GLOB ROTATION_MODEL_SOURCES CONFIGURE_DEPENDS model/rotation/*.cpp)
+add_executable(rotation_model ${ROTATION_MODEL_SOURCES})
+memberd_compile_for_speed(rotation_model)
+target_link_libraries(rotation_model PRIVATE memberd_agent)

@@ -97,6 +97,7 @@ void set_attributes(Profile& profile, const Attributes& attributes) {
     profile.trouble = attributes.trouble;
     profile.orders = attributes.orders;
     profile.takes_keys = attributes.takes_keys;
+    profile.keyring = attributes.keyring;
     profile.endpoint = attributes.endpoint.value_or(profile.endpoint);
 }
 

@@ -39,6 +39,7 @@ struct Attributes {
     std::uint32_t set_weight_milli = 0;                     // as in a profile
     std::optional<std::vector<Order>> orders = {};          // as in a profile
     std::optional<bool> takes_keys = {};                    // as in a profile
+    std::optional<KeyringReport> keyring = {};              // as in a profile
 };
 
 void set_attributes(Profile& profile, const Attributes& attributes);

@@ -66,7 +66,8 @@ add_executable(end_unit net/programs/end_unit.cpp)
 target_link_libraries(end_unit PRIVATE memberd_cli)
 add_library(failing_calls MODULE net/programs/failing_calls.cpp)
 add_library(hanging_disk MODULE net/programs/hanging_disk.cpp)
-add_dependencies(net_tests failing_calls hanging_disk)
+add_library(clock_ahead MODULE net/programs/clock_ahead.cpp)
+add_dependencies(net_tests failing_calls hanging_disk clock_ahead)
 
 # Examples and test programs of released versions, as they were then.
 file(GLOB sources CONFIGURE_DEPENDS net/programs/released/*/*.cpp)
@@ -141,6 +142,7 @@ memberd_add_script(unit mutants-fit ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/
 memberd_add_script(unit ring-vectors ${MEMBERD_PYTHON} ${here}/unit/ring_reference.py ${here}/unit/data/ring_vectors.json)
 memberd_add_script(unit python-client ${MEMBERD_PYTHON} ${here}/unit/python_client_test.py)
 memberd_add_script(unit picker-traces ${MEMBERD_PYTHON} ${here}/unit/picker_traces_test.py $<TARGET_FILE:picker_traces>)
+memberd_add_script(unit rotation-model rotation_model --quick)
 # The invariants of the handoff protocol hold in a model, and Python has the same rules as C++.
 memberd_add_script(unit handoff-model handoff_model --quick)
 memberd_add_script(unit handoff-traces ${MEMBERD_PYTHON} ${here}/unit/handoff_traces_test.py $<TARGET_FILE:handoff_model>)

@@ -62,12 +62,13 @@ Result<Invitation> make_invitation(Session& session) {
     if (!guest) {
         return guest.error();
     }
-    if (!at(*present, "next").is_null()) {
-        // The others drop the old key soon. The new machine would not know that.
-        const std::string in_use = key_id_text(keys->id_in_use()) + ".key";
-        std::erase_if(*files, [&in_use](const auto& file) {
-            return file.first.ends_with(".key") && file.first != in_use;
+    if (const Result<UsableKeys> usable = load_usable_keys(folder); usable && usable->next) {
+        const std::vector<std::uint32_t> ids = usable->keyring().keys_for_invitation();
+        std::erase_if(*files, [&ids](const auto& file) {
+            const auto id = parse_key_id(file.first.substr(0, file.first.rfind(".key")));
+            return id && !has_key_id(ids, *id);
         });
+        (*files)["in-use"] = key_id_text(ids.front()) + '\n';
     }
     Invitation invitation{keys->current().public_key, *guest, addresses_of(*info),
                           text_at(*info, "cluster")};

@@ -141,7 +141,8 @@ std::string keys_text(const Document& answer, const Look& look) {
     }
     const std::string error = text_at(answer, "error");
     const Document& next = at(answer, "next");
-    return table.render(look) +
+    const std::string unconfirmed = retirement_text(answer);
+    return table.render(look) + (unconfirmed.empty() ? "" : '\n' + unconfirmed) +
            (next.is_null() ? "" : '\n' + rotation_text(answer, text_at(next, "id"))) +
            (error.empty() ? ""
                           : '\n' +

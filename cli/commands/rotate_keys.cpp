@@ -13,6 +13,7 @@
 
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
+#include "membership/config/words.hpp"
 
 namespace memberd::ctl {
 namespace {
@@ -20,14 +21,16 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr auto kAskKeysEvery = 200ms;
-constexpr auto kRotationTimeout = 15s;  // A change takes about 3 s if nobody is slow.
+constexpr auto kRotationTimeout = 15s;  // A rotation takes about 5 s if no member is slow.
+constexpr std::size_t kNamesShownMax = 20;
 
-// Who has the new key, and who doesn't.
+// Where each member is in a rotation. Only the agent decides which members it waits for.
 struct KeyUsers {
     std::vector<std::string> users;
-    std::vector<std::string> late;     // They are here, and will have it soon.
-    std::vector<std::string> unable;   // They are here, but can't take it.
-    std::vector<std::string> missing;  // They are away.
+    std::vector<std::string> late;     // live, and will have the new key soon
+    std::vector<std::string> behind;   // live, but accept a retired key, so they get no new one
+    std::vector<std::string> unable;   // live or away, and can't save the new key
+    std::vector<std::string> missing;  // away
 };
 
 bool takes_part(const Document& member) {
@@ -35,57 +38,95 @@ bool takes_part(const Document& member) {
     return state == "alive" || state == "suspect";
 }
 
+// The member list, and the members that only the agent's roster still has.
+std::vector<Document> key_holders(const Document& answer) {
+    std::vector<Document> all;
+    for (const char* const list : {"members", "unlisted"}) {
+        const Document& members = array_at(answer, list);
+        all.insert(all.end(), members.begin(), members.end());
+    }
+    std::sort(all.begin(), all.end(), [](const Document& a, const Document& b) {
+        return text_at(a, "name") < text_at(b, "name");
+    });
+    return all;
+}
+
+bool accepts_any(const Document& member, const std::vector<std::string>& ids) {
+    std::vector<std::string> keys = texts_of(array_at(member, "accepts"));
+    keys.push_back(text_at(member, "key"));
+    return std::find_first_of(keys.begin(), keys.end(), ids.begin(), ids.end()) != keys.end();
+}
+
+bool accepts_only(const Document& member, const std::string& id) {
+    return text_at(member, "key") == id && array_at(member, "accepts").size() <= 1;
+}
+
+std::string holders_text(const std::vector<std::string>& names) {
+    return printable(few_of(names, kNamesShownMax));
+}
+
 KeyUsers users_of(const Document& answer, const std::string& id) {
     KeyUsers progress;
-    std::set<std::string> missing;
-    for (const std::string& name : texts_of(array_at(at(answer, "next"), "missing"))) {
-        missing.insert(printable(name));
-    }
-    for (const Document& member : array_at(answer, "members")) {
-        const std::string name = printable(text_at(member, "name"));
-        if (text_at(member, "key") == id) {
-            missing.erase(name);
-            if (takes_part(member)) {
-                progress.users.push_back(name);
+    const std::vector<std::string> named = texts_of(array_at(at(answer, "next"), "missing"));
+    const std::vector<std::string> retired = texts_of(array_at(answer, "retired"));
+    const std::vector<std::string> accepted = texts_of(array_at(answer, "accepted"));
+    std::set<std::string> missing(named.begin(), named.end());
+    for (const Document& member : key_holders(answer)) {
+        const std::string name = text_at(member, "name");
+        if (!takes_part(member)) {
+            if (!true_at(member, "takes_keys") && missing.erase(name) > 0) {
+                progress.unable.push_back(name);
             }
-        } else if (takes_part(member)) {
-            missing.erase(name);
-            (true_at(member, "takes_keys") ? progress.late : progress.unable).push_back(name);
-        } else {
-            missing.insert(name);
+            continue;
+        }
+        missing.erase(name);
+        if (text_at(member, "key") == id) {
+            progress.users.push_back(name);
+        } else if (!true_at(member, "takes_keys")) {
+            progress.unable.push_back(name);
+        } else if (accepts_any(member, accepted)) {  // Else it is locked out already.
+            (accepts_any(member, retired) ? progress.behind : progress.late).push_back(name);
         }
     }
     progress.missing.assign(missing.begin(), missing.end());
-    std::sort(progress.late.begin(), progress.late.end());
-    std::sort(progress.unable.begin(), progress.unable.end());
     return progress;
 }
 
-// True if all that use the new key accept no other one, as they say themselves.
-bool is_old_key_gone(const Document& answer, const std::string& id) {
-    const Document& members = array_at(answer, "members");
-    return std::all_of(members.begin(), members.end(), [&id](const Document& member) {
-        const std::vector<std::string> keys = texts_of(array_at(member, "accepts"));
-        return !takes_part(member) || text_at(member, "key") != id ||
-               std::all_of(keys.begin(), keys.end(), [&id](const auto& key) { return key == id; });
-    });
+// The members that have the new key, and haven't announced that they accept no other one.
+std::vector<std::string> unconfirmed(const Document& answer, const std::string& id) {
+    std::vector<std::string> names;
+    for (const Document& member : key_holders(answer)) {
+        if (accepts_any(member, {id}) && !accepts_only(member, id)) {
+            names.push_back(text_at(member, "name"));
+        }
+    }
+    return names;
+}
+
+// The trusted members that haven't announced that they accept only the new key.
+std::vector<std::string> unconfirmed_among(const Document& answer,
+                                           const std::string& id,
+                                           const std::vector<std::string>& trusted) {
+    std::set<std::string> names(trusted.begin(), trusted.end());
+    for (const Document& member : key_holders(answer)) {
+        if (accepts_only(member, id)) {
+            names.erase(text_at(member, "name"));
+        }
+    }
+    return {names.begin(), names.end()};
 }
 
 // Nothing will change soon. After a leak, `trusted` are those that get the new key.
 bool is_at_rest(const Document& answer,
                 const std::string& id,
                 const std::vector<std::string>& trusted) {
-    const Document& members = array_at(answer, "members");
-    const bool is_over = at(answer, "next").is_null() && is_old_key_gone(answer, id);
-    if (trusted.empty()) {
-        const KeyUsers now = users_of(answer, id);
-        return is_over || (now.late.empty() && !(now.unable.empty() && now.missing.empty()));
+    if (at(answer, "next").is_null()) {
+        return (trusted.empty() ? unconfirmed(answer, id) : unconfirmed_among(answer, id, trusted))
+            .empty();
     }
-    return is_over && std::all_of(members.begin(), members.end(), [&](const Document& each) {
-               const std::string name = text_at(each, "name");
-               return text_at(each, "key") == id || !takes_part(each) ||
-                      std::find(trusted.begin(), trusted.end(), name) == trusted.end();
-           });
+    const KeyUsers now = users_of(answer, id);
+    return trusted.empty() && now.late.empty() && now.behind.empty() &&
+           !(now.unable.empty() && now.missing.empty());
 }
 
 // The key that the cluster changes to, or has changed to.
@@ -94,7 +135,8 @@ std::string new_key(const Document& answer) {
     return next.is_null() ? text_at(answer, "in_use") : text_at(next, "id");
 }
 
-// Somebody else may have begun a change at the same time. Then all members follow one of the two.
+// Another member may have begun a rotation at the same time. Then all members follow one of the
+// two.
 Document wait_for_others(Session& session,
                          Document answer,
                          const std::vector<std::string>& trusted) {
@@ -120,16 +162,14 @@ std::optional<std::vector<std::string>> ask_who_is_trusted(Session& session,
                                                            const Document& answer) {
     std::vector<std::string> here;
     std::vector<std::string> away;
-    for (const Document& member : array_at(answer, "members")) {
+    for (const Document& member : key_holders(answer)) {
         (takes_part(member) ? here : away).push_back(text_at(member, "name"));
     }
-    std::sort(here.begin(), here.end());
     std::string text = "Only these members get the new encryption key:\n\n";
     for (const std::string& name : here) {
         text += "  " + printable(name) + '\n';
     }
     if (!away.empty()) {
-        std::sort(away.begin(), away.end());
         text += fmt::format("\nAway, so locked out until you invite them again: {}\n",
                             printable(enumeration(away)));
     }
@@ -157,57 +197,108 @@ std::optional<std::vector<std::string>> ask_who_is_trusted(Session& session,
     return here.empty() ? std::nullopt : std::optional(here);
 }
 
-std::string leak_text(const Document& answer, const std::string& id) {
-    std::vector<std::string> users;
-    std::vector<std::string> others;
-    for (const Document& member : array_at(answer, "members")) {
-        const bool has_it = takes_part(member) && text_at(member, "key") == id;
-        (has_it ? users : others).push_back(printable(text_at(member, "name")));
+std::string leak_text(const Document& before,
+                      const std::string& id,
+                      const std::vector<std::string>& trusted) {
+    std::vector<std::string> excluded;
+    for (const Document& member : key_holders(before)) {
+        const std::string name = text_at(member, "name");
+        if (std::find(trusted.begin(), trusted.end(), name) == trusted.end()) {
+            excluded.push_back(name);
+        }
     }
-    std::sort(others.begin(), others.end());
     std::string text = fmt::format("The new key is {}. The old one is no longer accepted.\n", id);
-    if (!users.empty()) {
-        std::sort(users.begin(), users.end());
-        text += fmt::format("In the cluster: {}\n", enumeration(users));
-    }
-    if (!others.empty()) {
-        text += fmt::format("Locked out, until you invite them again: {}\n", enumeration(others));
+    text += fmt::format("In the cluster: {}\n", printable(enumeration(trusted)));
+    if (!excluded.empty()) {
+        text += fmt::format("Locked out, until you invite them again: {}\n",
+                            printable(enumeration(excluded)));
     }
     return text +
            "The files store-*.pem lay beside the old key. They give write access to the cluster's "
            "own lease store:\nSTORE.md says how to replace them.\n";
 }
 
+std::string ended_text(const Document& answer, const std::string& id) {
+    const std::size_t users = users_of(answer, id).users.size();
+    const std::string who = users == 1   ? "The only member uses"
+                            : users == 2 ? "Both members use"
+                                         : fmt::format("All {} members use", users);
+    const std::vector<std::string> names = unconfirmed(answer, id);
+    return fmt::format("{} the new key {}. {}\n", who, id,
+                       names.empty() ? "The old one is no longer accepted."
+                                     : holders_text(names) + " may still accept the old one.");
+}
+
 }  // namespace
 
-std::string rotation_text(const Document& answer, const std::string& id) {
-    const KeyUsers progress = users_of(answer, id);
-    const Document& next = at(answer, "next");
-    const std::size_t users = progress.users.size();
-    if (next.is_null()) {
-        const std::string who = users == 1   ? "The only member uses"
-                                : users == 2 ? "Both members use"
-                                             : fmt::format("All {} members use", users);
-        return fmt::format("{} the new key {}. {}\n", who, id,
-                           is_old_key_gone(answer, id)
-                               ? "The old one is no longer accepted."
-                               : "Some of them still accept the old one: memberctl keys list");
+std::string leak_failure(const Document& answer,
+                         const std::string& id,
+                         const std::vector<std::string>& trusted) {
+    if (new_key(answer) != id) {
+        return "another rotation has replaced this one, and may trust other members: run this "
+               "command again";
     }
-    const std::size_t all =
-        users + progress.late.size() + progress.unable.size() + progress.missing.size();
+    if (!at(answer, "next").is_null()) {
+        return "this machine still accepts the leaked key. `memberctl keys list` shows when that "
+               "is over";
+    }
+    const std::vector<std::string> names = unconfirmed_among(answer, id, trusted);
+    return names.empty()
+               ? ""
+               : fmt::format(
+                     "this machine has retired the leaked key, but {} may still accept it. A "
+                     "member that has received the new key {} retires the leaked one when it runs "
+                     "again; any other needs an invitation. Replace the files store-*.pem too: see "
+                     "STORE.md",
+                     printable(enumeration(names)), id);
+}
+
+std::string retirement_text(const Document& answer) {
+    const std::vector<std::string> retired = texts_of(array_at(answer, "retired"));
+    std::vector<std::string> names;
+    for (const Document& member : key_holders(answer)) {
+        if (accepts_any(member, retired)) {
+            names.push_back(text_at(member, "name"));
+        }
+    }
+    return names.empty() ? "" : holders_text(names) + " may still accept a retired key.\n";
+}
+
+std::string rotation_text(const Document& answer, const std::string& id) {
+    const Document& next = at(answer, "next");
+    if (next.is_null()) {
+        return ended_text(answer, id);
+    }
+    if (true_at(next, "leaked")) {
+        return fmt::format("The old key has leaked. Only trusted members get the new key {}.\n",
+                           id);
+    }
+    const KeyUsers progress = users_of(answer, id);
+    const std::size_t users = progress.users.size();
+    const std::size_t all = users + progress.late.size() + progress.behind.size() +
+                            progress.unable.size() + progress.missing.size();
     std::string text = fmt::format("{} of {} members use the new key {}.", users, all, id);
     const auto add = [&text](const std::vector<std::string>& names, const char* one,
                              const char* many) {
         if (!names.empty()) {
-            text += fmt::format(" {} {}.", enumeration(names), names.size() == 1 ? one : many);
+            text += fmt::format(" {} {}.", holders_text(names), names.size() == 1 ? one : many);
         }
     };
     add(progress.late, "will have it soon", "will have it soon");
+    add(progress.behind, "must first retire an earlier key: run `memberctl keys retire` there",
+        "must first retire an earlier key: run `memberctl keys retire` there");
     add(progress.unable, "can't take it: upgrade it, or copy its file there",
         "can't take it: upgrade them, or copy its file there");
     add(progress.missing, "is off, and gets it when it comes back within 7 days",
         "are off, and get it when they come back within 7 days");
-    text += "\nYou needn't wait: they go on by themselves. `memberctl keys list` shows it.\n";
+    if (users == all) {
+        add(texts_of(array_at(next, "unready")),
+            "may know a member that lacks it: see `memberctl keys list` there",
+            "may know members that lack it: see `memberctl keys list` there");
+    }
+    text += fmt::format(
+        "\nThe rotation began at {}, and goes on by itself. `memberctl keys list` shows it.\n",
+        printable(text_at(next, "since")));
     if (!progress.missing.empty()) {
         text += fmt::format("If it won't come back: memberctl forget {}\n",
                             shell_word(progress.missing.front()));
@@ -237,13 +328,13 @@ int run_keys_rotate(Session& session) {
         return session.fail(begun.error());
     }
     const Document after = wait_for_others(session, *begun, trusted);
-    const std::string id = new_key(after);
-    if (has_leaked && !is_at_rest(after, id, trusted)) {
-        return session.refuse(
-            "not all of them have the new key yet, so the old one is still accepted. `memberctl "
-            "keys list` shows when that is over");
+    if (!has_leaked) {
+        return session.print(after, rotation_text(after, new_key(after)));
     }
-    return session.print(after, has_leaked ? leak_text(after, id) : rotation_text(after, id));
+    const std::string id = new_key(*begun);
+    const std::string failure = leak_failure(after, id, trusted);
+    return failure.empty() ? session.print(after, leak_text(*before, id, trusted))
+                           : session.refuse(failure);
 }
 
 }  // namespace memberd::ctl

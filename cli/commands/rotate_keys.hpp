@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "cli/terminal/document.hpp"
 
@@ -12,6 +13,14 @@ class Session;
 // How far the change to the key `id` is, in sentences. `answer` is the agent's answer to the
 // request `keys`.
 std::string rotation_text(const Document& answer, const std::string& id);
+
+// Names the members that haven't confirmed the retirement of a key. Empty if there are none.
+std::string retirement_text(const Document& answer);
+
+// Why the rotation to `id` after a leak hasn't ended on all `trusted` members. Empty if it has.
+std::string leak_failure(const Document& answer,
+                         const std::string& id,
+                         const std::vector<std::string>& trusted);
 
 int run_keys_rotate(Session& session);
 

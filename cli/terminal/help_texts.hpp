@@ -204,7 +204,8 @@ inline constexpr std::string_view kForget =
     R"(Usage: memberctl forget NAME
 
 Removes a member that is dead or has left from the lists of all members. Its service files no longer
-count for the status. Exit code 1 if the member is still in the cluster.
+count for the status, and no key rotation waits for it. Exit code 1 if the member is still in the
+cluster.
 
 Examples
   memberctl forget store-17
@@ -265,6 +266,9 @@ machine, as root. If a rotation is already under way, this only shows its progre
 A machine that is down gets the new key when it comes back. Members accept the old key until then,
 but for 7 days at most. After that, the machine needs an invitation: `memberctl help invite`. To
 drop the old key sooner: memberctl forget NAME
+
+With --leaked, the exit code is 1 if a trusted member hasn't confirmed that it has retired the old
+key. The message names it.
 
 A rotation can't be rolled back. If you don't trust the new key, rotate again.
 

@@ -116,7 +116,8 @@ void encode_profile(const Profile& profile, std::vector<std::uint8_t>& buffer) {
                                                                      : 2;
     writer.array(kProfileElements + key_elements + (profile.trouble.empty() ? 0 : 1) +
                  (profile.set_weight_milli == 0 ? 0 : 1) + (profile.orders ? 1 : 0) +
-                 (profile.takes_keys ? 1 : 0) + (profile.is_program ? 1 : 0));
+                 (profile.takes_keys ? 1 : 0) + (profile.is_program ? 1 : 0) +
+                 (profile.keyring ? 1 : 0));
     writer.text(profile.name);
     writer.unsigned_integer(profile.instance);
     writer.binary(to_bytes(profile.endpoint));
@@ -146,6 +147,9 @@ void encode_profile(const Profile& profile, std::vector<std::uint8_t>& buffer) {
     }
     if (profile.is_program) {
         writer.nil();
+    }
+    if (profile.keyring) {
+        write_keyring_report(writer, *profile.keyring);
     }
 }
 
@@ -188,6 +192,8 @@ bool read_profile(wire::Reader& reader, ProfileView& profile) {
             profile.takes_keys = takes_keys;
         } else if (is_nil(element)) {
             profile.is_program = true;
+        } else if (is_keyring_report(element)) {
+            profile.keyring = element;
         }
     }
     if (profile.name.empty() || profile.instance == 0 ||
@@ -217,7 +223,8 @@ std::optional<Profile> decode_profile(Bytes bytes) {
                     view.set_weight_milli,
                     read_orders(view.orders),
                     view.takes_keys,
-                    view.is_program};
+                    view.is_program,
+                    read_keyring_report(view.keyring)};
     for (std::size_t at = 0; at < view.accepted_keys.size(); at += kKeyIdBytes) {
         std::uint32_t id = 0;
         for (const std::uint8_t byte : view.accepted_keys.subspan(at, kKeyIdBytes)) {

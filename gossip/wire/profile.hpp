@@ -12,6 +12,7 @@
 
 #include "gossip/members/member.hpp"
 #include "gossip/wire/endpoint.hpp"
+#include "gossip/wire/keyring_report.hpp"
 #include "gossip/wire/msgpack.hpp"
 #include "gossip/wire/order.hpp"
 #include "gossip/wire/transport.hpp"
@@ -43,6 +44,8 @@ struct Profile {
     // It is a program, which listens at this address itself and serves what it offers. So when
     // connections there are refused, all of that has ended.
     bool is_program = false;
+    // Its part in key rotations. Nothing: it has no keys, or is of 0.4.0 or older.
+    std::optional<KeyringReport> keyring = {};
 
     bool operator==(const Profile&) const = default;
 };
@@ -65,12 +68,13 @@ struct ProfileView {
     Bytes orders;  // for read_orders()
     std::optional<bool> takes_keys;
     bool is_program = false;
+    Bytes keyring;  // for read_keyring_report()
 };
 
 // Appends the encoded profile to the buffer: [name, instance, address (18 bytes), zone,
 // weight_milli, health, restarting, [key, value, ...]], and then what is not empty: the ids of the
 // encryption keys, the trouble, the weight that people have set, the orders, whether it takes new
-// keys, and nil for a program. Requires is_valid(profile).
+// keys, nil for a program, and the keyring report. Requires is_valid(profile).
 void encode_profile(const Profile& profile, std::vector<std::uint8_t>& buffer);
 // True if the profile is within the limits of messages.hpp.
 bool is_valid(const Profile& profile);

@@ -237,11 +237,7 @@ Result<std::unique_ptr<Agent>> Agent::create(const AgentConfig& config,
     note_restart(beginning.saved.restarts, *log);
     const auto profile = [&] {
         beginning.attributes = wanted_attributes(config, beginning.saved);
-        beginning.attributes.key_id = beginning.keys.keys.id_in_use();
-        beginning.attributes.accepted_keys = beginning.keys.keys.ids();
-        if (config.keys) {
-            beginning.attributes.takes_keys = beginning.keys.are_renewed();
-        }
+        describe_keys(beginning.attributes, beginning.keys);
         return first_profile(config, beginning.attributes, entropy.instance, bound);
     };
     if (!check_tags(profile().tags) || !is_valid(profile())) {

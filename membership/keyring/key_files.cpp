@@ -17,6 +17,7 @@
 
 #include <fmt/format.h>
 
+#include "membership/keyring/rotation_files.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/runtime_dir.hpp"
 #include "membership/os/untrusted_folder.hpp"
@@ -219,6 +220,27 @@ Result<std::uint32_t> chosen_key(const std::string& directory,
     return *id;
 }
 
+// A retired key stays retired, even if a backup or a tool such as Ansible restores its file. Sets
+// `usable.retired`, and adds such files to `usable.left_out`.
+Result<std::vector<std::uint32_t>> list_unretired_keys(const std::string& directory,
+                                                       UsableKeys& usable) {
+    auto ids = list_keys(directory);
+    usable.retired = read_retirements(directory);
+    for (const std::uint32_t id : usable.retired.keys) {
+        if (ids && std::erase(*ids, id) > 0) {
+            usable.left_out.push_back(fmt::format(
+                "a rotation has retired the key {}; remove this file", key_path(directory, id)));
+        }
+    }
+    if (ids && ids->empty() && !usable.left_out.empty()) {
+        return Error{ErrorCode::BadInput,
+                     fmt::format("a rotation has retired all keys in {}; copy the present key from "
+                                 "another machine, or invite this one again",
+                                 directory)};
+    }
+    return ids;
+}
+
 Error unknown_key(const std::string& directory, std::uint32_t id) {
     return Error{ErrorCode::NotFound,
                  fmt::format("there is no key {} in {}", key_id_text(id), directory)};
@@ -294,7 +316,7 @@ Status write_key_folder(const std::string& directory, const KeyFolder& files) {
             unlink(key_path(directory, id).c_str());
         }
     }
-    return remove_next_key(directory);
+    return remove_rotation_files(directory);
 }
 
 Result<std::string> read_key_file(const std::string& path, std::size_t bytes_max) {
@@ -343,7 +365,8 @@ Result<ClusterKeys> load_keys(const std::string& directory) {
 }
 
 Result<UsableKeys> load_usable_keys(const std::string& directory) {
-    const auto ids = list_keys(directory);
+    UsableKeys usable;
+    const auto ids = list_unretired_keys(directory, usable);
     if (!ids) {
         return ids.error();
     }
@@ -358,7 +381,6 @@ Result<UsableKeys> load_usable_keys(const std::string& directory) {
     if (!in_use) {
         return in_use.error();
     }
-    UsableKeys usable;
     usable.next = read_next_key(directory);
     usable.can_change = access(directory.c_str(), W_OK | X_OK) == 0;
 
@@ -422,22 +444,6 @@ Status add_key(const std::string& directory, const ClusterKey& key) {
     }
     return write_key_file(key_path(directory, key.id),
                           fmt::format("{}{}\n", kKeyPrefix, secret_text(key)));
-}
-
-Status keep_only(const std::string& directory, std::uint32_t id) {
-    Status done = use_key(directory, id);
-    const auto ids = list_keys(directory);
-    if (done && !ids) {
-        return ids.error();
-    }
-    for (std::size_t i = 0; done && i < ids->size(); ++i) {
-        if (const std::uint32_t other = (*ids)[i]; other != id) {
-            done = retire_key(directory, other);
-            // Another program of this machine may have been quicker.
-            done = done || done.error().code != ErrorCode::NotFound ? done : Status();
-        }
-    }
-    return done;
 }
 
 Status use_key(const std::string& directory, std::uint32_t id) {

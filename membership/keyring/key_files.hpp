@@ -2,7 +2,8 @@
 //
 // It has one file for each accepted key, such as `9f3c21ab.key`, and the file `in-use` with the id
 // of the one that this machine uses. All machines of a cluster have the same key files. While the
-// cluster changes to another key, there is the file `next` too.
+// cluster changes to another key, there is the file `next` too. keyring.hpp describes
+// `retired` and `roster`.
 //
 // The functions check who may read the files. No error contains a secret.
 #pragma once
@@ -16,7 +17,7 @@
 
 #include "detector/result.hpp"
 #include "gossip/zmq/cluster_keys.hpp"
-#include "membership/keyring/next_key.hpp"
+#include "membership/keyring/keyring.hpp"
 
 namespace memberd {
 
@@ -33,6 +34,9 @@ struct UsableKeys {
     std::optional<NextKey> next = {};        // the key that the cluster changes to
     bool can_change = false;                 // This process may write into the folder.
     bool is_kept = false;                    // It may not, but the agent of this machine does.
+    Retirements retired = {};
+
+    [[nodiscard]] Keyring keyring() const { return {keys.id_in_use(), keys.ids(), next, retired}; }
 
     // New keys of the cluster get into the folder.
     [[nodiscard]] bool are_renewed() const { return can_change || is_kept; }
@@ -48,9 +52,6 @@ Result<std::uint32_t> generate_key(const std::string& directory);
 
 // Adds a key that is only accepted.
 Status add_key(const std::string& directory, const ClusterKey& key);
-
-// Makes this the key in use, and removes all others. It must be in the folder.
-Status keep_only(const std::string& directory, std::uint32_t id);
 
 // Makes this the key in use. It must be in the folder.
 Status use_key(const std::string& directory, std::uint32_t id);

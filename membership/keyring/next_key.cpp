@@ -2,6 +2,7 @@
 
 #include <cerrno>
 #include <charconv>
+#include <chrono>
 #include <cstddef>
 #include <sstream>
 #include <string_view>
@@ -18,6 +19,7 @@ constexpr std::size_t kNextFileBytesMax = std::size_t{4} << 20U;
 constexpr std::string_view kBegan = "began ";
 constexpr std::string_view kMissing = "missing ";
 constexpr std::string_view kTrusted = "trusted ";
+constexpr std::string_view kWaited = "waited ";  // seconds
 
 std::string next_path(const std::string& directory) {
     return directory + "/next";
@@ -40,6 +42,10 @@ std::optional<NextKey> read_next_key(const std::string& directory) {
         const std::string_view text = line;
         if (text.starts_with(kBegan)) {
             std::from_chars(text.data() + kBegan.size(), text.data() + text.size(), next.began_ms);
+        } else if (text.starts_with(kWaited)) {
+            std::uint32_t waited_s = 0;
+            std::from_chars(text.data() + kWaited.size(), text.data() + text.size(), waited_s);
+            next.waited = std::chrono::seconds(waited_s);
         } else if (text.starts_with(kMissing)) {
             next.missing.emplace_back(text.substr(kMissing.size()));
         } else if (text.starts_with(kTrusted)) {
@@ -60,6 +66,8 @@ Status write_next_key(const std::string& directory, const NextKey& next) {
     for (const Endpoint& endpoint : next.trusted) {
         text.append(kTrusted).append(to_string(endpoint)) += '\n';
     }
+    const auto waited = std::chrono::duration_cast<std::chrono::seconds>(next.waited);
+    text.append(kWaited).append(std::to_string(waited.count())) += '\n';
     return write_key_file(next_path(directory), text);
 }
 

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "detector/result.hpp"
+#include "detector/time.hpp"
 #include "gossip/wire/endpoint.hpp"
 
 namespace memberd {
@@ -19,6 +20,7 @@ struct NextKey {
     std::uint64_t began_ms = 0;        // since 1970
     std::vector<std::string> missing;  // members that are away, and don't use it yet; sorted
     std::vector<Endpoint> trusted;     // The old key has leaked, so only these may get the new one.
+    Duration waited{};                 // how much of the grace period this member has run
 
     bool operator==(const NextKey&) const = default;
 

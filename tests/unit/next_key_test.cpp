@@ -1,10 +1,13 @@
 #include "membership/keyring/next_key.hpp"
 
+#include <chrono>
 #include <filesystem>
 #include <fstream>
 #include <string>
 
 #include <gtest/gtest.h>
+
+#include "membership/keyring/rotation_files.hpp"
 
 namespace memberd {
 namespace {
@@ -17,7 +20,8 @@ TEST(NextKeyFile, ReadsWhatItWroteAndSkipsWhatLaterVersionsAdd) {
     const NextKey next{0x9f3c21ab,
                        1'700'000'000'000,
                        {"fir", "my old pc"},
-                       {*parse_endpoint("10.0.0.1:7747"), *parse_endpoint("[2001:db8::1]:7747")}};
+                       {*parse_endpoint("10.0.0.1:7747"), *parse_endpoint("[2001:db8::1]:7747")},
+                       std::chrono::hours(30)};
     ASSERT_TRUE(write_next_key(folder, next));
     std::ofstream(folder + "/next", std::ios::app) << "later words\n";
     EXPECT_EQ(read_next_key(folder), next);
@@ -27,6 +31,19 @@ TEST(NextKeyFile, ReadsWhatItWroteAndSkipsWhatLaterVersionsAdd) {
     EXPECT_FALSE(read_next_key(folder));
     std::ofstream(folder + "/next") << "half";
     EXPECT_FALSE(read_next_key(folder));
+    std::filesystem::remove_all(folder);
+}
+
+TEST(RosterFile, ReadsWhatItWroteAndTellsAnEmptyRosterFromNone) {
+    std::string folder = "/tmp/memberd-roster-XXXXXX";
+    ASSERT_NE(mkdtemp(folder.data()), nullptr);
+    EXPECT_FALSE(read_roster(folder));
+
+    for (const Roster& roster :
+         {Roster(), Roster{{" my old pc", {7, {7, 8}, false, true}}, {"fir", {}}}}) {
+        ASSERT_TRUE(write_roster(folder, roster));
+        EXPECT_EQ(read_roster(folder), roster);
+    }
     std::filesystem::remove_all(folder);
 }
 

@@ -178,7 +178,8 @@ void Requests::serve_forget(const Requester& requester, const local::Request& re
     if (has_declared) {
         announce_();
     }
-    if ((rotation_.forget(name) || has_declared) && member == nullptr) {
+    if (member == nullptr && (has_declared || rotation_.knows(name))) {
+        rotation_.forget(name);
         core_.replies.reply(requester, Document{{"name", name}});
     } else if (member == nullptr) {
         core_.replies.refuse(requester, "unknown_member",
@@ -194,6 +195,7 @@ void Requests::serve_forget(const Requester& requester, const local::Request& re
                         name, to_string(member->state)));
     } else {
         cordons_.forget(name);
+        rotation_.forget(name);
         core_.replies.reply(requester, Document{{"name", name}});
     }
 }

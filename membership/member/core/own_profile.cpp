@@ -4,6 +4,7 @@
 #include <iterator>
 #include <map>
 #include <string_view>
+#include <tuple>
 #include <utility>
 
 #include <fmt/format.h>
@@ -24,6 +25,11 @@ constexpr int kPeriodsAway = 16;
 bool has_key(const TagList& tags, std::string_view key) {
     return std::any_of(tags.begin(), tags.end(),
                        [key](const auto& tag) { return tag.first == key; });
+}
+
+auto key_attributes(auto& attributes) {
+    return std::tie(attributes.key_id, attributes.accepted_keys, attributes.takes_keys,
+                    attributes.keyring);
 }
 
 }  // namespace
@@ -74,20 +80,21 @@ OwnProfile::OwnProfile(AgentCore& core, Attributes attributes)
 
 bool OwnProfile::renew() {
     Attributes attributes = wanted_attributes(core_.config, core_.saved);
-    attributes.key_id = attributes_.key_id;
-    attributes.accepted_keys = attributes_.accepted_keys;
-    attributes.takes_keys = attributes_.takes_keys;
+    key_attributes(attributes) = key_attributes(attributes_);
     return announce_before_facts(attributes);
 }
 
 void OwnProfile::set_keys(std::uint32_t in_use,
                           std::vector<std::uint32_t> accepted,
-                          bool takes_keys) {
-    Attributes attributes = attributes_;
-    attributes.key_id = in_use;
-    attributes.accepted_keys = std::move(accepted);
-    attributes.takes_keys = takes_keys;
-    announce(std::move(attributes));
+                          bool takes_keys,
+                          std::optional<KeyringReport> report) {
+    const auto wanted =
+        std::tuple(in_use, std::move(accepted), std::optional(takes_keys), std::move(report));
+    if (key_attributes(attributes_) != wanted) {
+        Attributes attributes = attributes_;
+        key_attributes(attributes) = wanted;
+        announce(std::move(attributes));
+    }
 }
 
 void OwnProfile::set_key_trouble(std::string trouble) {

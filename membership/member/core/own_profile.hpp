@@ -40,8 +40,12 @@ class OwnProfile {
     // more than a member may say.
     bool renew();
 
-    // Tells the others which of the cluster's keys this member has, and whether it can save others.
-    void set_keys(std::uint32_t in_use, std::vector<std::uint32_t> accepted, bool takes_keys);
+    // Announces which of the cluster's keys this member has, whether it can save a new one, and its
+    // part in rotations. Does nothing if none of that has changed.
+    void set_keys(std::uint32_t in_use,
+                  std::vector<std::uint32_t> accepted,
+                  bool takes_keys,
+                  std::optional<KeyringReport> report = {});
     // What is wrong with its keys, after the name. Empty if nothing is.
     void set_key_trouble(std::string trouble);
     // Tags that memberd sets by itself, in place of those whose keys begin with `prefix`. They win

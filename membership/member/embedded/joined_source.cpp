@@ -156,11 +156,7 @@ Result<std::unique_ptr<JoinedSource>> JoinedSource::create(AgentConfig config,
     if (config.name.empty()) {
         config.name = fmt::format("{}-{}", system_defaults().host_name, bound.port);
     }
-    config.attributes.key_id = keys.keys.id_in_use();
-    config.attributes.accepted_keys = keys.keys.ids();
-    if (config.keys) {
-        config.attributes.takes_keys = keys.are_renewed();
-    }
+    describe_keys(config.attributes, keys);
 
     std::unique_ptr<JoinedSource> source(new JoinedSource(std::move(on_log)));
     if (is_driven) {

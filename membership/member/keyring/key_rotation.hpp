@@ -1,11 +1,10 @@
-// Changes the cluster's encryption key while it runs: `memberctl keys rotate`. rotation_rules.hpp
-// says how the members do that without anybody who commands.
-//
-// The file `next` in the folder of keys says that a change is under way. So an agent that restarts
-// goes on.
+// Changes the cluster's encryption key while it runs: `memberctl keys rotate`. This class does what
+// RotationRules decides: it sends the new key, and changes the folder of keys.
 #pragma once
 
-#include <set>
+#include <cstddef>
+#include <functional>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -20,36 +19,46 @@ namespace memberd {
 class KeyRotation {
   public:
     // Both must outlive this object.
-    KeyRotation(AgentCore& core, KeysInUse& keys) : core_(core), keys_(keys) {}
+    KeyRotation(AgentCore& core, KeysInUse& keys)
+        : core_(core),
+          keys_(keys),
+          rules_(keys.rules()),
+          last_tick_(core.now) {}
 
-    // The request `keys_rotate`. If a change is under way, this only shows it.
+    // The request `keys_rotate`. Without `trusted`, this only shows a rotation that is under way.
     void serve(const Requester& requester, const local::Request& request);
 
     void on_key(const HeardKey& heard);
 
-    // This member won't come back, so the change needn't wait for it. Returns false if it doesn't.
-    bool forget(const std::string& name);
+    // True if a rotation would wait for this member, which the member list may no longer have.
+    [[nodiscard]] bool knows(const std::string& name) const {
+        return rules_.roster().contains(name);
+    }
+
+    // No rotation waits for this member any more, on any member. Requires that the member list no
+    // longer has it.
+    void forget(const std::string& name);
 
     // Call this once a second.
     void tick();
 
   private:
-    [[nodiscard]] std::vector<KeyHolder> others();
-    // After a leak: whether that member may have the new key.
-    [[nodiscard]] bool is_trusted(const std::string& name, const NextKey& next);
+    using Rule = std::function<Keyring(const RotationRules&, const Keyring&)>;
+
     void begin(const Requester& requester, std::vector<Endpoint> trusted);
-    void adopt(const ClusterKey& key, NextKey next, const KeysInUse::Done& done);
-    void share(const NextKey& next, const std::vector<KeyHolder>& others);
-    void take_step(const NextKey& next, const std::vector<KeyHolder>& others);
+    // Applies the rule to the folder as it is then: another program may share it.
+    void save(Rule rule, const std::optional<ClusterKey>& new_key, const KeysInUse::Done& done);
+    void save_roster();
+    void share(const Keyring& keyring);
     KeysInUse::Done log_failure();
 
     AgentCore& core_;
     KeysInUse& keys_;
-    std::uint32_t next_id_ = 0;         // that `since_` and `had_others_` are about
-    Instant since_;                     // when this agent first saw that key
-    std::set<std::string> had_others_;  // see KeyHolder
-    std::size_t turn_ = 0;              // who gets the key next
-    std::string failure_;               // the last one in the log
+    RotationRules& rules_;
+    Instant last_tick_;
+    std::optional<Roster> saved_roster_;  // by this run
+    std::size_t turn_ = 0;                // which recipient gets the key next
+    std::string failure_;                 // the last one in the log
     // Came while the folder was changing.
     std::vector<std::pair<Requester, local::Request>> waiting_;
 };

@@ -6,6 +6,7 @@
 #include <fmt/ranges.h>
 
 #include "gossip/zmq/frame_limit.hpp"
+#include "membership/keyring/rotation_files.hpp"
 #include "membership/os/worker.hpp"
 
 namespace memberd {
@@ -34,7 +35,31 @@ Document key_or_nil(std::uint32_t id) {
     return id == 0 ? Document() : Document(key_id_text(id));
 }
 
+Document key_texts(const std::vector<std::uint32_t>& ids) {
+    Document texts = Document::array();
+    for (const std::uint32_t id : ids) {
+        texts.push_back(key_id_text(id));
+    }
+    return texts;
+}
+
+void describe_keys(Attributes& attributes, const UsableKeys& usable, KeyringReport report) {
+    if (usable.keys.empty()) {
+        return;
+    }
+    attributes.key_id = usable.keys.id_in_use();
+    attributes.accepted_keys = usable.keys.ids();
+    attributes.takes_keys = usable.are_renewed();
+    report.shares_folder = usable.is_kept;
+    report.is_ready = report.is_ready || usable.is_kept;  // Its agent keeps the roster.
+    attributes.keyring = std::move(report);
+}
+
 }  // namespace
+
+void describe_keys(Attributes& attributes, const UsableKeys& usable) {
+    describe_keys(attributes, usable, first_keyring_report(usable.keyring()));
+}
 
 KeysInUse::KeysInUse(AgentCore& core,
                      OwnProfile& profile,
@@ -48,6 +73,7 @@ KeysInUse::KeysInUse(AgentCore& core,
       transport_(transport),
       inbox_(std::move(inbox)),
       usable_(std::move(keys)),
+      rules_(core.config.name, core.config.keys ? read_roster(*core.config.keys) : std::nullopt),
       error_(fmt::format("{}", fmt::join(usable_.left_out, "; "))),
       next_look_(core.now + kKeyLookInterval) {}
 
@@ -71,7 +97,6 @@ Status KeysInUse::read_again() {
 
 void KeysInUse::adopt(UsableKeys usable) {
     const bool has_other_keys = usable.keys != usable_.keys;
-    const bool tells_more = usable.are_renewed() != usable_.are_renewed();
     usable_ = std::move(usable);
     const ClusterKeys& keys = usable_.keys;
     if (has_other_keys) {
@@ -80,13 +105,38 @@ void KeysInUse::adopt(UsableKeys usable) {
         core_.log->info("{} keys are accepted, {} is in use", keys.accepted.size(),
                         key_id_text(keys.id_in_use()));
     }
-    if (has_other_keys || tells_more) {
-        announce();
-    }
+    observed_digest_.reset();
+    announce();
 }
 
 void KeysInUse::announce() {
-    profile_.set_keys(usable_.keys.id_in_use(), usable_.keys.ids(), usable_.are_renewed());
+    Attributes keys;
+    describe_keys(keys, usable_, rules_.report(keyring()));
+    if (keys.takes_keys) {
+        profile_.set_keys(keys.key_id, keys.accepted_keys, *keys.takes_keys, keys.keyring);
+    }
+}
+
+void KeysInUse::observe_members() {
+    if (usable_.keys.empty()) {
+        return;
+    }
+    std::vector<KeyHolder> others;
+    for (const MemberView& member : core_.engine.members()) {
+        Profile profile = core_.pool.open(member.profile);
+        if (profile.name != core_.config.name) {
+            others.push_back({std::move(profile.name), member.claim.state, profile.endpoint,
+                              profile.key_id, std::move(profile.accepted_keys), profile.takes_keys,
+                              std::move(profile.keyring)});
+        }
+    }
+    rules_.observe(keyring(), std::move(others), !bootstrap_.waits_for_seed());
+    observed_digest_ = core_.engine.view_digest();
+    announce();
+}
+
+bool KeysInUse::has_member_news() const {
+    return observed_digest_ != core_.engine.view_digest() || !rules_.is_informed();
 }
 
 void KeysInUse::change(const Change& change, const Done& done) {
@@ -109,6 +159,20 @@ void KeysInUse::change(const Change& change, const Done& done) {
         });
     if (!is_begun) {
         is_changing_ = false;
+        done(Error{ErrorCode::Unavailable, "no thread can be started"});
+    }
+}
+
+void KeysInUse::write(const Change& change, const Done& done) {
+    const auto finish = [this, done](const Status& written) {
+        is_changing_ = false;
+        done(written);
+    };
+    is_changing_ =
+        Worker::do_apart([directory = *core_.config.keys, change, finish, inbox = inbox_] {
+            inbox->put([finish, written = change(directory)] { finish(written); });
+        });
+    if (!is_changing_) {
         done(Error{ErrorCode::Unavailable, "no thread can be started"});
     }
 }
@@ -143,15 +207,13 @@ void KeysInUse::note(const Result<UsableKeys>& usable) {
         }
     }
     profile_.set_key_trouble(usable ? "" : "can't read its key, so it could not start again");
-    const bool were_renewed = usable_.are_renewed();
     usable_.can_change = usable && usable->can_change;
     usable_.is_kept = usable && usable->is_kept;
-    if (usable_.are_renewed() != were_renewed) {
-        announce();
-    }
+    announce();
 }
 
 void KeysInUse::serve(const Requester& requester, const local::Request& /*request*/) {
+    observe_members();
     core_.replies.reply(requester, document(), "members");
 }
 
@@ -164,17 +226,10 @@ void KeysInUse::serve_reload(const Requester& requester, const local::Request& r
 }
 
 Document KeysInUse::document() const {
-    Document accepted = Document::array();
-    for (const ClusterKey& key : usable_.keys.accepted) {
-        accepted.push_back(key_id_text(key.id));
-    }
     Document members = Document::array();
     for (const MemberView& member : core_.engine.members()) {
         const Profile profile = core_.pool.open(member.profile);
-        Document accepts = Document::array();
-        for (const std::uint32_t id : profile.accepted_keys) {
-            accepts.push_back(key_id_text(id));
-        }
+        const Document accepts = key_texts(profile.accepted_keys);
         members.push_back(Document{
             {"name", profile.name},
             {"state", to_string(member.claim.state)},
@@ -185,10 +240,25 @@ Document KeysInUse::document() const {
     const auto& directory = core_.config.keys;
     return Document{{"directory", directory ? Document(*directory) : Document()},
                     {"in_use", key_or_nil(usable_.keys.id_in_use())},
-                    {"accepted", std::move(accepted)},
+                    {"accepted", key_texts(usable_.keys.ids())},
+                    {"retired", key_texts(first_keyring_report(keyring()).retired)},
                     {"error", error_.empty() ? Document() : Document(error_)},
                     {"next", next_document()},
+                    {"unlisted", unlisted_document()},
                     {"members", std::move(members)}};
+}
+
+Document KeysInUse::unlisted_document() const {
+    Document members = Document::array();
+    for (const auto& [name, entry] : rules_.roster()) {
+        if (rules_.find(name) == nullptr) {
+            members.push_back(Document{{"name", name},
+                                       {"key", key_or_nil(entry.key)},
+                                       {"accepts", key_texts(entry.accepted)},
+                                       {"takes_keys", entry.takes_keys}});
+        }
+    }
+    return members;
 }
 
 Document KeysInUse::next_document() const {
@@ -199,7 +269,8 @@ Document KeysInUse::next_document() const {
     const WallTime began{static_cast<std::int64_t>(next.began_ms) * 1'000'000};
     return Document{{"id", key_id_text(next.id)},
                     {"since", rfc3339(began)},
-                    {"missing", next.missing},
+                    {"missing", rules_.missing(keyring())},
+                    {"unready", rules_.unready(keyring())},
                     {"leaked", !next.trusted.empty()}};
 }
 

@@ -2,6 +2,7 @@
 // ones this member has, and logs who was refused for lack of one.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -14,9 +15,13 @@
 #include "membership/member/bootstrap/bootstrap.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/member/core/own_profile.hpp"
+#include "membership/member/keyring/rotation_rules.hpp"
 #include "membership/os/inbox.hpp"
 
 namespace memberd {
+
+// Sets the attributes about encryption keys for a member that starts with these.
+void describe_keys(Attributes& attributes, const UsableKeys& usable);
 
 class KeysInUse {
   public:
@@ -37,13 +42,22 @@ class KeysInUse {
     // Changes the folder, then uses what it has. Requires !is_changing(). `change` must own all
     // that it uses.
     void change(const Change& change, const Done& done);
+    // The same for a file that is no key. Keys that an operator has added wait for a reload.
+    void write(const Change& change, const Done& done);
 
     [[nodiscard]] bool is_changing() const { return is_changing_; }
 
     [[nodiscard]] const ClusterKeys& keys() const { return usable_.keys; }
 
-    // The key that the cluster changes to, if it does.
-    [[nodiscard]] const std::optional<NextKey>& next() const { return usable_.next; }
+    [[nodiscard]] Keyring keyring() const { return usable_.keyring(); }
+
+    // They are here because the profile must report a change of keys and its consequences at once.
+    [[nodiscard]] RotationRules& rules() { return rules_; }
+
+    // Shows the member list to the rules, and announces what they then report. O(n).
+    void observe_members();
+    // True if the member list or the keys have changed since then.
+    [[nodiscard]] bool has_member_news() const;
 
     // This process may write into the folder. If not, it follows what others write there.
     [[nodiscard]] bool can_change() const { return usable_.can_change; }
@@ -66,6 +80,7 @@ class KeysInUse {
     void announce();
     [[nodiscard]] Document document() const;
     [[nodiscard]] Document next_document() const;
+    [[nodiscard]] Document unlisted_document() const;
     void log_stranger(const RejectedPeer& stranger);
 
     AgentCore& core_;
@@ -74,6 +89,8 @@ class KeysInUse {
     ZmqTransport& transport_;
     std::shared_ptr<Inbox> inbox_;
     UsableKeys usable_;
+    RotationRules rules_;
+    std::optional<std::uint64_t> observed_digest_;
     std::string error_;  // why not all files are used; empty if they are
     bool is_changing_ = false;
     bool is_looking_ = false;

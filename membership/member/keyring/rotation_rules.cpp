@@ -6,145 +6,390 @@
 #include <fmt/format.h>
 
 #include "gossip/wire/messages.hpp"
+#include "gossip/wire/profile.hpp"
 #include "gossip/zmq/cluster_keys.hpp"
 #include "membership/config/words.hpp"
 
 namespace memberd {
 namespace {
 
-// Members that don't have the new key by then need an invitation, if a stranger has the old one.
-constexpr Duration kTrustedGetItWithin = std::chrono::seconds(10);
+// NextKey::waited is saved in such steps, so a restart prolongs the grace period by one at most.
+constexpr Duration kWaitedStep = std::chrono::minutes(10);
 
-bool may_have(const NextKey& next, const KeyHolder& member) {
-    return next.trusted.empty() || std::find(next.trusted.begin(), next.trusted.end(),
-                                             member.address) != next.trusted.end();
+std::uint32_t forgotten_id(const std::string& name) {
+    return static_cast<std::uint32_t>(name_key(name) >> 32U);
 }
 
-// It knew that nobody needs the old key any more.
-bool has_finished(const NextKey& next, const KeyHolder& member) {
-    return member.is_here() && member.had_others && member.key == next.id &&
-           member.accepted == std::vector{next.id};
+bool is_trusted(const Keyring& keyring, const KeyHolder& member) {
+    return !keyring.has_leaked() ||
+           std::find(keyring.next->trusted.begin(), keyring.next->trusted.end(), member.address) !=
+               keyring.next->trusted.end();
 }
 
-KeyStep step_after_leak(const NextKey& next, const std::vector<KeyHolder>& others, Duration since) {
-    std::size_t accepting = 1;  // this member
-    bool do_all = true;
-    for (const KeyHolder& member : others) {
-        if (member.is_here() && may_have(next, member)) {
-            accepting += member.accepts(next.id) ? 1 : 0;
-            do_all = do_all && member.accepts(next.id);
+// Such a member may be connected to the holders of that key (rule 9).
+bool accepts_retired(const Keyring& keyring, const KeyHolder& member) {
+    return std::any_of(keyring.retired.keys.begin(), keyring.retired.keys.end(),
+                       [&member](std::uint32_t id) { return member.accepts(id); });
+}
+
+RosterEntry entry_of(const KeyHolder& member) {
+    const auto& report = member.report;
+    const bool is_ready =
+        !report || report->next == 0 || (report->next == member.key && report->is_ready);
+    return {member.key, member.accepted, member.takes_keys == true, is_ready};
+}
+
+bool shares_key(const Keyring& keyring, const RosterEntry& entry) {
+    return std::any_of(keyring.accepted.begin(), keyring.accepted.end(), [&entry](auto id) {
+        return entry.key == id || has_key_id(entry.accepted, id);
+    });
+}
+
+// True if the member doesn't follow this member's rotation yet.
+bool needs_key(const Keyring& keyring, const KeyHolder& member) {
+    const std::uint32_t id = keyring.next->id;
+    if (!member.accepts(id)) {
+        return true;
+    }
+    if (member.report) {
+        return member.report->next != id && member.report->ended != id &&
+               member.accepted.size() > 1;
+    }
+    // A member of 0.4.0 doesn't say which rotation it follows.
+    return keyring.in_use == id && member.key != id;
+}
+
+void follow_rotation(Keyring& keyring, NextKey next) {
+    if (!keyring.accepts(next.id)) {
+        keyring.accepted.insert(
+            std::upper_bound(keyring.accepted.begin(), keyring.accepted.end(), next.id), next.id);
+    }
+    keyring.next = std::move(next);
+}
+
+// Requires that `kept` is accepted, and not among `ids`.
+void retire_keys(Keyring& keyring, const std::vector<std::uint32_t>& ids, std::uint32_t kept) {
+    for (const std::uint32_t id : ids) {
+        if (std::erase(keyring.accepted, id) > 0) {
+            keyring.retired.keys.push_back(id);
         }
     }
-    // Whoever dropped the old key alone would be alone.
-    const bool are_most = 2 * accepting > next.trusted.size();
-    return are_most && (do_all || since >= kTrustedGetItWithin) ? KeyStep::Finish : KeyStep::Wait;
+    keyring.in_use = keyring.accepts(keyring.in_use) ? keyring.in_use : kept;
+}
+
+void end_rotation(Keyring& keyring) {
+    const std::uint32_t id = keyring.next->id;
+    std::vector<std::uint32_t> others = keyring.accepted;
+    std::erase(others, id);
+    retire_keys(keyring, others, id);
+    keyring.retired.ended = id;
+    keyring.next.reset();
+}
+
+// A rotation without its key, or without another key to retire, has nothing left to do. A power
+// failure between two files leaves one, and so does the retirement of the key that lost a race.
+void drop_void_rotation(Keyring& keyring) {
+    if (keyring.next && (!keyring.accepts(keyring.next->id) || keyring.accepted.size() == 1)) {
+        keyring.next.reset();
+    }
+}
+
+// Rule 8.
+void follow_announcement(Keyring& keyring, const KeyHolder& member) {
+    const KeyringReport& report = *member.report;
+    if (keyring.next && report.ended == keyring.next->id) {
+        end_rotation(keyring);
+        return;
+    }
+    // Without a common key, the announcement is about a cluster that has excluded this member.
+    const auto kept = std::find_if(keyring.accepted.begin(), keyring.accepted.end(), [&](auto id) {
+        return member.accepts(id) && !has_key_id(report.retired, id);
+    });
+    if (kept != keyring.accepted.end()) {
+        retire_keys(keyring, report.retired, *kept);
+        drop_void_rotation(keyring);
+    }
+}
+
+std::string inability(const KeyHolder& member) {
+    if (!member.takes_keys) {
+        return fmt::format(
+            "{0} can't get a new key from other members, because its memberd is older than 0.4. "
+            "Upgrade it first, or replace the keys in steps: memberctl help keys{1}",
+            member.name,
+            member.is_live()
+                ? ""
+                : ". If it won't come back: memberctl forget " + shell_word(member.name));
+    }
+    if (!*member.takes_keys) {
+        return fmt::format(
+            "{0} can't write its folder of keys. On {0}, as root, run: memberctl setup. If the "
+            "folder is read-only, replace the keys in steps: memberctl help keys",
+            member.name);
+    }
+    if (member.accepted.size() >= ClusterKeys::kAcceptedMax) {
+        return fmt::format("{} accepts {} keys already; retire old ones there first", member.name,
+                           member.accepted.size());
+    }
+    return "";
 }
 
 }  // namespace
 
-bool KeyHolder::accepts(std::uint32_t id) const {
-    return key == id || std::find(accepted.begin(), accepted.end(), id) != accepted.end();
+KeyringReport first_keyring_report(const Keyring& keyring) {
+    KeyringReport report;
+    if (keyring.next) {
+        report.next = keyring.next->id;
+        report.began_ms = keyring.next->began_ms;
+    }
+    report.ended = keyring.retired.ended;
+    const std::vector<std::uint32_t>& retired = keyring.retired.keys;
+    const auto count = std::min<std::ptrdiff_t>(std::ssize(retired), kReportRetiredMax);
+    report.retired.assign(retired.end() - count, retired.end());
+    return report;
 }
 
-KeyStep next_key_step(const NextKey& next,
-                      std::uint32_t in_use,
-                      const std::vector<KeyHolder>& others,
-                      Duration since,
-                      Duration age) {
-    if (std::any_of(others.begin(), others.end(),
-                    [&next](const KeyHolder& each) { return has_finished(next, each); })) {
-        return KeyStep::Finish;
+// Rule 1.
+void RotationRules::observe(const Keyring& keyring,
+                            std::vector<KeyHolder> listed,
+                            bool has_joined) {
+    listed_ = std::move(listed);
+    std::sort(listed_.begin(), listed_.end(),
+              [](const KeyHolder& a, const KeyHolder& b) { return a.name < b.name; });
+    is_informed_ = is_informed_ || has_joined;
+    std::erase_if(forgotten_, [this](const std::string& name) { return find(name) != nullptr; });
+    if (keyring.next) {
+        for (const std::string& name : keyring.next->missing) {
+            roster_.try_emplace(name);
+        }
     }
-    if (!next.trusted.empty()) {
-        return step_after_leak(next, others, since);
+    roster_.erase(self_);
+    for (const KeyHolder& member : listed_) {
+        if (member.is_live() || !member.report || !member.report->shares_folder) {
+            roster_.insert_or_assign(member.name, entry_of(member));
+        } else {
+            roster_.erase(member.name);  // Its agent receives the key for it.
+        }
     }
-    const auto do_all_here = [&others](auto holds) {
-        return std::all_of(others.begin(), others.end(), [&holds](const KeyHolder& each) {
-            return !each.is_here() || holds(each);
-        });
-    };
-    if (in_use != next.id) {
-        // Whoever can't take it goes on with the old key.
-        return do_all_here([&next](const KeyHolder& each) {
-            return each.accepts(next.id) || each.takes_keys != true;
-        })
-                   ? KeyStep::Use
-                   : KeyStep::Wait;
-    }
-    const bool is_missed = !missing_now(next, others).empty() && age < kWaitsForMissing;
-    return !is_missed && do_all_here([&next](const KeyHolder& each) { return each.key == next.id; })
-               ? KeyStep::Finish
-               : KeyStep::Wait;
+    prune_roster(keyring);
 }
 
-std::vector<std::string> who_needs_key(const NextKey& next,
-                                       std::uint32_t in_use,
-                                       const std::vector<KeyHolder>& others) {
+void RotationRules::prune_roster(const Keyring& keyring) {
+    std::set<std::uint32_t> forgotten;
+    for (const std::string& name : forgotten_) {
+        forgotten.insert(forgotten_id(name));
+    }
+    for (const KeyHolder& member : listed_) {
+        if (member.is_live() && member.report) {
+            forgotten.insert(member.report->forgotten.begin(), member.report->forgotten.end());
+        }
+    }
+    const bool keeps_names = keyring.next && !keyring.has_leaked();
+    std::size_t unlisted = 0;
+    std::erase_if(roster_, [&](const auto& named) {
+        const auto& [name, entry] = named;
+        if (entry.key == 0 ? !keeps_names : !shares_key(keyring, entry)) {
+            return true;
+        }
+        return find(name) == nullptr &&
+               (forgotten.contains(forgotten_id(name)) || ++unlisted > kRosterUnlistedMax);
+    });
+}
+
+void RotationRules::pass_time(const Keyring& keyring, Duration elapsed) {
+    if (!keyring.next) {
+        timers_ = {};
+    } else if (keyring.next->id != timers_.key) {
+        timers_ = {keyring.next->id, {}, keyring.next->waited};
+    } else {
+        timers_.in_this_run = std::min(timers_.in_this_run + elapsed, kLeakTimeout);
+        timers_.in_all_runs = std::min(timers_.in_all_runs + elapsed, kRotationGrace);
+    }
+}
+
+void RotationRules::forget(const std::string& name) {
+    roster_.erase(name);
+    std::erase(forgotten_, name);
+    forgotten_.push_back(name);
+    if (forgotten_.size() > kReportForgottenMax) {
+        forgotten_.erase(forgotten_.begin());
+    }
+}
+
+std::string RotationRules::refusal(const std::optional<std::vector<std::string>>& trusted) const {
+    if (!trusted && !is_informed_) {
+        return "this member hasn't joined its cluster yet";
+    }
+    std::size_t live = 1;  // this member
+    std::size_t dead = 0;
+    for (const KeyHolder& member : listed_) {
+        live += member.is_live() ? 1 : 0;
+        dead += member.state == MemberState::Dead ? 1 : 0;
+        // A member that a leak excludes must not be able to prevent the rotation.
+        const bool gets_key =
+            !trusted || std::find(trusted->begin(), trusted->end(), member.name) != trusted->end();
+        if (std::string reason = gets_key ? inability(member) : ""; !reason.empty()) {
+            return reason;
+        }
+    }
+    // A leak excludes the members that are away. So half of the members are not enough.
+    if (dead > live || (trusted && dead == live)) {
+        return fmt::format(
+            "this machine sees only {} of {} members, so it may be partitioned. If the others "
+            "won't come back: memberctl forget NAME",
+            live, live + dead);
+    }
+    return "";
+}
+
+// Rule 2.
+Keyring RotationRules::begin(Keyring keyring, NextKey next) const {
+    if (keyring.next) {
+        next.began_ms = std::max(next.began_ms, keyring.next->began_ms + 1);
+    }
+    for (const KeyHolder& member : listed_) {
+        if (member.report && member.report->next != 0) {
+            next.began_ms = std::max(next.began_ms, member.report->began_ms + 1);
+        }
+    }
+    follow_rotation(keyring, std::move(next));
+    return keyring;
+}
+
+// Rules 3 and 9.
+Keyring RotationRules::on_key(Keyring keyring, const std::string& sender, NextKey next) const {
+    const KeyHolder* const member = find(sender);
+    if (member == nullptr || !is_trusted(keyring, *member) || accepts_retired(keyring, *member)) {
+        return keyring;
+    }
+    // The message may be late: its sender has retired the key since, or this member has.
+    const bool is_over = !member->accepts(next.id) || next.id == keyring.retired.ended;
+    const bool is_news =
+        keyring.next ? next.is_newer_than(*keyring.next) : keyring.accepted != std::vector{next.id};
+    if (!is_over && is_news) {
+        std::erase(next.missing, self_);
+        follow_rotation(keyring, std::move(next));
+    }
+    return keyring;
+}
+
+Keyring RotationRules::step(Keyring keyring) const {
+    drop_void_rotation(keyring);
+    for (const KeyHolder& member : listed_) {
+        if (member.report && is_trusted(keyring, member)) {
+            follow_announcement(keyring, member);
+        }
+    }
+    if (!keyring.next) {
+        return keyring;
+    }
+    NextKey& next = *keyring.next;
+    const Timers timers = timers_.key == next.id ? timers_ : Timers{next.id, {}, next.waited};
+    if (keyring.has_leaked() ? may_end_after_leak(next, timers) : may_end(keyring, timers)) {
+        end_rotation(keyring);
+    } else if (!keyring.has_leaked()) {
+        keyring.in_use = may_use(next) ? next.id : keyring.in_use;
+        next.waited = std::max(next.waited, timers.in_all_runs / kWaitedStep * kWaitedStep);
+        next.missing = missing(keyring);
+        next.missing.resize(std::min(next.missing.size(), std::size_t{kNewKeyNamesMax}));
+    }
+    return keyring;
+}
+
+// Rule 4. A member that can't take the key goes on with the old one.
+bool RotationRules::may_use(const NextKey& next) const {
+    return std::all_of(listed_.begin(), listed_.end(), [&](const KeyHolder& member) {
+        return !member.is_live() || member.accepts(next.id) || member.takes_keys != true ||
+               !roster_.contains(member.name);
+    });
+}
+
+// Rule 5.
+bool RotationRules::is_ready(const Keyring& keyring) const {
+    return is_informed_ && keyring.in_use == keyring.next->id &&
+           std::all_of(roster_.begin(), roster_.end(), [&keyring](const auto& named) {
+               return named.second.key == keyring.next->id;
+           });
+}
+
+// Rule 6.
+bool RotationRules::may_end(const Keyring& keyring, const Timers& timers) const {
+    if (is_ready(keyring) && unready(keyring).empty()) {
+        return true;
+    }
+    // Just after a start, the member list doesn't show yet which members are live.
+    const bool is_grace_over =
+        timers.in_all_runs >= kRotationGrace && timers.in_this_run >= kLeakTimeout;
+    return is_grace_over && std::all_of(roster_.begin(), roster_.end(), [&](const auto& named) {
+               return named.second.key == keyring.next->id || !is_live(named.first);
+           });
+}
+
+// Rule 7.
+bool RotationRules::may_end_after_leak(const NextKey& next, const Timers& timers) const {
+    std::set<Endpoint> lacking(next.trusted.begin(), next.trusted.end());
+    for (const KeyHolder& member : listed_) {
+        if (member.accepts(next.id)) {
+            lacking.erase(member.address);
+        }
+    }
+    const bool is_only_own_address = lacking.size() <= 1;
+    return is_only_own_address || timers.in_this_run >= kLeakTimeout;
+}
+
+KeyringReport RotationRules::report(const Keyring& keyring) const {
+    KeyringReport report = first_keyring_report(keyring);
+    report.is_ready = keyring.next && is_ready(keyring);
+    for (const std::string& name : forgotten_) {
+        report.forgotten.push_back(forgotten_id(name));
+    }
+    return report;
+}
+
+// Rules 3 and 9.
+std::vector<std::string> RotationRules::recipients(const Keyring& keyring) const {
     std::vector<std::string> names;
-    for (const KeyHolder& member : others) {
-        // It may have been interrupted, and know the key, but not that it is the next one.
-        const bool is_behind = in_use == next.id && member.key != next.id;
-        if (member.is_here() && member.takes_keys == true && may_have(next, member) &&
-            (is_behind || !member.accepts(next.id))) {
+    for (const KeyHolder& member : listed_) {
+        if (keyring.next && member.is_live() && member.takes_keys == true &&
+            is_trusted(keyring, member) && !accepts_retired(keyring, member) &&
+            needs_key(keyring, member)) {
             names.push_back(member.name);
         }
     }
     return names;
 }
 
-std::vector<std::string> missing_now(const NextKey& next, const std::vector<KeyHolder>& others) {
-    if (!next.trusted.empty()) {
-        return {};
-    }
-    std::set<std::string> names(next.missing.begin(), next.missing.end());
-    for (const KeyHolder& member : others) {
-        if (member.key == next.id || member.is_here()) {
-            names.erase(member.name);
-        } else if (!member.is_program || member.state != MemberState::Left) {
-            names.insert(member.name);
+std::vector<std::string> RotationRules::missing(const Keyring& keyring) const {
+    std::vector<std::string> names;
+    for (const auto& [name, entry] : roster_) {
+        if (keyring.next && !keyring.has_leaked() && entry.key != keyring.next->id &&
+            !is_live(name)) {
+            names.push_back(name);
         }
     }
-    std::vector<std::string> missing(names.begin(), names.end());
-    missing.resize(std::min(missing.size(), std::size_t{kNewKeyNamesMax}));
-    return missing;
+    return names;
 }
 
-std::string rotation_refusal(const std::vector<KeyHolder>& others, bool has_leaked) {
-    std::size_t here = 1;  // this member
-    std::size_t gone = 0;
-    for (const KeyHolder& member : others) {
-        here += member.is_here() ? 1 : 0;
-        gone += member.state == MemberState::Dead ? 1 : 0;
-        // Who is off and too old could not get the key when it comes back.
-        const bool matters = member.is_here() || !has_leaked;
-        if (matters && !member.takes_keys) {
-            return fmt::format(
-                "{0} can't get a new key from others, because its memberd is older than 0.4. "
-                "Upgrade it first, or replace the keys in steps: memberctl help keys{1}",
-                member.name,
-                member.is_here()
-                    ? ""
-                    : ". If it won't come back: memberctl forget " + shell_word(member.name));
-        }
-        if (matters && !*member.takes_keys) {
-            return fmt::format(
-                "{0} can't write its folder of keys. On {0}, as root, run: memberctl setup. If the "
-                "folder is read-only, replace the keys in steps: memberctl help keys",
-                member.name);
-        }
-        if (member.accepted.size() >= ClusterKeys::kAcceptedMax) {
-            return fmt::format("{} accepts {} keys already; retire old ones there first",
-                               member.name, member.accepted.size());
+std::vector<std::string> RotationRules::unready(const Keyring& keyring) const {
+    std::vector<std::string> names;
+    for (const auto& [name, entry] : roster_) {
+        if (keyring.next && entry.key == keyring.next->id && !entry.is_ready) {
+            names.push_back(name);
         }
     }
-    // After a leak, whoever is away loses its place. So half of the members are not enough.
-    if (gone > here || (has_leaked && gone == here)) {
-        return fmt::format(
-            "this machine sees only {} of {} members, so it may be partitioned. If the others "
-            "won't come back: memberctl forget NAME",
-            here, here + gone);
-    }
-    return "";
+    return names;
+}
+
+const KeyHolder* RotationRules::find(const std::string& name) const {
+    const auto found = std::lower_bound(
+        listed_.begin(), listed_.end(), name,
+        [](const KeyHolder& member, const std::string& wanted) { return member.name < wanted; });
+    return found != listed_.end() && found->name == name ? &*found : nullptr;
+}
+
+bool RotationRules::is_live(const std::string& name) const {
+    const KeyHolder* const member = find(name);
+    return member != nullptr && member->is_live();
 }
 
 }  // namespace memberd

@@ -1,75 +1,126 @@
-// How a cluster changes to another encryption key. Nobody commands: each agent looks at what the
-// members say about their keys, and decides for itself. All functions here are pure.
+// The rules by which a member takes part in key rotations. README.md beside this file has the
+// invariants, and numbers the rules. chaos/model/rotation checks this class.
 //
-// 1. Who has the new key gives it to members that lack it.
-// 2. When all members that are here accept it, use it.
-// 3. When all use it, also those that were away, drop the old one.
-//
-// Until then, all members accept the old key. So nobody is locked out, in whatever order they hear
-// of each other.
-//
-// If a stranger has the old key, only members at trusted addresses get the new one, and the old one
-// is dropped as soon as they have it.
+// There is no coordinator: each member reads the profiles of the other members, and decides for
+// itself. No clock, file or socket: functions return the keyring that the caller must save.
 #pragma once
 
+#include <chrono>
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "detector/time.hpp"
 #include "gossip/members/member.hpp"
 #include "gossip/wire/endpoint.hpp"
-#include "membership/keyring/next_key.hpp"
+#include "gossip/wire/keyring_report.hpp"
+#include "membership/keyring/keyring.hpp"
 
 namespace memberd {
 
-// Another member, as its profile says.
+// Members that are away for longer need an invitation.
+inline constexpr Duration kRotationGrace = std::chrono::hours(7 * 24);
+// After a leak, trusted members that don't have the new key by then need an invitation.
+inline constexpr Duration kLeakTimeout = std::chrono::seconds(10);
+// The roster keeps so many members that the member list no longer has.
+inline constexpr std::size_t kRosterUnlistedMax = 1024;
+
+// Another member in the member list, as its profile says.
 struct KeyHolder {
     std::string name;
     MemberState state = MemberState::Alive;
     Endpoint address;
     std::uint32_t key = 0;  // in use
     std::vector<std::uint32_t> accepted = {};
-    std::optional<bool> takes_keys = {};  // as in a profile
-    // It accepted more keys since the change began. So if it accepts only the new one now, it knew
-    // that nobody needs the old one any more.
-    bool had_others = false;
-    bool is_program = false;  // not an agent
+    std::optional<bool> takes_keys = {};       // as in a profile
+    std::optional<KeyringReport> report = {};  // nothing up to 0.4.0
 
-    [[nodiscard]] bool is_here() const {
+    [[nodiscard]] bool is_live() const {
         return state == MemberState::Alive || state == MemberState::Suspect;
     }
 
-    [[nodiscard]] bool accepts(std::uint32_t id) const;
+    [[nodiscard]] bool accepts(std::uint32_t id) const {
+        return key == id || has_key_id(accepted, id);
+    }
 };
 
-enum class KeyStep : std::uint8_t {
-    Wait,
-    Use,    // the new key, and go on to accept the others
-    Finish  // use the new key, and drop all others
+// What a member announces before it has looked at any other member.
+KeyringReport first_keyring_report(const Keyring& keyring);
+
+// One object for each run of a member.
+class RotationRules {
+  public:
+    // `saved` is the roster of the last run, if there was one.
+    RotationRules(std::string self, std::optional<Roster> saved)
+        : self_(std::move(self)),
+          is_informed_(saved.has_value()),
+          roster_(std::move(saved).value_or(Roster())) {}
+
+    // --- Inputs ---
+
+    // Takes the other members of the member list. `has_joined` is false while no seed has let this
+    // member in. The questions below answer from the latest call.
+    void observe(const Keyring& keyring, std::vector<KeyHolder> listed, bool has_joined);
+    // This member has run for `elapsed` more.
+    void pass_time(const Keyring& keyring, Duration elapsed);
+    // `memberctl forget`. Requires that the member list no longer has that member.
+    void forget(const std::string& name);
+
+    // --- What the keyring becomes ---
+
+    // Why a rotation can't begin: a sentence without a full stop. Empty if it can. After a leak,
+    // `trusted` names the members that may have the new key.
+    [[nodiscard]] std::string refusal(const std::optional<std::vector<std::string>>& trusted) const;
+    // `memberctl keys rotate`. `next.began_ms` is the time of day.
+    [[nodiscard]] Keyring begin(Keyring keyring, NextKey next) const;
+    // The message new-key.
+    [[nodiscard]] Keyring on_key(Keyring keyring, const std::string& sender, NextKey next) const;
+    // Call this once a second.
+    [[nodiscard]] Keyring step(Keyring keyring) const;
+
+    // --- Questions ---
+
+    [[nodiscard]] KeyringReport report(const Keyring& keyring) const;
+    // The members to which this member sends the new key.
+    [[nodiscard]] std::vector<std::string> recipients(const Keyring& keyring) const;
+    // The rotation waits for these members, which are away and don't use the new key.
+    [[nodiscard]] std::vector<std::string> missing(const Keyring& keyring) const;
+    // It also waits for these, which use the new key, but aren't ready.
+    [[nodiscard]] std::vector<std::string> unready(const Keyring& keyring) const;
+    // Null if the member list doesn't have it.
+    [[nodiscard]] const KeyHolder* find(const std::string& name) const;
+
+    [[nodiscard]] const Roster& roster() const { return roster_; }
+
+    // False while this member has neither joined nor a saved roster: the empty roster says nothing.
+    [[nodiscard]] bool is_informed() const { return is_informed_; }
+
+    // How long this member has followed the present rotation.
+    struct Timers {
+        std::uint32_t key = 0;  // of that rotation
+        Duration in_this_run{};
+        Duration in_all_runs{};
+    };
+
+    [[nodiscard]] const Timers& timers() const { return timers_; }
+
+  private:
+    void prune_roster(const Keyring& keyring);
+    [[nodiscard]] bool is_live(const std::string& name) const;
+    [[nodiscard]] bool is_ready(const Keyring& keyring) const;
+    [[nodiscard]] bool may_use(const NextKey& next) const;
+    [[nodiscard]] bool may_end(const Keyring& keyring, const Timers& timers) const;
+    [[nodiscard]] bool may_end_after_leak(const NextKey& next, const Timers& timers) const;
+
+    std::string self_;
+    bool is_informed_;
+    Roster roster_;
+    std::vector<KeyHolder> listed_;       // sorted by name
+    std::vector<std::string> forgotten_;  // on this member, oldest first
+    Timers timers_;
 };
-
-// Members that are away for longer need an invitation.
-inline constexpr Duration kWaitsForMissing = std::chrono::hours(7 * 24);
-
-// What this member does next. `in_use` is its present key. `since` is how long ago it has got the
-// new one, and `age` how long ago the change began.
-KeyStep next_key_step(const NextKey& next,
-                      std::uint32_t in_use,
-                      const std::vector<KeyHolder>& others,
-                      Duration since,
-                      Duration age);
-
-// Those that this member should give the new key to.
-std::vector<std::string> who_needs_key(const NextKey& next,
-                                       std::uint32_t in_use,
-                                       const std::vector<KeyHolder>& others);
-
-// The names of NextKey::missing, as they are now.
-std::vector<std::string> missing_now(const NextKey& next, const std::vector<KeyHolder>& others);
-
-// Why the change can't begin: a sentence without a full stop. Empty if it can.
-std::string rotation_refusal(const std::vector<KeyHolder>& others, bool has_leaked);
 
 }  // namespace memberd

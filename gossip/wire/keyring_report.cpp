@@ -1,0 +1,72 @@
+#include "gossip/wire/keyring_report.hpp"
+
+#include "gossip/wire/messages.hpp"
+
+namespace memberd {
+namespace {
+
+constexpr std::uint32_t kReportElements = 7;
+constexpr std::uint64_t kReportBeganMsMax = INT64_MAX / 1'000'000;  // fits in nanoseconds
+
+void write_report_ids(wire::Writer& writer, const std::vector<std::uint32_t>& ids) {
+    writer.array(ids.size());
+    for (const std::uint32_t id : ids) {
+        writer.unsigned_integer(id);
+    }
+}
+
+std::uint32_t read_report_id(wire::Reader& reader) {
+    return static_cast<std::uint32_t>(reader.unsigned_integer(UINT32_MAX));
+}
+
+std::vector<std::uint32_t> read_report_ids(wire::Reader& reader, std::uint32_t count_max) {
+    std::vector<std::uint32_t> ids(reader.array(count_max));
+    for (std::uint32_t& id : ids) {
+        id = read_report_id(reader);
+    }
+    return ids;
+}
+
+}  // namespace
+
+// Members up to 0.4.0 take any array in a profile for cordons. They skip a binary that begins with
+// a zero, unless it has the four bytes of a key id.
+void write_keyring_report(wire::Writer& writer, const KeyringReport& report) {
+    std::vector<std::uint8_t> bytes{0};
+    wire::Writer inner(bytes);
+    inner.array(kReportElements);
+    inner.unsigned_integer(report.next);
+    inner.unsigned_integer(report.began_ms);
+    inner.boolean(report.is_ready);
+    inner.unsigned_integer(report.ended);
+    inner.boolean(report.shares_folder);
+    write_report_ids(inner, report.retired);
+    write_report_ids(inner, report.forgotten);
+    writer.binary(bytes);
+}
+
+bool is_keyring_report(Bytes element) {
+    const Bytes bytes = wire::Reader(element).binary(kProfileBytesMax);
+    return bytes.size() > kReportElements && bytes[0] == 0;
+}
+
+std::optional<KeyringReport> read_keyring_report(Bytes element) {
+    if (!is_keyring_report(element)) {
+        return std::nullopt;
+    }
+    wire::Reader reader(wire::Reader(element).binary(kProfileBytesMax).subspan(1));
+    if (reader.array(kElementCountMax) < kReportElements) {
+        return std::nullopt;
+    }
+    KeyringReport report;
+    report.next = read_report_id(reader);
+    report.began_ms = reader.unsigned_integer(kReportBeganMsMax);
+    report.is_ready = reader.boolean();
+    report.ended = read_report_id(reader);
+    report.shares_folder = reader.boolean();
+    report.retired = read_report_ids(reader, kReportRetiredMax);
+    report.forgotten = read_report_ids(reader, kReportForgottenMax);
+    return reader.ok() ? std::optional(report) : std::nullopt;
+}
+
+}  // namespace memberd

@@ -1,0 +1,37 @@
+// The element of a profile with which a member takes part in key rotations.
+// membership/member/keyring/README.md has the rules.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "gossip/wire/msgpack.hpp"
+
+namespace memberd {
+
+inline constexpr std::uint32_t kReportRetiredMax = 16;
+inline constexpr std::uint32_t kReportForgottenMax = 32;
+
+// Keys are named by their ids; 0 is no key.
+struct KeyringReport {
+    std::uint32_t next = 0;      // the key of the rotation that the member follows
+    std::uint64_t began_ms = 0;  // of that rotation
+    bool is_ready = false;       // all members that it knows use `next`
+    std::uint32_t ended = 0;     // the key of the last rotation that it has ended
+    bool shares_folder = false;  // a program that gets its keys from the folder of an agent
+    std::vector<std::uint32_t> retired = {};    // the latest keys that it has retired
+    std::vector<std::uint32_t> forgotten = {};  // by `memberctl forget`: upper half of name_key()
+
+    bool operator==(const KeyringReport&) const = default;
+};
+
+void write_keyring_report(wire::Writer& writer, const KeyringReport& report);
+
+// True if this element of a profile claims to be a report. Allocates nothing.
+bool is_keyring_report(Bytes element);
+
+// Nothing if the element is no valid report.
+std::optional<KeyringReport> read_keyring_report(Bytes element);
+
+}  // namespace memberd

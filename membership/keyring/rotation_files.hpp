@@ -1,0 +1,33 @@
+// Reads and writes the files of keyring.hpp. All functions wait for the disk.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "detector/result.hpp"
+#include "gossip/zmq/cluster_keys.hpp"
+#include "membership/keyring/keyring.hpp"
+
+namespace memberd {
+
+// Empty if there is no such file.
+Retirements read_retirements(const std::string& directory);
+
+// Nothing if there is no such file.
+std::optional<Roster> read_roster(const std::string& directory);
+Status write_roster(const std::string& directory, const Roster& roster);
+
+// Changes the folder from `before` to `after`. `new_key` is the key that `after` adds, if any.
+//
+// The power may fail between two files. So `next` is written before its key, which is never
+// accepted without the rotation's terms. And `retired` is written before a key is removed, and
+// `next` is removed last.
+Status save_keyring(const std::string& directory,
+                    const Keyring& before,
+                    const Keyring& after,
+                    const std::optional<ClusterKey>& new_key);
+
+// Removes `retired`, `roster` and `next`, for a machine that joins anew.
+Status remove_rotation_files(const std::string& directory);
+
+}  // namespace memberd
