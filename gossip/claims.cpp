@@ -379,7 +379,9 @@ void Claims::wait_for_refutation(Row row, const Update& update) {
 // Only some are told at once. A death with enough accusers is applied all the same, since others
 // tell the accused too. One without is not: whoever was cut off alone brings a whole table of them.
 void Claims::tell_accused(PendingDeath& pending) {
-    const Duration pause = core_.timing.period / 2;
+    // The claim may need a new connection, and the refutation another one.
+    const Duration pause =
+        std::max(core_.timing.period / 2, core_.slowest_handshake * 2 / kTellings);
     if (core_.now >= telling_since_ + pause) {
         telling_since_ = core_.now;
         told_count_ = 0;

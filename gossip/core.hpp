@@ -74,6 +74,8 @@ class Core {
     // When a member that was silent, suspected or dead last proved to be alive. This may be
     // ourselves.
     Instant mended_at = Instant::min();
+    // How long a new connection to a distant member takes until its first answer.
+    Duration slowest_handshake{};
     Neighbours neighbours;  // our subjects and observers
     std::vector<MembershipEvent> events;
     bool is_leaving = false;

@@ -1,6 +1,7 @@
 // Scenarios with faults of the network: loss, delay and partitions.
 #include <algorithm>
 #include <array>
+#include <functional>
 
 #include "chaos/scenarios/scenario.hpp"
 
@@ -98,6 +99,66 @@ void partition_half(Trial& trial) {
                  "a member was declared dead although the cut had ended");
 }
 
+constexpr std::array kSitesSettings{
+    Setting{"round_trip_ms", 270, 500, "between two of the three sites"},
+    Setting{"site_loss", 0.03, 1, "share of the packets between two sites that is lost"},
+    Setting{"duration_s", 120, 1e6, "how long it runs before the faults"},
+    Setting{"suspicions", 2, 1e6, "how many may be shown until then"},
+};
+
+// Spreads the members over three sites, and gives them encryption keys.
+void connect_sites(Trial& trial) {
+    constexpr std::uint32_t kSites = 3;
+    Topology& topology = trial->world().topology();
+    Conditions encrypted = topology.defaults();
+    encrypted.handshake_round_trips = 4;
+    topology.set_default(encrypted);
+    Override line;
+    line.delay = trial.duration("round_trip_ms") * 9 / 20;
+    line.jitter = trial.duration("round_trip_ms") / 20;
+    line.loss = trial.number("site_loss");
+    for (Member member = 0; member < trial->size(); ++member) {
+        topology.set_zone(member, member % kSites);
+    }
+    for (std::uint32_t site = 0; site < kSites; ++site) {
+        topology.set_zone_pair(site, (site + 1) % kSites, line);
+        topology.set_zone_pair((site + 1) % kSites, site, line);
+    }
+}
+
+// All members start at once. Later a machine loses power, and the first site is cut off for 20 s.
+void sites(Trial& trial) {
+    constexpr std::array<Member, 1> kVictim{1};
+    connect_sites(trial);
+    trial.run_for(trial.duration("duration_s"));
+    trial.add_traffic();
+    trial.add("early_suspicions", static_cast<double>(trial->history().suspicions));
+    trial.expect(trial->history().suspicions <= trial.count("suspicions"), "too many suspicions");
+    trial.expect(trial->deaths().empty(), "a healthy member was declared dead");
+
+    const Instant failed = trial->now();
+    trial->power_off(kVictim[0]);
+    trial.expect_whole("all_know_s", detection_limit(trial->options()));
+    trial.add_deaths(kVictim, failed);
+
+    const auto is_apart = [](Member member) { return member % 3 == 0; };
+    std::vector<Member> site = trial->up();
+    std::erase_if(site, std::not_fn(is_apart));
+    trial->partition({site});
+    trial.run_for(20s);
+    trial->heal();
+    const Instant healed = trial->now();
+    trial.expect_whole("whole_again_s", 15s);
+    trial.run_for(10s);
+    const auto is_wrong = [&](const Death& death) {
+        return death.victim != kVictim[0] && (is_apart(death.victim) == is_apart(death.observer) ||
+                                              death.at > healed + kOldNewsMax);
+    };
+    const auto wrong = std::count_if(trial->deaths().begin(), trial->deaths().end(), is_wrong);
+    trial.add("wrong_deaths", static_cast<double>(wrong));
+    trial.expect(wrong == 0, "a member was declared dead on its own side, or after the partition");
+}
+
 // Cuts the link between every pair for which `is_cut` returns true. Each cut pair still has members
 // in between that both can reach, so nobody may be declared dead.
 template <typename IsCut>
@@ -158,6 +219,8 @@ constexpr std::array kNetworkScenarios{
              kCutSettings, partition_half},
     Scenario{"partition-ring", "five groups reach only their neighbours: nobody is declared dead",
              50, kRingSettings, partition_ring},
+    Scenario{"sites", "three sites, 270 ms apart with 3 % loss: no healthy member is declared dead",
+             9, kSitesSettings, sites},
 };
 
 }  // namespace

@@ -38,6 +38,12 @@ Override cut_off() {
     return layer;
 }
 
+Override filtered() {
+    Override layer;
+    layer.filters = true;
+    return layer;
+}
+
 Override lossy(double probability) {
     Override layer;
     layer.loss = probability;
@@ -234,6 +240,16 @@ void Cluster::reject(Member member) {
     firewall.rejects = true;
     world_.topology().set_egress(member, firewall);
     world_.topology().set_ingress(member, firewall);
+}
+
+void Cluster::filter(Member from, Member to) {
+    note_network_fault(fmt::format("filter from {} to {}", name(from), name(to)));
+    world_.topology().set_pair(from, to, filtered());
+}
+
+void Cluster::filter_ingress(Member member) {
+    note_network_fault("NAT of " + name_of(member));
+    world_.topology().set_ingress(member, filtered());
 }
 
 void Cluster::partition(const std::vector<std::vector<Member>>& groups) {

@@ -142,6 +142,10 @@ class Cluster {
     void cut_egress(Member member);   // nothing that it sends arrives
     // The firewall of its machine refuses all connections, in both directions.
     void reject(Member member);
+    // `from` can't open connections to `to`, but those that `to` opens work.
+    void filter(Member from, Member to);
+    // No member can open connections to this one, as behind NAT.
+    void filter_ingress(Member member);
     // Members of different groups can't reach each other. All members in no group form one more
     // group.
     void partition(const std::vector<std::vector<Member>>& groups);

@@ -19,6 +19,7 @@ void apply(const Map& layers, const Key& key, Conditions& conditions) {
     conditions.loss = either(conditions.loss, layer.loss);
     conditions.cut = conditions.cut || layer.cut;
     conditions.rejects = conditions.rejects || layer.rejects;
+    conditions.filters = conditions.filters || layer.filters;
 }
 
 }  // namespace

@@ -33,6 +33,10 @@ struct Conditions {
     bool cut = false;
     // A firewall refuses the connections that are opened in this direction.
     bool rejects = false;
+    // NAT or a firewall silently drops the connections that are opened in this direction.
+    bool filters = false;
+    // ZMTP's handshake, after TCP's: two round trips without encryption keys, four with CURVE.
+    std::uint8_t handshake_round_trips = 2;
 
     // True if no message can be lost.
     [[nodiscard]] bool is_clean() const {
@@ -49,6 +53,7 @@ struct Override {
     double loss = 0.0;
     bool cut = false;
     bool rejects = false;
+    bool filters = false;
 };
 
 // The probability that at least one of two independent events happens.

@@ -166,6 +166,12 @@ bool Network::is_rejected(PathId path) {
     return result;
 }
 
+bool Network::is_filtered(PathId path) {
+    const bool result = resolved_of(path).conditions.filters;
+    counters_.cut += result ? 1U : 0U;
+    return result;
+}
+
 // --- Messages ---
 
 void Network::request(Instant now, ProcessId from, const Endpoint& to, Bytes bytes, bool fresh) {
@@ -185,7 +191,7 @@ void Network::request(Instant now, ProcessId from, const Endpoint& to, Bytes byt
         return;
     }
     packet.connection = parties_[from].run;
-    if (is_rejected(path)) {
+    if (is_rejected(path) || is_filtered(path)) {
         packets_.release(id);
         return;
     }

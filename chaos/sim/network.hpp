@@ -5,9 +5,9 @@
 //
 // * Datagram: each message travels alone, and can be lost.
 // * Stream: one TCP connection for each path. The first request opens it, which takes one round
-//   trip for TCP and two for ZMTP's handshake. Lost data is sent again after growing delays, and
-//   everything behind it waits. Connections are closed by the same rules as in the agent's
-//   transport (gossip/zmq/transport.hpp).
+//   trip for TCP and two or four for ZMTP's handshake. Lost data is sent again after growing
+//   delays, and everything behind it waits. Connections are closed by the same rules as in the
+//   agent's transport (gossip/zmq/transport.hpp).
 //
 // A paused process still receives data on open connections, but completes no new ones. When a
 // process is killed, its kernel closes its connections and refuses new ones. These notices can be
@@ -180,6 +180,7 @@ class Network {
     Passage pass(Instant now, PathId path, PacketRandom& random);
     bool is_lost(Instant now, Resolved& way, PacketRandom& random);
     bool is_rejected(PathId path);
+    bool is_filtered(PathId path);
     bool refuses(PathId path);
     Host& host(AddressId address);
     void send_datagram(Instant now, PathId path, PacketId packet);

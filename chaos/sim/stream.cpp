@@ -141,7 +141,7 @@ bool Network::refuses(PathId path) {
 // Sends the first segment of a connection. The answer is an acceptance, a refusal or nothing.
 void Network::start_connecting(Instant now, PathId path) {
     const ProcessId server = listener(paths_[path].to);
-    const bool is_silent = server == kNone && host(paths_[path].to).is_off;
+    const bool is_silent = (server == kNone && host(paths_[path].to).is_off) || is_filtered(path);
     const bool is_refused = refuses(path);
     // If nobody listens there, the way back has the same conditions as the way there.
     const PathId back = server == kNone ? path : reverse_of(path, server);
@@ -169,16 +169,19 @@ void Network::start_connecting(Instant now, PathId path) {
     }
 }
 
-// How long ZMTP's two round trips take. Nothing if that exceeds the handshake timeout.
+// How long ZMTP's round trips take. Nothing if that exceeds the handshake timeout.
 Network::Passage Network::handshake_duration(Instant now, PathId there, PathId back) {
+    const Conditions conditions = resolved_of(there).conditions;
+    // After one sample R, the retransmission timeout is 3 R (RFC 6298, section 2.2).
+    const Duration resend = std::max(kResendMin, 6 * conditions.delay);
     Duration taken{};
-    for (int exchanged = 0, attempts = 0; exchanged < 2;) {
+    for (int exchanged = 0, attempts = 0; exchanged < conditions.handshake_round_trips;) {
         if (const Passage round_trip = exchange(now, there, back)) {
             taken += *round_trip;
             attempts = 0;
             ++exchanged;
         } else {
-            taken += doubled(kResendMin, static_cast<unsigned>(attempts++));
+            taken += doubled(resend, static_cast<unsigned>(attempts++));
         }
         if (taken >= kHandshakeTimeout) {
             return std::nullopt;
@@ -376,6 +379,9 @@ bool Network::carry(Instant now, PathId path, bool is_back, PacketId id) {
 }
 
 bool Network::reaches_server(Instant now, PathId path, Duration delay) {
+    if (is_filtered(path)) {
+        return false;
+    }
     const Connection& connection = connections_[path];
     const Party& server = parties_[connection.server];
     const bool knows_it = server.is_running && server.run == connection.server_run &&

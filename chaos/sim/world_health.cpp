@@ -31,13 +31,14 @@ bool World::is_healthy(ProcessId id) const {
 bool World::reaches(ProcessId from, ProcessId to) const {
     const Topology& topology = network_.topology();
     const Conditions conditions = topology.resolve(from, to);
-    const bool is_rejected = conditions.rejects && topology.resolve(to, from).rejects;
-    return !conditions.cut && !is_rejected && conditions.loss < 1.0;
+    const auto is_closed = [](const Conditions& way) { return way.rejects || way.filters; };
+    const bool is_walled = is_closed(conditions) && is_closed(topology.resolve(to, from));
+    return !conditions.cut && !is_walled && conditions.loss < 1.0;
 }
 
 bool World::is_good(const Conditions& link) const {
-    return !link.cut && !link.rejects && link.loss <= kLossMax && link.corrupt <= kLossMax &&
-           link.burst_bad_mean == Duration::zero() &&
+    return !link.cut && !link.rejects && !link.filters && link.loss <= kLossMax &&
+           link.corrupt <= kLossMax && link.burst_bad_mean == Duration::zero() &&
            link.delay + link.jitter <= options_.engine.timing.probe_timeout_min / kDelaysInTimeout;
 }
 

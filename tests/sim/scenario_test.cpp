@@ -41,6 +41,7 @@ std::vector<Quick> quick_runs() {
         {"rapid-loss80", 16, {"duration_s=60"}},
         {"restart", 16, {}},
         {"services", 16, {"duration_s=5", "each=2"}},
+        {"sites", 9, {}},
         {"steady", 16, {"duration_s=20"}},
     };
 }

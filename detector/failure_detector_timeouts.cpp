@@ -1,0 +1,61 @@
+// The part of FailureDetector that says how long an ack may take. README.md, "Details", has the
+// rules.
+#include <algorithm>
+
+#include "detector/failure_detector.hpp"
+
+namespace memberd {
+namespace {
+
+// The limit L allows this many typical response times.
+constexpr int kAnswersInLimit = 4;
+// Round trips until a new encrypted connection has carried a ping and its ack: one for TCP, two for
+// ZMTP's greeting, two for CURVE, and one for the ping.
+constexpr int kHandshakeRoundTrips = 6;
+// The transport closes a connection that has carried no answer for so long.
+constexpr Duration kHandshakeMax = std::chrono::seconds(3);
+
+}  // namespace
+
+// The limit L. Where all answers are slow, one that takes as long is no bad sign.
+Duration FailureDetector::longest_answer() const {
+    return std::max(timing_.probe_timeout_max,
+                    answers_.median() * kAnswersInLimit + timing_.probe_timeout_min);
+}
+
+Duration FailureDetector::timeout(const Peer& peer) const {
+    const Duration most = longest_answer();
+    return peer.is_connected ? peer.round_trips.probe_timeout(timing_.probe_timeout_min, most)
+                             : most;
+}
+
+// The distance is a peer's fastest round trip, because loss inflates the mean, and a lossy member
+// must not earn more time. The first sample alone says nothing: it includes a handshake.
+Duration FailureDetector::handshake_with(const Peer& peer) const {
+    const Duration distance = peer.round_trips.count() > 1 ? peer.fastest : Duration::zero();
+    return std::min(distance * kHandshakeRoundTrips + timing_.probe_timeout_min, kHandshakeMax);
+}
+
+Duration FailureDetector::slowest_handshake() const {
+    Duration slowest = timing_.probe_timeout_min;
+    for (const Peer& peer : peers_) {
+        slowest = std::max(slowest, handshake_with(peer));
+    }
+    return slowest;
+}
+
+// How long a new connection to the peer takes until its first ack. L can't tell: it follows the
+// majority of the peers, which may be at this site.
+Duration FailureDetector::handshake_time(const Peer& peer) const {
+    if (peer.is_newcomer) {
+        return kHandshakeMax;  // It may be the first member of a distant site.
+    }
+    return peer.round_trips.count() > 1 ? handshake_with(peer) : slowest_handshake();
+}
+
+// The latest that an ack on a new connection counts.
+Duration FailureDetector::opening_time(const Peer& peer) const {
+    return std::max(longest_answer(), handshake_time(peer));
+}
+
+}  // namespace memberd
