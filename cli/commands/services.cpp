@@ -56,14 +56,15 @@ void drain_unreached(std::vector<Document>& instances) {
     }
     const auto reach = [](const Document* instance) {
         return text_at(*instance, "member_state") != "alive" ? Eligibility::Suspect
-               : unreached_reason(*instance).empty()         ? Eligibility::Good
-                                                             : Eligibility::Broken;
+               : text_at(*instance, "link") == "broken"      ? Eligibility::Broken
+               : true_at(*instance, "rests")                 ? Eligibility::Ejected
+                                                             : Eligibility::Good;
     };
     for (auto& [service, all] : ready) {
         std::vector<Document*> kept = all;
         leave_out_unreached(kept, reach);
         for (Document* const instance : all) {
-            if (reach(instance) == Eligibility::Broken &&
+            if (reach(instance) != Eligibility::Suspect &&
                 std::find(kept.begin(), kept.end(), instance) == kept.end()) {
                 (*instance)["state"] = "draining";
                 (*instance)["reason"] = unreached_reason(*instance);

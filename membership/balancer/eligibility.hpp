@@ -12,16 +12,19 @@
 
 namespace memberd {
 
+// From the best to the worst.
 enum class Eligibility : std::uint8_t {
     Good,
-    Broken,   // it answers others, but requests from this machine fail
+    Ejected,  // requests from this machine fail
+    Broken,   // the member answers others, but not this machine
     Suspect,  // the member may have failed
 };
 
 inline Eligibility reach_of(const MemberInfo& member, const ServiceInstance& instance) {
-    return member.state != MemberState::Alive                 ? Eligibility::Suspect
-           : member.has_broken_link || member.rests(instance) ? Eligibility::Broken
-                                                              : Eligibility::Good;
+    return member.state != MemberState::Alive ? Eligibility::Suspect
+           : member.has_broken_link           ? Eligibility::Broken
+           : member.rests(instance)           ? Eligibility::Ejected
+                                              : Eligibility::Good;
 }
 
 // Leaves out instances that this machine can't reach. `reach` is a function that gives the
@@ -29,15 +32,17 @@ inline Eligibility reach_of(const MemberInfo& member, const ServiceInstance& ins
 template <typename T, typename Function>
 void leave_out_unreached(std::vector<T>& ready, const Function& reach) {
     // Suspected members count only if all are suspected. Then it is more likely that this agent is
-    // at fault.
-    const auto is_suspect = [&](const T& each) { return reach(each) == Eligibility::Suspect; };
-    if (!std::all_of(ready.begin(), ready.end(), is_suspect)) {
-        std::erase_if(ready, is_suspect);
+    // at fault. Likewise a broken link: a request over it can't succeed, however busy the rest is.
+    for (const Eligibility worst : {Eligibility::Suspect, Eligibility::Broken}) {
+        const auto is_worst = [&](const T& each) { return reach(each) == worst; };
+        if (!std::all_of(ready.begin(), ready.end(), is_worst)) {
+            std::erase_if(ready, is_worst);
+        }
     }
-    // At most half, because the others must not be overloaded.
+    // Outlier ejection takes at most half, because the others must not be overloaded.
     std::size_t left = ready.size() / 2;
     std::erase_if(ready, [&](const T& each) {
-        const bool is_out = left > 0 && reach(each) == Eligibility::Broken;
+        const bool is_out = left > 0 && reach(each) == Eligibility::Ejected;
         left -= is_out ? 1 : 0;
         return is_out;
     });

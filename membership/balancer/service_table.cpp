@@ -89,11 +89,15 @@ std::vector<ServiceTable::Entry> ServiceTable::find_ready() const {
     add_if_none([](const auto& one) {
         return one.state == ServiceState::Unhealthy && one.reason.starts_with(kIsStarting);
     });
+    const auto is_behind_broken_link = [](const Entry& entry) { return entry->has_broken_link; };
+    if (!std::all_of(ready.begin(), ready.end(), is_behind_broken_link)) {
+        std::erase_if(ready, is_behind_broken_link);
+    }
     using Rest = std::pair<InstanceLoad::Clock::time_point, const InstanceInfo*>;
     std::vector<Rest> resting;
     const auto now = InstanceLoad::Clock::now();
     for (const Entry& entry : ready) {
-        if (entry->has_broken_link || entry->rests) {
+        if (entry->rests) {
             resting.emplace_back(InstanceLoad::Clock::time_point::max(), entry.get());
         } else if (entry->load->has_failed() && entry->load->rests_until() > now) {
             resting.emplace_back(entry->load->rests_until(), entry.get());

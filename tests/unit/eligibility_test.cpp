@@ -1,4 +1,5 @@
-// All ways to a service leave out what this machine can't reach, and never more than half.
+// All ways to a service leave out what this machine can't reach. Outlier ejection takes at most
+// half.
 #include "membership/balancer/eligibility.hpp"
 
 #include <gmock/gmock.h>
@@ -19,13 +20,19 @@ std::vector<Eligibility> left(std::vector<Eligibility> ready) {
     return ready;
 }
 
-TEST(Eligibility, LeavesOutWhatThisMachineCannotReachButAtMostHalf) {
+TEST(Eligibility, LeavesOutWhatThisMachineCannotReachWhileItReachesAnother) {
     EXPECT_THAT(left({Good, Broken, Good}), ElementsAre(Good, Good));
-    EXPECT_THAT(left({Broken, Broken, Good}), ElementsAre(Broken, Good));
-    EXPECT_THAT(left({Broken, Broken}), ElementsAre(Broken));
+    EXPECT_THAT(left({Broken, Broken, Good}), ElementsAre(Good));
+    EXPECT_THAT(left({Broken, Broken, Ejected}), ElementsAre(Ejected));
+    EXPECT_THAT(left({Broken, Broken}), ElementsAre(Broken, Broken));
     EXPECT_THAT(left({Broken}), ElementsAre(Broken));
     EXPECT_THAT(left({Suspect, Broken, Good}), ElementsAre(Good));
     EXPECT_THAT(left({Suspect, Suspect}), ElementsAre(Suspect, Suspect));
+}
+
+TEST(Eligibility, EjectsAtMostHalfOfWhatThisMachineReaches) {
+    EXPECT_THAT(left({Ejected, Ejected, Good}), ElementsAre(Ejected, Good));
+    EXPECT_THAT(left({Broken, Broken, Ejected, Ejected}), ElementsAre(Ejected));
 }
 
 // One direction is blocked: ash answers others, but not this machine.
@@ -47,6 +54,15 @@ TEST_F(OneDirection, PickersAvoidItButOwnersStay) {
     members_.front().has_broken_link = false;
     const ServiceTable elsewhere = ServiceTable().updated(sample_view(members_), "web");
     EXPECT_EQ(table.ring().digest(), elsewhere.ring().digest());
+}
+
+TEST_F(OneDirection, PickersUseTheOnlyMemberThatThisMachineReaches) {
+    members_[1].has_broken_link = true;
+    const ServiceTable table = ServiceTable().updated(sample_view(members_), "web");
+    for (std::uint64_t turn = 0; turn < 20; ++turn) {
+        EXPECT_EQ(table.pick_in_turn(turn)->member, "cedar");
+        EXPECT_EQ(table.pick_by_key(turn << 58U)->member, "cedar");
+    }
 }
 
 TEST_F(OneDirection, ProgramsThatReadJsonSeeThatItWantsNoRequests) {

@@ -60,7 +60,7 @@ class AnswerReportsTest : public ::testing::Test {
 
 TEST_F(AnswerReportsTest, WhatFailsForOneProgramRestsForTheWholeMachine) {
     EXPECT_EQ(tell({{"a/web/1", 9, 0}, {"b/c/web/1", 0, 3}}), "");
-    EXPECT_EQ(reach("b/c/web/1"), Eligibility::Broken);
+    EXPECT_EQ(reach("b/c/web/1"), Eligibility::Ejected);
     EXPECT_EQ(reach("a/web/1"), Eligibility::Good);
     EXPECT_EQ(to_document(rig.core.events.back()).at("instance").at("rests"), true);
     EXPECT_THAT(rig.log.str(), HasSubstr("b/c/web/1 fails for this machine"));
@@ -117,7 +117,7 @@ TEST_F(AnswerReportsTest, InstancesThatDifferOnPurposeAreNotCompared) {
     EXPECT_EQ(reach("b/c/web/1"), Eligibility::Good);
     offer("a", "on");
     tell({{"a/web/1", 9, 0}, {"b/c/web/1", 0, 3}});
-    EXPECT_EQ(reach("b/c/web/1"), Eligibility::Broken);
+    EXPECT_EQ(reach("b/c/web/1"), Eligibility::Ejected);
 }
 
 TEST_F(AnswerReportsTest, WrongReportsAreRefusedAndUnknownInstancesIgnored) {

@@ -347,7 +347,7 @@ class PythonClient(unittest.TestCase):
         self.assertEqual(service(keyless).pick(key="x").name, "a", "also if nobody owns keys")
         self.assertRaises(memberd.Error, service(instance("a", weight=0.0)).pick)
 
-    def test_what_this_machine_cannot_reach_gets_no_requests_but_never_more_than_half(self):
+    def test_what_this_machine_cannot_reach_gets_no_requests_while_it_reaches_another(self):
         def members(*unreached):
             entry = {**vars(instance("x")), "service": "web"}
             return {
@@ -363,11 +363,11 @@ class PythonClient(unittest.TestCase):
             return found
 
         web = memberd.Service(None, "web")
-        for unreached, left in (("a", 3), ("ab", 2), ("abcd", 2), ("", 4)):
+        for unreached, left in (("a", 3), ("ab", 2), ("abc", 1), ("abcd", 4), ("", 4)):
             self.assertTrue(web.update(members(*unreached)))
             picked = {web.pick(by="round_robin").name for _ in range(100)}
             self.assertEqual(len(picked), left)
-            self.assertTrue(left == 2 and len(unreached) > 2 or picked.isdisjoint(unreached))
+            self.assertTrue(len(unreached) == 4 or picked.isdisjoint(unreached))
             self.assertEqual(len({web.owner(f"key-{i}").name for i in range(100)}), 4, "all keep their keys")
         self.assertTrue(web.update(resting("b")))
         self.assertEqual({web.pick(by="round_robin").name for _ in range(100)}, set("acd"), "what fails for other programs here")

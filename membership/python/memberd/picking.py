@@ -147,12 +147,12 @@ class Requests:
             self.on_rest()
 
     def resting(self, ready: dict[str, Instance]) -> set[str]:
-        """Those that get no requests now: this machine doesn't reach them, or they have failed.
+        """Those that are ejected, because requests to them have failed.
 
         At most half: if more fail, then perhaps they are not the reason. In a tie the first by name is ejected, as in DNS answers.
         """
         failing, now = {load.name: load.ejected_until for load in self.ejected.copy()}, time.monotonic()
-        until = {name: math.inf if one.has_broken_link or one.rests else failing.get(name, 0) for name, one in ready.items()}
+        until = {name: math.inf if one.rests else failing.get(name, 0) for name, one in ready.items()}
         return set(sorted((name for name in ready if until[name] > now), key=lambda name: -until[name])[: len(ready) // 2])
 
 

@@ -225,7 +225,8 @@ class Service:
         able = {name: one for name, one in ring.instances.items() if milli(one.request_weight)}
         ready = {name: one for name, one in able.items() if one.state == "ready"}
         reachable = {name: one for name, one in ready.items() if one.is_reachable}
-        return reachable or ready or {name: one for name, one in able.items() if one.is_starting}
+        found = reachable or ready or {name: one for name, one in able.items() if one.is_starting}
+        return {name: one for name, one in found.items() if not one.has_broken_link} or found
 
     def _choose(self, ring: Ring) -> None:
         ready = self._ready(ring)
