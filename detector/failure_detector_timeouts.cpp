@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "detector/failure_detector.hpp"
+#include "detector/phi.hpp"
 
 namespace memberd {
 namespace {
@@ -56,6 +57,18 @@ Duration FailureDetector::handshake_time(const Peer& peer) const {
 // The latest that an ack on a new connection counts.
 Duration FailureDetector::opening_time(const Peer& peer) const {
     return std::max(longest_answer(), handshake_time(peer));
+}
+
+// Long enough for TCP to repeat a ping several times, or for a second try to connect. A link that
+// often loses packets has a history that allows more.
+Duration FailureDetector::link_patience(MemberId member) const {
+    const Peer* const peer = find(member);
+    if (peer == nullptr) {
+        return timing_.silence_max;
+    }
+    const Duration usual = required_silence(Duration::zero(), timing_.silence_max,
+                                            timing_.phi_threshold, peer->round_trips);
+    return std::max(opening_time(*peer) * (peer->is_connected ? 2 : 4), usual);
 }
 
 }  // namespace memberd

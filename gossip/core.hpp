@@ -78,6 +78,7 @@ class Core {
     Duration slowest_handshake{};
     Neighbours neighbours;  // our subjects and observers
     std::vector<MembershipEvent> events;
+    std::uint64_t request_count = 0;  // messages that came on connections that others have opened
     bool is_leaving = false;
     bool has_stopped = false;
 

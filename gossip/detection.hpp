@@ -15,8 +15,10 @@
 #include <vector>
 
 #include "detector/failure_detector.hpp"
+#include "detector/link_monitor.hpp"
 #include "gossip/claims.hpp"
 #include "gossip/core.hpp"
+#include "gossip/inbound_check.hpp"
 #include "gossip/isolation.hpp"
 #include "gossip/removal.hpp"
 
@@ -35,7 +37,7 @@ class Detection {
     // The member has answered a ping that was sent at `sent` by another part of the engine.
     void on_other_ack(Row member, Instant sent) {
         if (core_.table.is_live(member)) {
-            note_answer(member);
+            note_ack(member, sent);
             detector_.answered(core_.now, member, sent);
         }
     }
@@ -47,6 +49,12 @@ class Detection {
     void on_link(const LinkEvent& event);
     // Somebody speaks to us. `sender` is kNoRow if we don't know it.
     void heard(Row sender);
+
+    // The message is a request: it came on a connection that the sender has opened.
+    void reached_by(Row sender) { inbound_.heard(sender); }
+
+    // Programs use these members, so their links are watched too.
+    void set_used(std::vector<Row> members);
     void resumed(Duration gap);
     // A timer was due at this time, but hasn't fired yet.
     void late(Instant due);
@@ -55,6 +63,10 @@ class Detection {
     void settle();
 
     [[nodiscard]] std::optional<Observation> observation(Instant now, Row member) const;
+
+    [[nodiscard]] const LinkMonitor& links() const { return links_; }
+
+    [[nodiscard]] bool is_poorly_reached() const { return inbound_.is_poorly_reached(); }
 
     // There is a case about this member.
     [[nodiscard]] bool is_silent(Row member) const { return detector_.is_silent(member); }
@@ -120,16 +132,23 @@ class Detection {
     void take_over(std::vector<Row>& observed) const;
     void give_grace(Row member);
 
+    [[nodiscard]] bool is_link_watched(Row member) const;
+    void drop_unwatched_links();
+    void tell_link(EvidenceKind kind, NoticeKind notice, Row member, Row helper);
+    void note_ack(Row member, Instant sent);
+    void probe_links();
+    void check_inbound();
+
     void fulfil(const detector::Action& action);
     void ping(const detector::Action& action);
     void ping_anybody();
     void ask(const detector::Action& action);
     void ask(Row helper, const detector::Action& action);
+    void send_ping_req(Row helper, Row subject, Duration age);
     void answer_asker(const detector::Action& action);
     void accuse(const detector::Action& action);
     void declare_dead(const detector::Action& action);
     void show_suspected(Row member, bool is_suspected);
-    void tell_link(EvidenceKind kind, NoticeKind notice, const detector::Action& action);
     void tell_doubt();
     [[nodiscard]] double phi_of(Instant now, Row member) const;
 
@@ -138,6 +157,8 @@ class Detection {
     const Removal& removal_;
     Isolation& isolation_;
     FailureDetector detector_;
+    LinkMonitor links_;
+    InboundCheck inbound_;
     std::vector<Asker> askers_;
     std::vector<Row> observed_;  // those that the detector knows of
     bool is_outdated_ = false;   // observed_: a case began or ended, or a member was forgotten

@@ -1,5 +1,6 @@
 #include "gossip/engine.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "gossip/engine_impl.hpp"
@@ -101,6 +102,23 @@ void set_attributes(Profile& profile, const Attributes& attributes) {
     profile.endpoint = attributes.endpoint.value_or(profile.endpoint);
 }
 
+void EngineImpl::announce(const Attributes& attributes) {
+    Profile profile = core.pool.open(core.table[core.self].profile);
+    const bool is_moved = attributes.endpoint && *attributes.endpoint != profile.endpoint;
+    set_attributes(profile, attributes);
+    const ProfileId id = core.pool.acquire(profile);
+    if (id != core.table[core.self].profile) {
+        // Until others know the new address, they can't reach this member.
+        claims.restate_self(id, is_moved ? UpdateClass::Arrival : UpdateClass::Attributes);
+    } else {
+        core.pool.release(id);
+        if (removal.stays_away()) {
+            // A member that is removed a third time owns no keys already.
+            claims.restate_self(kNoProfile, UpdateClass::Attributes);
+        }
+    }
+}
+
 bool Engine::set_attributes(Instant now, const Attributes& attributes, Output& out) {
     Core& core = impl_->core;
     Profile profile = core.pool.open(core.table[core.self].profile);
@@ -109,18 +127,13 @@ bool Engine::set_attributes(Instant now, const Attributes& attributes, Output& o
     if (core.has_stopped || core.is_leaving || !is_valid(profile)) {
         return false;
     }
-    impl_->begin(now, out);
-    const ProfileId id = core.pool.acquire(profile);
-    if (id != core.table[core.self].profile) {
-        // Until others know the new address, they can't reach this member.
-        impl_->claims.restate_self(id, is_moved ? UpdateClass::Arrival : UpdateClass::Attributes);
-    } else {
-        core.pool.release(id);
-        if (impl_->removal.stays_away()) {
-            // A member that is removed a third time owns no keys already.
-            impl_->claims.restate_self(kNoProfile, UpdateClass::Attributes);
-        }
+    if (impl_->removal.waits_to_be_reached() && !is_moved) {
+        impl_->deferred_attributes = attributes;
+        return true;
     }
+    impl_->deferred_attributes.reset();
+    impl_->begin(now, out);
+    impl_->announce(attributes);
     impl_->end();
     return true;
 }
@@ -136,6 +149,18 @@ void Engine::remove_service(Instant now,
                             std::uint32_t number,
                             Output& out) {
     impl_->run(now, out, [&] { impl_->services.remove(service, number); });
+}
+
+void Engine::set_used_members(Instant now, std::span<const std::string_view> names, Output& out) {
+    const Core& core = impl_->core;
+    std::vector<Row> members;
+    for (const std::string_view name : names) {
+        const Row row = core.table.find(name);
+        if (row != kNoRow && row != core.self && core.table.is_live(row)) {
+            members.push_back(row);
+        }
+    }
+    impl_->run(now, out, [&] { impl_->detection.set_used(std::move(members)); });
 }
 
 bool Engine::forget(Instant now, std::string_view name, Output& out) {
@@ -343,6 +368,8 @@ EngineStatus Engine::status(Instant now) const {
     status.held_for = impl_->removal.held_for(now);
     status.is_alone = impl_->isolation.is_complete();
     status.joined = impl_->joining.joined();
+    status.is_poorly_reached = impl_->detection.is_poorly_reached();
+    status.waits_to_be_reached = impl_->removal.waits_to_be_reached();
     return status;
 }
 
@@ -352,6 +379,42 @@ std::uint64_t Engine::view_digest() const {
 
 bool Engine::is_kept_out() const {
     return impl_->removal.stays_away();
+}
+
+bool Engine::has_link_trouble() const {
+    return impl_->detection.links().has_broken() || impl_->detection.is_poorly_reached();
+}
+
+std::vector<std::string_view> Engine::broken_links() const {
+    std::vector<std::string_view> names;
+    for (const Row row : impl_->detection.links().broken()) {
+        names.push_back(impl_->core.name_of(row));
+    }
+    std::sort(names.begin(), names.end());
+    return names;
+}
+
+LinkStanding Engine::link_standing() const {
+    const MemberTable& table = impl_->core.table;
+    const std::uint64_t own_key = table.profile(impl_->core.self).key;
+    LinkStanding standing;
+    std::vector<std::pair<std::uint64_t, bool>> members;  // key, and whether it is poorly reached
+    for (Row row = 0; row < table.row_count(); ++row) {
+        if (table.is_live(row)) {
+            const ProfilePool::Entry& profile = table.profile(row);
+            standing.position += profile.key < own_key ? 1U : 0U;
+            standing.reporters += profile.reports_broken_links ? 1U : 0U;
+            standing.poorly_reached += profile.is_poorly_reached ? 1U : 0U;
+            standing.owners += profile.has_weight && !profile.is_poorly_reached ? 1U : 0U;
+            members.emplace_back(profile.key, profile.is_poorly_reached);
+        }
+    }
+    standing.sentinels = std::min(table.live(), LinkStanding::kSentinelsMax);
+    const auto end = members.begin() + standing.sentinels;
+    std::nth_element(members.begin(), end, members.end());
+    standing.poorly_reached_sentinels = static_cast<std::uint32_t>(
+        std::count_if(members.begin(), end, [](const auto& member) { return member.second; }));
+    return standing;
 }
 
 const EngineCounters& Engine::counters() const {

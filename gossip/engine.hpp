@@ -46,14 +46,30 @@ struct EngineStatus {
     std::uint32_t suspect = 0;
     std::uint32_t dead = 0;
     std::uint32_t left = 0;
-    std::uint32_t digests_heard = 0;  // members that have sent a message lately
-    std::uint32_t digests_equal = 0;  // those of them that have the ring that we expect
-    int local_health = 0;             // 0 is healthy, 1 means that we doubt ourselves
-    std::string_view doubt;           // why we doubt ourselves; empty if we don't
-    Duration held_for{};              // we were declared dead, and wait this long before we return
-    bool is_alone = false;            // nobody answers us, so we show all others as dead
-    bool is_kept_out = false;         // others hold us dead, and we don't return at once
-    bool joined = false;              // a seed has welcomed us, or somebody has joined us
+    std::uint32_t digests_heard = 0;   // members that have sent a message lately
+    std::uint32_t digests_equal = 0;   // those of them that have the ring that we expect
+    int local_health = 0;              // 0 is healthy, 1 means that we doubt ourselves
+    std::string_view doubt;            // why we doubt ourselves; empty if we don't
+    Duration held_for{};               // we were declared dead, and wait this long before we return
+    bool is_alone = false;             // nobody answers us, so we show all others as dead
+    bool is_kept_out = false;          // others hold us dead, and we don't return at once
+    bool joined = false;               // a seed has welcomed us, or somebody has joined us
+    bool is_poorly_reached = false;    // most members can't connect to us; see inbound_check.hpp
+    bool waits_to_be_reached = false;  // we were removed, and stay out until a request arrives
+};
+
+// How many live members say what about their links; see wire/link_tags.hpp. The counts include this
+// member.
+struct LinkStanding {
+    static constexpr std::uint32_t kSentinelsMax = 16;
+
+    std::uint32_t position = 0;   // of this member, in the order of the members' keys
+    std::uint32_t reporters = 0;  // of broken links
+    std::uint32_t poorly_reached = 0;
+    std::uint32_t owners = 0;  // the members with a weight that aren't poorly reached
+    // The sentinels are the first members in that order: a random sample that all members agree on.
+    std::uint32_t sentinels = 0;
+    std::uint32_t poorly_reached_sentinels = 0;
 };
 
 // The work that an engine has in progress. If nothing happens in the cluster, all of it becomes
@@ -113,6 +129,9 @@ class Engine {
     // number. Returns false and does nothing if it breaks a limit. Others hear of it at once.
     bool put_service(Instant now, const ServiceInstance& instance, Output& out);
     void remove_service(Instant now, std::string_view service, std::uint32_t number, Output& out);
+    // Programs use these members, so the engine probes its links to them. Call it again when one of
+    // them has returned or restarted.
+    void set_used_members(Instant now, std::span<const std::string_view> names, Output& out);
     // Removes a dead member from the lists of all members. Returns false if it isn't dead.
     bool forget(Instant now, std::string_view name, Output& out);
     // Pings a member. A ProbeResult with `cookie` follows. Returns false if there is no such
@@ -176,6 +195,11 @@ class Engine {
     // Two parts of it, cheap enough to ask after each message.
     [[nodiscard]] std::uint64_t view_digest() const;
     [[nodiscard]] bool is_kept_out() const;
+    // True if a link is broken, or if this member is poorly reached.
+    [[nodiscard]] bool has_link_trouble() const;
+    // The members that answer others, but not this one, sorted.
+    [[nodiscard]] std::vector<std::string_view> broken_links() const;
+    [[nodiscard]] LinkStanding link_standing() const;  // O(n)
     // How far our wall clock is behind those of others. Negative: ahead. Zero if that isn't known.
     [[nodiscard]] Duration clock_behind(Instant now) const;
     [[nodiscard]] const EngineCounters& counters() const;

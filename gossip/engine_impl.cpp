@@ -65,6 +65,10 @@ void EngineImpl::begin(Instant now, Output& out) {
 void EngineImpl::end() {
     pass_events();
     if (!core.has_stopped) {
+        if (deferred_attributes && !core.is_leaving &&
+            removal.held_for(core.now) == Duration::zero()) {
+            announce(*std::exchange(deferred_attributes, std::nullopt));
+        }
         detection.settle();
         pass_events();
         set_flush();
@@ -150,6 +154,11 @@ void EngineImpl::receive(ReplyToken token, Bytes bytes) {
 }
 
 void EngineImpl::handle(const Message& message, ReplyToken token) {
+    if (token != 0) {
+        ++core.request_count;
+        removal.on_request();
+        joining.on_request();
+    }
     if (const auto* join = std::get_if<Join>(&message.body)) {
         joining.on_join(message, *join, token);
         detection.heard(core.table.find(message.envelope.name));
@@ -163,6 +172,9 @@ void EngineImpl::handle(const Message& message, ReplyToken token) {
     }
     const Row sender = find_sender(message.envelope);
     detection.heard(sender);
+    if (token != 0) {
+        detection.reached_by(sender);
+    }
     dispatch(message, token, sender);
     pass_events();
     enlighten(message, token, core.table.find(message.envelope.name));

@@ -4,6 +4,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "gossip/anti_entropy.hpp"
@@ -59,6 +60,8 @@ class EngineImpl {
         }
     }
 
+    // Announces them, if they change the profile. Requires that it stays valid.
+    void announce(const Attributes& attributes);
     void receive(ReplyToken token, Bytes bytes);
     void handle(const Message& message, ReplyToken token);
     void dispatch(const Message& message, ReplyToken token, Row sender);
@@ -111,6 +114,8 @@ class EngineImpl {
     std::vector<DigestHeard> digests;
     RecentlySent told;
     Clocks clocks;
+    // A new profile would end the wait to be reached, so it follows the return.
+    std::optional<Attributes> deferred_attributes;
     std::size_t known_changes = 0;  // in Output::changes, from earlier inputs
     Instant flush_at = kNever;
     // When the last floods began, the latest first.

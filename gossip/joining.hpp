@@ -44,6 +44,9 @@ class Joining {
     // A living member spoke to us: we are part of a cluster.
     void heard_from_member() { joined_ = joined_ || core_.table.live() > 1; }
 
+    // A request has arrived. The first one ends the wait for a callback.
+    void on_request();
+
     void on_contact();
     void on_join_retry();
     void on_leave_retry();
@@ -77,10 +80,18 @@ class Joining {
         Instant until;
     };
 
+    // A newcomer that this member has connected to.
+    struct Callback {
+        std::uint64_t instance = 0;
+        Instant at;
+    };
+
     void send_join(const Endpoint& seed);
     void refuse(RefuseCode code, std::uint64_t number, std::string_view reason, ReplyToken token);
     // Whether the newcomer may carry its name; answers it if not.
     bool admit(const Update& newcomer, ReplyToken token);
+    // True if the newcomer must show first that this member can connect to it.
+    bool calls_back(const Update& newcomer, ReplyToken token);
     void check_holder(Row holder, const Update& newcomer);
     void send_check(NameCheck& check);
     void holder_answered(std::size_t index, const Envelope& sender);
@@ -98,6 +109,8 @@ class Joining {
     Services& services_;
     std::vector<Endpoint> seeds_;
     std::vector<NameCheck> checks_;
+    std::vector<Callback> callbacks_;
+    Instant awaits_callback_since_ = kNever;
     std::vector<Row> leave_asked_;
     std::vector<std::uint64_t> leave_acked_;  // keys of the names
     Duration join_delay_{};

@@ -77,6 +77,7 @@ enum class NoticeKind : std::uint8_t {
     HeldBack,          // we were declared dead, and try to return in `number` ms
     LinkBroken,        // the member `text` answers others, but not us
     LinkMended,        // the member `text` answers us again
+    LinkUnwatched,     // the broken link to the member `text` is no longer probed
 };
 
 // News that is not about a member's state, mostly for the operator. Rare.

@@ -72,6 +72,12 @@ void Removal::wait_until(Instant next) {
     core_.timers.set(next, TimerKind::HoldEnd);
 }
 
+void Removal::on_request() {
+    if (std::exchange(waits_to_be_reached_, false) && !is_asking_) {
+        wait_until(core_.now);
+    }
+}
+
 bool Removal::on_timer() {
     if (held_until_ == kNever || core_.now < held_until_ || core_.is_leaving) {
         return false;
@@ -159,6 +165,12 @@ bool Removal::judge_answers() {
         return false;
     }
     steady_tries_ = 0;
+    if (core_.request_count == requests_at_return_) {
+        // It keeps asking, because the others may all end, or forget it.
+        waits_to_be_reached_ = true;
+        wait_until(core_.now + core_.timing.period * (kPausePeriods << kPausesDoubled));
+        return false;
+    }
     if (std::exchange(is_removed_, true)) {
         return true;
     }
@@ -195,6 +207,8 @@ Claim Removal::death() const {
 void Removal::ended() {
     if (held_until_ != kNever) {
         held_until_ = kNever;
+        waits_to_be_reached_ = false;
+        requests_at_return_ = core_.request_count;
         if (is_removed_) {
             flapping_.returned(core_.now);
         }

@@ -3,7 +3,8 @@
 // Anybody can be wrong about that: a member that was cut off, or one that tells old news. So this
 // member asks others whether they hold it dead too, and returns at once if some of them don't.
 // Otherwise it was removed, and that counts. If it is removed repeatedly, it stays away for longer,
-// so that keys move less often.
+// so that keys move less often. If no member has connected to it since its last return, the next
+// return would end the same way. So it stays out until a request arrives.
 //
 // This class only decides when to return. To return, the caller refutes death() and then calls
 // ended().
@@ -30,6 +31,11 @@ class Removal {
     // This member has answered a ping. `holds_us_dead` is what it says about us. Returns true if we
     // may return now.
     [[nodiscard]] bool on_answer(Row from, const OpenPing& ping, bool holds_us_dead);
+
+    // A request of another member has arrived.
+    void on_request();
+
+    [[nodiscard]] bool waits_to_be_reached() const { return waits_to_be_reached_; }
 
     // The time of the next try may have come. Returns true if this member may return at once.
     [[nodiscard]] bool on_timer();
@@ -62,6 +68,8 @@ class Removal {
     Instant held_until_ = kNever;         // time of the next step to return; kNever if not away
     std::uint32_t held_incarnation_ = 0;  // the incarnation that was declared dead
     bool is_removed_ = false;             // enough others hold this member dead
+    bool waits_to_be_reached_ = false;
+    std::uint64_t requests_at_return_ = 0;  // Core::request_count at the last return
     // The present try to return. While it waits for answers, held_until_ is the end of that.
     bool is_asking_ = false;
     Instant asked_at_ = kNever;

@@ -52,16 +52,18 @@ class Memberd:
     name = "memberd"
     says = re.compile(rb"member (\S+): (alive|dead|left)")
     alive = b"alive"
+    says_broken = re.compile(rb"(\S+) answers other members, but not ")
 
-    def __init__(self, binary, profile="lan"):
+    def __init__(self, binary, profile="lan", keys=None):
         self.profile = profile
+        self.security = ["--keys", keys] if keys else ["--insecure"]
         self.binary = str(pathlib.Path(binary).resolve())
         if not os.access(self.binary, os.X_OK):
             raise Failed(f"{self.binary} is missing: build it with cmake --preset release && cmake --build --preset release")
         self.version = "memberd " + run(self.binary, "--version").split()[-1]
 
     def command(self, agent, seed):
-        return [self.binary, "--name", agent.name, "--bind", f"{agent.address}:{MEMBERD_PORT}", "--cluster", "live", "--insecure",
+        return [self.binary, "--name", agent.name, "--bind", f"{agent.address}:{MEMBERD_PORT}", "--cluster", "live", *self.security,
                 "--profile", self.profile, "--runtime-dir", f"/run/{agent.name}", "--join", f"{seed.address}:{MEMBERD_PORT}"]
 
 
@@ -69,6 +71,7 @@ class Serf:
     name = "serf"
     says = re.compile(rb"EventMember(?=\w+: (\S+))(Join|Failed|Leave)")
     alive = b"Join"
+    says_broken = re.compile(rb"(?!)")  # serf doesn't report a broken link.
 
     def __init__(self, profile="lan"):
         self.profile = profile
@@ -149,6 +152,7 @@ class Agent:
         self.name, self.address = name, address
         self.process, self.rest, self.last_line = None, b"", b""
         self.alive, self.deaths = {name}, []  # deaths: (time, name) of each member that it declared dead
+        self.unreached = set()  # the members whose link it has reported as broken
 
     def signal(self, number):
         self.process.send_signal(number)
@@ -158,6 +162,7 @@ class Agent:
         data = os.read(self.process.stdout.fileno(), 1 << 16)
         *lines, self.rest = (self.rest + data).split(b"\n")
         self.last_line = lines[-1] if lines else self.last_line
+        self.unreached |= {found[1].decode() for found in map(program.says_broken.search, lines) if found}
         for found in filter(None, map(program.says.search, lines)):
             name = found[1].decode()
             if found[2] == program.alive:

@@ -16,8 +16,8 @@ constexpr Duration kStep = 1s;
 
 std::vector<Scenario> all_scenarios() {
     std::vector<Scenario> all;
-    for (const auto some :
-         {key_scenarios(), member_scenarios(), network_scenarios(), rapid_scenarios()}) {
+    for (const auto some : {key_scenarios(), link_scenarios(), member_scenarios(),
+                            network_scenarios(), rapid_scenarios()}) {
         all.insert(all.end(), some.begin(), some.end());
     }
     std::sort(all.begin(), all.end(),

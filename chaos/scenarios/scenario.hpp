@@ -47,6 +47,7 @@ const Scenario* find_scenario(std::string_view name);
 
 // The scenarios of each file in this folder.
 std::span<const Scenario> key_scenarios();
+std::span<const Scenario> link_scenarios();
 std::span<const Scenario> member_scenarios();
 std::span<const Scenario> network_scenarios();
 std::span<const Scenario> rapid_scenarios();

@@ -189,7 +189,7 @@ void Hostile::refuse() {
                                   ~std::uint64_t{0}};
     Refuse refusal;
     refusal.version = 1 + random_.below(2);
-    refusal.code = static_cast<RefuseCode>(1 + random_.below(6));  // the last code doesn't exist
+    refusal.code = static_cast<RefuseCode>(1 + random_.below(6));  // all but the last code
     refusal.number = kNumbers[random_.below(kNumbers.size())];
     refusal.cluster = world_.options().engine.cluster;
     refusal.reason = "go away";

@@ -96,6 +96,8 @@ void SimulatedAgent::take_output() {
 void SimulatedAgent::advance() {
     if (has_view_) {
         member.advance();
+    } else {
+        member.links.advance();
     }
     if (core.now >= next_tick_) {
         next_tick_ = core.now + kTickInterval;

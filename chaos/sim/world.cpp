@@ -173,6 +173,10 @@ void World::with_agent(ProcessId id, const std::function<void(SimulatedAgent&)>&
     finish(id);
 }
 
+void World::use_service(ProcessId id, std::string_view service) {
+    running(id).agent->core.service_uses->note(service);
+}
+
 void World::join(ProcessId id, std::span<const Endpoint> seeds) {
     awake(running(id)).join(seeds);
     finish(id);

@@ -227,6 +227,8 @@ class World {
     // Whether it has returned after several removals, and will tell all members that it owns keys
     // again.
     [[nodiscard]] bool is_keyless(ProcessId process) const;
+    // A program on its machine uses this service. Requires `has_views`.
+    void use_service(ProcessId process, std::string_view service);
 
     // --- What must hold ---
 

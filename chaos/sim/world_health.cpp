@@ -169,7 +169,8 @@ bool World::stays_away(ProcessId process) const {
 
 bool World::is_keyless(ProcessId process) const {
     const auto& agent = processes_[process].agent;
-    return agent && agent->core.keyless_until != Instant::min();
+    return agent && (agent->core.keyless_until != Instant::min() ||
+                     agent->core.reach == Reach::PoorAndKeyless);
 }
 
 }  // namespace memberd::sim

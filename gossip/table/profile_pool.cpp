@@ -6,9 +6,22 @@
 #include <xxhash.h>
 
 #include "gossip/members/ring_digest.hpp"
+#include "gossip/wire/link_tags.hpp"
+#include "gossip/wire/messages.hpp"
 
 namespace memberd {
 namespace {
+
+bool has_tag(const ProfileView& profile, std::string_view key) {
+    wire::Reader tags(profile.tags);
+    for (std::uint32_t i = 0; i < profile.tag_count; ++i) {
+        if (tags.text(kTagKeyBytesMax) == key) {
+            return true;
+        }
+        tags.text(kTagValueBytesMax);
+    }
+    return false;
+}
 
 constexpr std::size_t kTableRowsMin = 16;
 
@@ -100,6 +113,9 @@ ProfileId ProfilePool::insert(Bytes encoded, std::uint64_t hash, const ProfileVi
     entry.endpoint = profile.endpoint;
     entry.restarting = profile.restarting;
     entry.is_program = profile.is_program;
+    entry.has_weight = profile.weight_milli > 0;
+    entry.reports_broken_links = has_tag(profile, kBrokenLinkCountTag);
+    entry.is_poorly_reached = profile.trouble == kTroublePoorlyReached;
     entry.references = 1;
     entry.encoded.assign(encoded.begin(), encoded.end());
     const auto* name = reinterpret_cast<const std::uint8_t*>(profile.name.data());

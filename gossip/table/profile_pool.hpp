@@ -31,6 +31,9 @@ class ProfilePool {
         Endpoint endpoint;
         bool restarting = false;
         bool is_program = false;
+        bool has_weight = false;
+        bool reports_broken_links = false;  // see wire/link_tags.hpp, also for the next
+        bool is_poorly_reached = false;
         std::uint32_t references = 0;
         std::vector<std::uint8_t> encoded;
         std::uint16_t name_offset = 0;  // where the name begins in `encoded`

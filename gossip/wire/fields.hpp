@@ -64,6 +64,7 @@ void visit_fields(Is<Join> auto& join, auto& field) {
     field.text(join.cluster, kClusterBytesMax);
     field.list(join.items, kSyncItemCountMax);
     field.edition(join.edition);
+    field.later(join.wants_callback);
 }
 
 void visit_fields(Is<Welcome> auto& welcome, auto& field) {

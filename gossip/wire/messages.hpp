@@ -192,6 +192,8 @@ struct Join {
     std::string_view cluster;
     EncodedList<SyncItem> items;
     std::uint32_t edition = kEdition;  // 0: the sender is from 0.1.0 or before
+    // 1: no member has reached the sender yet, so the receiver should connect to it first.
+    std::uint64_t wants_callback = 0;
 };
 
 struct Welcome {
@@ -208,6 +210,7 @@ enum class RefuseCode : std::uint8_t {
     GenerationTooLow = 4,  // `number` is the generation to exceed
     NameBeingChecked = 5,  // try again soon
     TooOld = 6,            // from before 0.1.0
+    Unreached = 7,         // join again when the sender's callback has arrived
 };
 
 // Refuses a join or another message. The layout is the same in every version of the protocol. Later

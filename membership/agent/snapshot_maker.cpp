@@ -182,6 +182,7 @@ void SnapshotMaker::show(Document info) {
     snapshot->info = std::move(info);
     snapshot->observations = observations_of(core_.engine, core_.now);
     snapshot->events = events_;
+    snapshot->service_uses = core_.service_uses;
     if (servers_->show(std::move(snapshot))) {
         shown_at_ = core_.now;
     }

@@ -23,6 +23,9 @@ constexpr auto kTurnUntilCurrent = 20ms;
 constexpr auto kTurn = 500ms;
 constexpr auto kWork = 100ms;
 constexpr auto kTellPause = 1s;
+// The agent probes its links to the services that programs use. After a restart, it must be told
+// again.
+constexpr auto kTellUsePause = 30s;
 // An agent says something each second. Who has been frozen must hear it first.
 constexpr auto kSilenceTrusted = 2s;
 // Who was frozen needs so long to hear that others have taken its keys.
@@ -358,7 +361,8 @@ void ClusterCore::tell_answers() {
     for (const auto& [name, service] : services) {
         const Document answers =
             service->table.read([](const ServiceTable& table) { return table.take_answers(); });
-        if (!answers.empty()) {
+        if (!answers.empty() || now >= service->tell_use_at) {
+            service->tell_use_at = now + kTellUsePause;
             source->take_answers(name, answers);
         }
     }

@@ -47,6 +47,7 @@ struct FollowedService {
     Published<ServiceTable> table;  // replaced only under ClusterCore::mutex
     const std::string name;
     std::atomic<std::uint64_t> turns = picker_random();
+    std::chrono::steady_clock::time_point tell_use_at;  // under ClusterCore::mutex
 };
 
 // Handles may outlive the Cluster; the answers then stay as they are.

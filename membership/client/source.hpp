@@ -42,7 +42,7 @@ class Source {
     // Why this process gets no answers and can offer nothing. Empty if that isn't known.
     [[nodiscard]] virtual std::string refusal() const = 0;
 
-    // How requests to the instances of a service went.
+    // How requests to the instances of a service went. Empty: this process only uses the service.
     virtual void take_answers(const std::string& /*service*/, const Document& /*answers*/) {}
 
     // A connection that takes offers as services.sock does (LOCAL_API.md section 6), or -1.

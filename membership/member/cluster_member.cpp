@@ -17,6 +17,8 @@ ClusterMember::ClusterMember(AgentCore& agent_core,
       bootstrap(core, address),
       self_check(core, bootstrap, profile),
       view(core, self_check, std::move(inbox)),
+      used_peers(core),
+      links(core, profile),
       cordons(core, profile, view),
       peers(core),
       departure(core, systemd),
@@ -76,6 +78,7 @@ void ClusterMember::on_notice(const Notice& notice) {
             break;
         case NoticeKind::LinkBroken:
         case NoticeKind::LinkMended:
+        case NoticeKind::LinkUnwatched:
             view.on_notice(notice);
             break;
         case NoticeKind::GenerationRaised:
@@ -92,6 +95,7 @@ void ClusterMember::advance() {
     }
     bootstrap.advance();
     cordons.advance();
+    links.advance();
 }
 
 void ClusterMember::tick(std::uint64_t requests_received) {
@@ -99,6 +103,7 @@ void ClusterMember::tick(std::uint64_t requests_received) {
     profile.advance(requests_received);
     self_check.tick();
     view.tick();
+    used_peers.tick();
     cordons.tick();
     if (shares.advance()) {
         profile.renew();
@@ -119,7 +124,8 @@ void ClusterMember::settle() {
 
 Instant ClusterMember::next_deadline() const {
     return std::min({core.engine.next_deadline(), bootstrap.next_deadline(), view.next_deadline(),
-                     peers.next_deadline(), departure.next_deadline(), cordons.next_deadline()});
+                     peers.next_deadline(), departure.next_deadline(), cordons.next_deadline(),
+                     links.next_deadline()});
 }
 
 }  // namespace memberd

@@ -21,7 +21,9 @@
 #include "membership/member/core/core.hpp"
 #include "membership/member/core/own_profile.hpp"
 #include "membership/member/departure.hpp"
+#include "membership/member/diagnosis/link_announcer.hpp"
 #include "membership/member/diagnosis/self_check.hpp"
+#include "membership/member/diagnosis/used_peers.hpp"
 #include "membership/member/view_updater.hpp"
 #include "membership/member/weights/weight_balancer.hpp"
 #include "membership/os/inbox.hpp"
@@ -64,6 +66,8 @@ struct ClusterMember {
     Bootstrap bootstrap;
     SelfCheck self_check;
     ViewUpdater view;
+    UsedPeers used_peers;
+    LinkAnnouncer links;
     Cordons cordons;
     KnownPeers peers;
     Departure departure;

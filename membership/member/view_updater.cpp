@@ -148,6 +148,9 @@ void ViewUpdater::on_notice(const Notice& notice) {
         core_.log->warn("{} answers other members, but not {}", notice.text,
                         core_.config.wording.self);
         links_.note(notice.text, LinkCondition::Broken);
+    } else if (notice.kind == NoticeKind::LinkUnwatched) {
+        links_.forget(notice.text);
+        core_.recorder.forget_link(notice.text, core_.wall, core_.events);
     } else {
         core_.log->info("{} answers {} again", notice.text, core_.config.wording.self);
         links_.note(notice.text, LinkCondition::Mended);
@@ -156,13 +159,6 @@ void ViewUpdater::on_notice(const Notice& notice) {
 }
 
 void ViewUpdater::announce_links() {
-    links_.forget_if([this](const std::string& name) {
-        const bool is_over = !core_.engine.observation(core_.now, name);
-        if (is_over) {
-            core_.recorder.forget_link(name, core_.wall, core_.events);
-        }
-        return is_over;
-    });
     for (const LinkReport& report : links_.due(core_.now)) {
         core_.recorder.record_link(report.name, report.condition, core_.wall, core_.events);
     }

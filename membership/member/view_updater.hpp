@@ -35,7 +35,7 @@ class ViewUpdater {
     // Other orders count for this member now. Its instances come first, because programs that
     // follow only services hear of nothing else.
     void show_again(const std::string& name);
-    // The notices LinkBroken and LinkMended.
+    // The notices LinkBroken, LinkMended and LinkUnwatched.
     void on_notice(const Notice& notice);
 
     // Call this once a second.

@@ -19,12 +19,16 @@ struct Quick {
 
 std::vector<Quick> quick_runs() {
     return {
+        {"broken-switch", 20, {"rack=2", "duration_s=50"}},
         {"bursts", 16, {"duration_s=60"}},
         {"churn", 8, {"duration_s=900"}},
         {"crash", 16, {}},
         {"crash", 16, {"power=1", "share=0.33"}},
         {"delay", 12, {"duration_s=30", "transport=datagram"}},
         {"handover", 12, {"copies=2"}},
+        {"link-matrix", 7, {"duration_s=50"}},
+        {"link-matrix", 7, {"duration_s=50", "one_way=1"}},
+        {"link-matrix", 7, {"duration_s=50", "one_way=2"}},
         {"loss-phase", 16, {"on_s=60"}},
         {"loss-phase", 16, {"on_s=60", "transport=datagram"}},
         {"orders", 12, {}},

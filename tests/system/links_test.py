@@ -1,9 +1,10 @@
 #!/usr/bin/python3
 """Links that fail between healthy machines: what programs and people on each machine see, and where requests go.
 
-    links_test.py MEMBERD MEMBERCTL
+    links_test.py MEMBERD MEMBERCTL [partial]
 
-Four machines in network namespaces of this test, each with a service `web`. Needs root, iproute2 and nftables; exits with 77 without them.
+Four machines (twelve with `partial`) in network namespaces of this test, each with a service `web`.
+Needs root, iproute2 and nftables; exits with 77 without them.
 """
 import json
 import os
@@ -25,8 +26,8 @@ KEYS = [f"key-{i}" for i in range(300)]
 
 
 class Lab:
-    def __init__(self, root, programs):
-        self.root, (self.memberd, self.memberctl) = root, programs
+    def __init__(self, root, programs, names):
+        self.root, (self.memberd, self.memberctl), self.names = root, programs, names
         self.machines, self.agents, self.clusters = {}, {}, {}
 
     def on(self, name, *command):
@@ -37,7 +38,7 @@ class Lab:
     def start(self):
         here = os.readlink("/proc/self/ns/net")
         subprocess.run("ip link set lo up; ip link add br0 type bridge; ip link set br0 up", shell=True, check=True)
-        for number, name in enumerate(NAMES, 1):
+        for number, name in enumerate(self.names, 1):
             machine = self.machines[name] = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "sleep", "600"])
             wait_until(lambda: os.readlink(f"/proc/{machine.pid}/ns/net") != here, f"{name} has a network")
             subprocess.run(["ip", "link", "add", name, "type", "veth", "peer", "name", "eth0", "netns", str(machine.pid)], check=True)
@@ -50,11 +51,11 @@ class Lab:
                 stdout=subprocess.DEVNULL,
                 stderr=open(f"{self.root}/{name}.log", "w"),
             )
-        for name in NAMES:
+        for name in self.names:
             wait_until(lambda: os.path.exists(f"{self.root}/{name}/control.sock"), f"the agent of {name} starts")
             self.clusters[name] = memberd.connect(f"{self.root}/{name}")
             self.clusters[name].serve("web", 8000)
-        wait_until(lambda: all(len(self.web(name).instances()) == 4 for name in NAMES), "all know all instances")
+        wait_until(lambda: all(len(self.web(name).instances()) == len(self.names) for name in self.names), "all know all instances")
 
     def stop(self):
         for cluster in self.clusters.values():
@@ -62,6 +63,11 @@ class Lab:
         for process in [*self.agents.values(), *self.machines.values()]:
             process.kill()
             process.wait()
+
+    def cut(self, name, others):
+        addresses = ", ".join(f"10.88.0.{self.names.index(other) + 1}" for other in others)
+        chain = "add table inet x; add chain inet x i { type filter hook input priority 0; }"
+        self.on(name, "nft", f"{chain}; add rule inet x i ip saddr {{ {addresses} }} drop")
 
     def web(self, name):
         return self.clusters[name].service("web")
@@ -86,7 +92,7 @@ class Lab:
 
 def one_direction(lab):
     """Nothing from ash reaches elm. All other links work."""
-    lab.on("elm", "nft", "add table inet x; add chain inet x i { type filter hook input priority 0; }; add rule inet x i ip saddr 10.88.0.1 drop")
+    lab.cut("elm", ["ash"])
     wait_until(lambda: "ash" not in lab.picked("elm"), "programs on elm avoid ash")
     expect(lab.picked("birch") == set(NAMES), "others still use ash")
     expect(lab.owners("elm") == lab.owners("birch") and "ash" in lab.owners("elm"), "all agree on every owner")
@@ -94,6 +100,7 @@ def one_direction(lab):
     expect(lab.document("elm", "info")["broken_links"] == ["ash"], "info names the broken link")
     faults = lab.document("elm")["faults"]
     expect(any(fault["next"] == "memberctl ping ash" for fault in faults), f"the status has it as a fault: {faults}")
+    wait_until(lambda: any("elm can't reach ash" in fault["text"] for fault in lab.document("birch")["faults"]), "the others' status names it")
     expect("It answers other members, but not elm" in lab.ask("elm", "why", "ash"), "why explains it")
     table = lab.ask("elm", "services")
     expect("UNREACHED" in table and "web      3 " in table, f"services counts what elm reaches:\n{table}")
@@ -128,19 +135,33 @@ def link_fails_again(lab):
     expect(len(digests) == 1, f"and on the ring of the members: {digests}")
 
 
+def few_reach_a_member(lab):
+    """The first of twelve members is cut off from seven. It observes only some of them, and only some of them observe it."""
+    first, near, far = lab.names[0], lab.names[:5], lab.names[5:]
+    expect(all(first in lab.owners(name) for name in lab.names), "it owns keys at first")
+    lab.cut(first, far)
+    wait_until(lambda: lab.picked(first) == set(near), "its programs avoid all seven, though they are more than half")
+    wait_until(lambda: all(first not in lab.picked(name) for name in far), "programs on all seven avoid it")
+    wait_until(lambda: lab.clusters[first].problem.kind == "unreached", "its programs are told", 60)
+    wait_until(lambda: all(first not in lab.owners(name) for name in lab.names), "it gives up its keys", 60)
+    expect(set(lab.owners(far[0])) == set(lab.names[1:]), "all others keep theirs")
+    expect(first in lab.picked(near[1]), "it still gets requests from those that reach it")
+
+
 def main():
     if os.geteuid() != 0 or not (shutil.which("nft") and shutil.which("ip")):
         sys.exit(77)
     here = os.readlink("/proc/self/ns/net")
-    if len(sys.argv) == 3:
+    if not sys.argv[-1].startswith("net:"):
         sys.exit(subprocess.run(["unshare", "--net", sys.executable, __file__, *sys.argv[1:], here]).returncode)
-    expect(here != sys.argv[3], "the test has a network of its own")
+    expect(here != sys.argv[-1], "the test has a network of its own")
     with tempfile.TemporaryDirectory(prefix="memberd-links-") as root:
-        lab = Lab(root, sys.argv[1:3])
+        is_partial = sys.argv[3] == "partial"
+        lab = Lab(root, sys.argv[1:3], [f"m{i}" for i in range(12)] if is_partial else NAMES)
         try:
             lab.start()
-            one_direction(lab)
-            link_fails_again(lab)
+            for check in (few_reach_a_member,) if is_partial else (one_direction, link_fails_again):
+                check(lab)
         finally:
             lab.stop()
 

@@ -141,7 +141,7 @@ def check_small_packets(lab):
 
 
 def check_firewall(lab):
-    """A machine has a firewall that lets nobody in. It finds the others, and they remove it, again and again."""
+    """A machine has a firewall that lets nobody in. It finds a seed, but stays out until that has reached it."""
     lab.machine("elm", "10.88.0.2")
     lab.machine("oak", "10.88.0.3")
     subprocess.run([*lab.on("oak"), "nft", "-f", "-"], text=True, check=True, input="""
@@ -151,11 +151,11 @@ def check_firewall(lab):
     lab.agent("ash", "10.88.0.1")
     lab.agent("elm", "10.88.0.2", "--join", "10.88.0.1:7747")
     lab.agent("oak", "10.88.0.3", "--join", "10.88.0.1:7747")
-    wait_until(lambda: json.loads(lab.ctl("oak", "info", "--format", "json"))["joined"], "it joins")
-    wait_until(lambda: "no other member reaches this agent at 10.88.0.3:7747" in " ".join(lab.ctl("oak", "members").split()),
-               "it says why it is removed", limit_s=120)
-    info = json.loads(lab.ctl("oak", "info", "--format", "json"))
-    expect(info["transport"]["requests_received"] == 0, "memberctl setup sees that nobody reaches it")
+    wait_until(lambda: "ash can't connect to 10.88.0.3:7747" in " ".join(lab.ctl("oak", "members").split()), "it says why it stays out")
+    expect(not json.loads(lab.ctl("oak", "info", "--format", "json"))["joined"], "it has not joined")
+    expect("oak" not in lab.ctl("ash", "members", "--format", "json"), "the cluster has never listed it")
+    subprocess.run([*lab.on("oak"), "nft", "delete table inet wall"], check=True)
+    wait_until(lambda: lab.ctl("elm", "members", "--format", "json").count('"alive"') == 3, "it joins when the firewall is open")
 
 
 def main(programs):

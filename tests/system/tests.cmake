@@ -49,6 +49,7 @@ memberd_add_system_test(large-inputs 15 system/large_inputs_test.py ${programs})
 # Networks and their faults.
 memberd_add_system_test(network 120 system/network_test.py ${memberd})
 memberd_add_system_test(links 60 system/links_test.py ${memberd} ${memberctl})
+memberd_add_system_test(partial-partition 60 system/links_test.py ${memberd} ${memberctl} partial)
 memberd_add_system_test(switches 60 system/switches_test.py ${memberd})
 memberd_add_system_test(new-machine 60 system/new_machine_test.py ${memberd} ${memberctl})
 memberd_add_system_test(each-death 70 net/each_test.py ${memberd} ${memberctl} --machines 5 --lines 100 --kills 20)

@@ -194,7 +194,7 @@ TEST(Codec, FieldsAddedByALaterVersionAreSkipped) {
         {"sync", {9, 0, 0}},
         {"sync", {9, 0, 1}},
         {"sync", {9, 0, 2}},
-        {"join", {9}},
+        {"join-with-callback", {9}},
         {"welcome", {9}},
         {"leave", {9}},
         {"leave-ack", {9}},

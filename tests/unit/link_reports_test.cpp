@@ -77,7 +77,7 @@ TEST_F(LinkReportsTest, ForgetAMemberThatIsGone) {
     links.note("b", Broken);
     EXPECT_EQ(at(1s), "a-b-");
     links.forget("a");
-    links.forget_if([](const std::string& name) { return name == "b"; });
+    links.forget("b");
     links.note("a", Mended);
     EXPECT_EQ(at(2s), "");
     EXPECT_EQ(links.size(), 0U);

@@ -126,7 +126,7 @@ BODIES = {
     5: ("alive", row(name, instance, unsigned(32), unsigned(32), boolean)),
     6: ("gossip", row()),
     7: ("suspicion", row(listing(accusation, 64))),
-    8: ("join", row(text(0, 64), items, edition)),
+    8: ("join", lambda value: row(text(0, 64), items, edition, *[unsigned(64)] * (len(value) > 3))(value)),
     9: ("welcome", row(items, edition)),
     11: ("sync", row(items)),
     12: ("leave", row(unsigned(32))),

@@ -4,6 +4,7 @@
 #include <map>
 #include <string>
 
+#include "gossip/wire/messages.hpp"
 #include "membership/member/core/arguments.hpp"
 #include "membership/member/services/instance_status.hpp"
 
@@ -45,6 +46,7 @@ void OutcomeReports::serve(const Requester& requester, const local::Request& req
                              "100000");
         return;
     }
+    core_.service_uses->note(std::string_view(service).substr(0, kServiceBytesMax));
     const View& view = core_.recorder.view();
     std::map<std::string, AnswerCounts> answers;
     bool may_differ = false;
@@ -56,7 +58,7 @@ void OutcomeReports::serve(const Requester& requester, const local::Request& req
             may_differ = may_differ || differs_on_purpose(*found.instance);
         }
     }
-    if (!may_differ) {
+    if (!may_differ && !list.empty()) {
         std::vector<OutlierEjection::News> news;
         failing_.count(core_.now, service, answers, news);
         on_news(news);

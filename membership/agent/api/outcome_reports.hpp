@@ -1,5 +1,6 @@
 // The request `answers`: programs tell how their requests to services went. What fails for this
-// machine then rests for all of them, and for DNS and clients of Consul; see eligibility.hpp.
+// machine then rests for all of them, and for DNS and clients of Consul; see eligibility.hpp. The
+// request also says that the service is used here, even without any answers.
 //
 // The member that offers the instance hears a complaint, unless it is this one. It decides what
 // follows (services/outlier_votes.hpp).

@@ -19,6 +19,7 @@
 #include "membership/agent/state/declarations.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/member/core/event_recorder.hpp"
+#include "membership/member/core/service_uses.hpp"
 #include "membership/ring/ring.hpp"
 #include "membership/view.hpp"
 
@@ -85,6 +86,8 @@ struct Snapshot {
     Observations observations;
     // The latest events that led to `view`, oldest first.
     std::vector<EventBatch> events = {};
+    // Servers note here which services their clients ask for.
+    std::shared_ptr<ServiceUses> service_uses = std::make_shared<ServiceUses>();
 };
 
 // The place where the latest snapshot is found. All functions may be called from any thread.

@@ -10,6 +10,7 @@
 
 #include <fmt/format.h>
 
+#include "membership/agent/status/broken_links.hpp"
 #include "membership/agent/status/cluster_status.hpp"
 #include "membership/agent/status/differences.hpp"
 #include "membership/agent/status/fault.hpp"
@@ -327,6 +328,7 @@ Faults all_faults(const StatusSources& sources,
     find_reported_faults(sources, faults);
     find_own_troubles(sources, faults);
     find_missing_instances(services, faults);
+    find_broken_links(sources, faults);
     std::stable_sort(faults.begin(), faults.end(),
                      [](const Fault& a, const Fault& b) { return a.level > b.level; });
     return faults;

@@ -111,7 +111,8 @@ void Bootstrap::take_refusal(const Notice& notice) {
         sentence += fmt::format("; if it should be there too, set {}cluster", wording.flag);
     }
     note_refusal(notice.peer, notice.text);
-    if (is_final(notice)) {
+    // A firewall may be opened while this agent keeps trying.
+    if (notice.code != static_cast<std::uint8_t>(RefuseCode::Unreached) && is_final(notice)) {
         core_.failure = sentence;
         return;
     }

@@ -23,6 +23,7 @@
 #include "membership/member/core/event_recorder.hpp"
 #include "membership/member/core/replies.hpp"
 #include "membership/member/core/saved_state.hpp"
+#include "membership/member/core/service_uses.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd {
@@ -43,6 +44,13 @@ std::size_t connections_max(const Timing& timing);
 
 // What the engine needs to know of the configuration.
 EngineConfig engine_config(const AgentConfig& config);
+
+// What this member announces about how well others reach it; see diagnosis/link_announcer.hpp.
+enum class Reach : std::uint8_t {
+    Good,
+    Poor,            // most members can't connect to it
+    PoorAndKeyless,  // and so it has given up its keys
+};
 
 struct AgentCore {
     struct Beginning {
@@ -100,6 +108,10 @@ struct AgentCore {
     bool gives_up_keys = false;
 
     [[nodiscard]] bool is_keyless() const { return now < keyless_until || gives_up_keys; }
+
+    Reach reach = Reach::Good;
+    // Shared with the threads that answer programs.
+    const std::shared_ptr<ServiceUses> service_uses = std::make_shared<ServiceUses>();
 
     // Where this agent listens, if the machine doesn't have that address any more.
     std::string lost_address;

@@ -9,6 +9,7 @@
 
 #include <fmt/format.h>
 
+#include "gossip/wire/link_tags.hpp"
 #include "membership/member/core/arguments.hpp"
 
 namespace memberd {
@@ -133,8 +134,19 @@ bool OwnProfile::announce_before_facts(const Attributes& attributes) {
     }
     const TagList before = own_tags_;
     std::erase_if(own_tags_, [](const auto& tag) { return tag.first.starts_with(kFactTag); });
+    const TagList links_before = std::exchange(link_tags_, {});
     if (!announce(attributes)) {
         own_tags_ = before;
+        link_tags_ = links_before;
+        return false;
+    }
+    return true;
+}
+
+bool OwnProfile::set_link_tags(TagList tags) {
+    const TagList before = std::exchange(link_tags_, std::move(tags));
+    if (!announce(attributes_)) {
+        link_tags_ = before;
         return false;
     }
     return true;
@@ -171,7 +183,7 @@ void OwnProfile::follow_removal() {
 
 // Tells all members if anything has changed.
 bool OwnProfile::announce(Attributes attributes) {
-    if (core_.is_keyless()) {
+    if (core_.is_keyless() || core_.reach == Reach::PoorAndKeyless) {
         attributes.weight_milli = 0;
         attributes.set_weight_milli = 0;
     }
@@ -179,11 +191,14 @@ bool OwnProfile::announce(Attributes attributes) {
     for (const auto& [key, value] : own_tags_) {
         tags.insert_or_assign(key, value);
     }
+    std::erase_if(tags, [](const auto& tag) { return tag.first.starts_with(kBrokenLinkTag); });
+    tags.insert(link_tags_.begin(), link_tags_.end());
     attributes.tags = TagList(tags.begin(), tags.end());
-    attributes.trouble = !problem().empty()      ? kCauseUnreached
-                         : loss_.is_high()       ? kCauseLosesPackets
-                         : !key_trouble_.empty() ? key_trouble_
-                                                 : clock_trouble();
+    attributes.trouble = core_.reach != Reach::Good ? kTroublePoorlyReached
+                         : !problem().empty()       ? kCauseUnreached
+                         : loss_.is_high()          ? kCauseLosesPackets
+                         : !key_trouble_.empty()    ? key_trouble_
+                                                    : clock_trouble();
     if (!check_tags(attributes.tags) ||
         !core_.engine.set_attributes(core_.now, attributes, core_.out)) {
         return false;
@@ -355,7 +370,9 @@ void OwnProfile::add_to(Document& info) const {
         const bool is_commanded = overrides.count(key) > 0 ||
                                   (maintenance && key == kMaintenanceTag) ||
                                   has_key(own_tags_, key);
-        if (!has_key(own_tags_, key) || !key.starts_with(kFactTag)) {
+        const bool is_fact =
+            has_key(link_tags_, key) || (has_key(own_tags_, key) && key.starts_with(kFactTag));
+        if (!is_fact) {
             sources[key] = is_commanded ? "command" : "configuration";
         }
     }

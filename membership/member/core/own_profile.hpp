@@ -53,6 +53,8 @@ class OwnProfile {
     bool set_own_tags(std::string_view prefix, TagList tags);
     // Whether set_own_tags() would change nothing.
     [[nodiscard]] bool has_own_tags(std::string_view prefix, const TagList& tags) const;
+    // The same for the tags about broken links, which no other call replaces.
+    bool set_link_tags(TagList tags);
     // The requests tags_set, tags_unset and tags_reset.
     void serve_tags(const Requester& requester, const local::Request& request);
 
@@ -91,6 +93,7 @@ class OwnProfile {
     AgentCore& core_;
     Attributes attributes_;
     TagList own_tags_;
+    TagList link_tags_;
     std::optional<Instant> returns_at_;
     Reachability reachability_;
     PacketLoss loss_;

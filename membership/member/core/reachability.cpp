@@ -48,7 +48,7 @@ std::string Reachability::update(Instant now,
     if (is_heard) {
         problem_.clear();
     }
-    if (now - heard_at_ >= kUnheardMax || is_still_unheard) {
+    if (now - heard_at_ >= kUnheardMax || is_still_unheard || status.waits_to_be_reached) {
         problem_ = fmt::format(
             "no other member reaches {} at {}, although it reaches them: check the "
             "firewall and {}advertise",

@@ -16,6 +16,37 @@ std::string text_of_waiting(const Situation& situation) {
                        situation.obstacle.empty() ? "no seed answers" : situation.obstacle);
 }
 
+std::string text_of_removal(const Situation& situation) {
+    return fmt::format("The other members have removed {} and own its keys, because {}. {}.",
+                       situation.name,
+                       situation.unreached.empty() ? "it didn't answer them" : situation.unreached,
+                       situation.status.waits_to_be_reached
+                           ? "It stays out until a member has reached it"
+                           : fmt::format("It tries to return at {}, or at once if you {}",
+                                         situation.returns_at, situation.wording.restart));
+}
+
+Problem problem_of_reach(const Situation& situation) {
+    const std::string& name = situation.name;
+    if (!situation.unreached.empty()) {
+        return {ProblemKind::Unreached,
+                fmt::format("Others may remove {}: {}.", name, situation.unreached)};
+    }
+    if (situation.status.is_poorly_reached) {
+        return {ProblemKind::Unreached,
+                fmt::format("Most members can't connect to {}{}. Check the network and the "
+                            "firewalls between them.",
+                            name, situation.has_given_up_keys ? ", so it owns no keys" : "")};
+    }
+    if (situation.has_given_up_keys) {
+        return {ProblemKind::Unreached,
+                fmt::format("Most members couldn't connect to {} until a moment ago. It owns keys "
+                            "again soon.",
+                            name)};
+    }
+    return {};
+}
+
 }  // namespace
 
 std::uint64_t count_silent(const std::string& name, const Members& members) {
@@ -43,13 +74,7 @@ Problem find_problem(const Situation& situation, const Members& members) {
                             name, situation.lost_address, situation.wording.readdress)};
     }
     if (!situation.returns_at.empty()) {
-        return {
-            ProblemKind::Removed,
-            fmt::format(
-                "The other members have removed {} and own its keys, because {}. It tries to "
-                "return at {}, or at once if you {}.",
-                name, situation.unreached.empty() ? "it didn't answer them" : situation.unreached,
-                situation.returns_at, situation.wording.restart)};
+        return {ProblemKind::Removed, text_of_removal(situation)};
     }
     const bool is_single = status.alive + status.suspect <= 1;
     const bool is_unanswered =
@@ -86,11 +111,7 @@ Problem find_problem(const Situation& situation, const Members& members) {
                             "partitioned, and go on without {}.",
                             situation.loss->lost, situation.loss->before, name)};
     }
-    if (!situation.unreached.empty()) {
-        return {ProblemKind::Unreached,
-                fmt::format("Others may remove {}: {}.", name, situation.unreached)};
-    }
-    return {};
+    return problem_of_reach(situation);
 }
 
 }  // namespace memberd

@@ -32,13 +32,8 @@ class LinkReports {
     // Notes the present condition of the link to a member.
     void note(const std::string& name, LinkCondition condition);
     // Forgets the link without an announcement. Call this if the member has gone or restarted, or
-    // if this agent no longer observes it.
+    // if this agent no longer probes it.
     void forget(const std::string& name);
-
-    template <typename Condition>
-    void forget_if(Condition is_over) {
-        std::erase_if(links_, [&](const auto& link) { return is_over(link.first); });
-    }
 
     // What has to be announced now, sorted by name. Call it at least once a second.
     std::vector<LinkReport> due(Instant now);

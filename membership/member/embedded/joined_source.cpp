@@ -195,6 +195,7 @@ Status JoinedSource::start(AgentConfig config,
                                   draw_entropy(), std::move(log), now},
         *running.transport, std::move(services), running.inbox);
     EmbeddedMember& member = *running.member;
+    service_uses_ = member.core.service_uses;
     if (member.core.config.keys) {
         running.keys =
             std::make_unique<KeysInUse>(member.core, member.member.profile, member.member.bootstrap,

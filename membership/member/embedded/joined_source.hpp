@@ -23,6 +23,7 @@
 #include "membership/config/config.hpp"
 #include "membership/keyring/key_files.hpp"
 #include "membership/log_level.hpp"
+#include "membership/member/core/service_uses.hpp"
 #include "membership/member/embedded/embedded_log.hpp"
 #include "membership/member/embedded/loop_fd.hpp"
 
@@ -58,6 +59,10 @@ class JoinedSource final : public Source {
     [[nodiscard]] Problem problem() const override;
     [[nodiscard]] std::string refusal() const override;
 
+    void take_answers(const std::string& service, const Document& /*answers*/) override {
+        service_uses_->note(service);
+    }
+
     int connect() override { return std::exchange(program_end_, -1); }
 
     [[nodiscard]] bool is_driven() const override { return loop_ != nullptr; }
@@ -91,8 +96,9 @@ class JoinedSource final : public Source {
     const OnLog on_log_;
     std::unique_ptr<Running> running_;
     std::string name_;
-    int program_end_ = -1;          // of the connection that takes offers
-    std::unique_ptr<LoopFd> loop_;  // null: there is a thread
+    std::shared_ptr<ServiceUses> service_uses_;  // shared with the member's thread
+    int program_end_ = -1;                       // of the connection that takes offers
+    std::unique_ptr<LoopFd> loop_;               // null: there is a thread
     Bell bell_;
     View view_;
     bool is_first_ = true;

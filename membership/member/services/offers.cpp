@@ -1,10 +1,12 @@
 #include "membership/member/services/offers.hpp"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include <fmt/format.h>
 
+#include "gossip/wire/link_tags.hpp"
 #include "gossip/wire/messages.hpp"
 
 namespace memberd {
@@ -15,6 +17,31 @@ constexpr Duration kDecideEvery = std::chrono::seconds(1);
 constexpr std::size_t kAccusersFew = 2;
 constexpr std::size_t kAccusersMany = 3;
 constexpr std::uint32_t kFewMembersMax = 16;
+
+// The instances of a poorly reached member give up their keys too. But the rule of LinkAnnouncer
+// holds for each service: they must be fewer than the instances that keep a weight.
+WeightCorrections unreached_weights(const AgentCore& core) {
+    if (core.reach != Reach::PoorAndKeyless) {
+        return {};
+    }
+    std::map<std::string, int> leads;  // of the instances that keep a weight, by service
+    for (const auto& [name, member] : core.recorder.view().members()) {
+        for (const ServiceInstance& instance : member.services) {
+            if (instance.state != ServiceState::Ended) {
+                leads[instance.service] += member.cause == kTroublePoorlyReached ? -1
+                                           : instance.weight_milli > 0           ? 1
+                                                                                 : 0;
+            }
+        }
+    }
+    WeightCorrections weights;
+    for (const ServiceInstance& instance : core.engine.services(core.config.name)) {
+        if (leads[instance.service] > 0) {
+            weights[instance_name(core.config.name, instance)] = {instance.request_weight(), 0};
+        }
+    }
+    return weights;
+}
 
 }  // namespace
 
@@ -32,6 +59,7 @@ void Offers::advance() {
     programs.advance(core_.now, changes);
     if (core_.now >= decide_at_) {
         decide_at_ = core_.now + kDecideEvery;
+        unreached_ = unreached_weights(core_);
         follow_complaints(changes);
         programs.move_keys(
             [this](const ServiceInstance& instance) {
@@ -93,9 +121,13 @@ void Offers::follow_complaints(ServiceChanges& changes) {
 
 void Offers::follow_machine(ServiceChanges& changes) {
     const std::optional<Maintenance>& maintenance = core_.saved.overrides.maintenance;
-    programs.set_machine(core_.address(),
-                         maintenance ? std::optional(text_of(*maintenance)) : std::nullopt,
-                         core_.is_keyless(), core_.saved.corrections, changes);
+    WeightCorrections merged = unreached_;
+    if (!merged.empty()) {
+        merged.insert(core_.saved.corrections.begin(), core_.saved.corrections.end());
+    }
+    programs.set_machine(
+        core_.address(), maintenance ? std::optional(text_of(*maintenance)) : std::nullopt,
+        core_.is_keyless(), merged.empty() ? core_.saved.corrections : merged, changes);
 }
 
 void Offers::log(const ServiceInstance& instance) const {

@@ -50,6 +50,7 @@ class Offers {
     AgentCore& core_;
     Instant decide_at_;  // which instances are sick, or lose their keys
     OutlierVotes votes_;
+    WeightCorrections unreached_;  // the weight 0, for instances that most members can't reach
 };
 
 }  // namespace memberd

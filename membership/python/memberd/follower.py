@@ -32,6 +32,7 @@ TURN_S = 0.5
 NEWS_PATIENCE_S = 1
 ERROR_PAUSE_S = 1
 TELL_PAUSE_S = 1
+TELL_USE_PAUSE_S = 30  # The agent probes its links to the services that programs use. After a restart, it must be told again.
 UNAWAITED_ID = 0  # of a request whose reply doesn't matter. Those for snapshots begin with 1.
 HAND_OVER_MAX_S = 5
 SILENCE_TRUSTED_S = 2  # An agent says something each second. Who has been frozen must hear it first.
@@ -103,6 +104,7 @@ class Follower:
         self._asked: socket.socket | None = None  # the connection on which the snapshot was requested
         self._kept: dict[int, tuple[int, Any]] = {}  # events that arrived before their turn, by number
         self._tell_at = 0.0
+        self._tell_use_at: dict[str, float] = {}  # by service
         self.machine = MachineRequests(runtime_dir)
         self._thread: threading.Thread | None = None
         self._deferred_close: threading.Thread | None = None  # completes a close() that was called inside a hold or a callback
@@ -294,7 +296,9 @@ class Follower:
         if not self.is_current():
             return
         for name, service in self._services.items():
-            if answers := service.take_answers():
+            answers, now = service.take_answers(), time.monotonic()
+            if answers or now >= self._tell_use_at.get(name, 0):
+                self._tell_use_at[name] = now + TELL_USE_PAUSE_S
                 self.control.send_message(msgpack.packb([1, UNAWAITED_ID, "answers", {"service": name, "answers": answers}]))
 
     def _wait(self) -> None:

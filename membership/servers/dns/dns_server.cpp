@@ -265,7 +265,7 @@ DnsBytes DnsServer::answer(std::span<const std::uint8_t> query,
     }
     if (view_ != snapshot->view) {
         view_ = snapshot->view;
-        zone_ = std::make_unique<const DnsZone>(cluster_, *view_);
+        zone_ = std::make_unique<const DnsZone>(cluster_, *view_, snapshot->service_uses.get());
     }
     const auto parsed = parse_dns_query(query);
     std::size_t bytes_max = kTcpBytesMax;

@@ -187,8 +187,9 @@ void answer_addresses(const DnsQuery& query,
 
 }  // namespace
 
-DnsZone::DnsZone(std::string_view cluster, const View& view)
-    : serial_(static_cast<std::uint32_t>(view.seq())) {
+DnsZone::DnsZone(std::string_view cluster, const View& view, ServiceUses* uses)
+    : uses_(uses),
+      serial_(static_cast<std::uint32_t>(view.seq())) {
     if (const auto zone = dns_name(cluster)) {
         DnsName internal = *zone;
         internal.insert(internal.end(), kPrivate.begin(), kPrivate.end());
@@ -227,7 +228,7 @@ void DnsZone::add_member(const MemberInfo& member) {
             continue;
         }
         const std::string key = joined(*service);
-        services_[key];  // The name exists, even if no instance is ready.
+        services_[key].name = instance.service;  // The name exists, even if no instance is ready.
         if (instance.state == ServiceState::Ready) {
             DnsInstance added;
             added.address = *address;
@@ -247,7 +248,9 @@ void DnsZone::add_member(const MemberInfo& member) {
             for (const std::string& tag : consul::tags_for_clients(instance)) {
                 const auto label = dns_name(tag);
                 if (label && label->size() == 1 && tag.find('=') == std::string::npos) {
-                    services_[key + '/' + label->front()].all.push_back(added);
+                    DnsService& tagged = services_[key + '/' + label->front()];
+                    tagged.name = instance.service;
+                    tagged.all.push_back(added);
                 }
             }
             services_[key].all.push_back(std::move(added));
@@ -376,7 +379,13 @@ const DnsService* DnsZone::find_service(std::span<const std::string> labels) con
                                                  '/' + labels.back().substr(1)
                                            : joined(labels.subspan(1)) + '/' + labels.front());
     }
-    return found == services_.end() ? nullptr : &found->second;
+    if (found == services_.end()) {
+        return nullptr;
+    }
+    if (uses_ != nullptr) {
+        uses_->note(found->second.name);
+    }
+    return &found->second;
 }
 
 }  // namespace memberd

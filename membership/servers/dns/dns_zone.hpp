@@ -34,6 +34,7 @@
 
 #include "detector/random.hpp"
 #include "membership/balancer/eligibility.hpp"
+#include "membership/member/core/service_uses.hpp"
 #include "membership/servers/dns/dns_message.hpp"
 #include "membership/view.hpp"
 
@@ -49,6 +50,7 @@ struct DnsInstance {
 };
 
 struct DnsService {
+    std::string name;  // as its instances spell it
     std::vector<DnsInstance> all;
     std::vector<DnsInstance> near;  // see SERVICE.near.CLUSTER
 };
@@ -64,8 +66,9 @@ using DnsClient = std::function<std::optional<DnsSource>(const Endpoint&)>;
 
 class DnsZone {
   public:
-    // `cluster` should be a DNS name. If not, every query is refused.
-    DnsZone(std::string_view cluster, const View& view);
+    // `cluster` should be a DNS name. If not, every query is refused. `uses` is told which services
+    // clients ask for, and must outlive the zone.
+    DnsZone(std::string_view cluster, const View& view, ServiceUses* uses = nullptr);
 
     // `bytes_max` is at least 512. The answer is empty if the query must not be answered. O(number
     // of the service's instances).
@@ -82,6 +85,7 @@ class DnsZone {
     [[nodiscard]] const DnsService* find_service(std::span<const std::string> labels) const;
     [[nodiscard]] std::vector<DnsInstance> near(std::vector<DnsInstance> instances) const;
 
+    ServiceUses* uses_;
     std::vector<DnsName> zones_;  // Those that are part of another one come first.
     DnsName consul_;              // CLUSTER.consul
     std::uint32_t serial_ = 0;

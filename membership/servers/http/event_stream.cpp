@@ -5,6 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "gossip/wire/messages.hpp"
 #include "membership/member_info.hpp"
 #include "membership/service_document.hpp"
 #include "membership/service_ring.hpp"
@@ -93,6 +94,7 @@ SharedText EventStream::events_after(std::uint64_t seen, const Snapshot& snapsho
 // The addresses come last, so that programs without a JSON parser find them.
 SharedText EventStream::ready(const std::string& service, const Snapshot& snapshot) {
     turn_to(snapshot);
+    snapshot.service_uses->note(std::string_view(service).substr(0, kServiceBytesMax));
     SharedText& text = ready_[service];
     if (!text) {
         find_offered(*snapshot.view);

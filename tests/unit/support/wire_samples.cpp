@@ -121,6 +121,10 @@ void add_others(std::vector<Sample>& samples) {
         e.message(from, Join{"blue", {encoded_items, 3}}, 1);
         e.update(life(profile));
     }));
+    samples.push_back(sample("join-with-callback", [&](Encoder& e) {
+        e.message(from, Join{"blue", {encoded_items, 3}, kEdition, 1}, 1);
+        e.update(life(profile));
+    }));
     samples.push_back(sample("welcome", [&](Encoder& e) {
         e.message(from, Welcome{{encoded_items, 3}}, 1);
         e.update(life(profile));

@@ -1,0 +1,192 @@
+#include "detector/link_monitor.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace memberd {
+namespace {
+
+constexpr std::size_t kSilentLinksMax = 1024;
+// A check has two steps within its patience. If no helper has reached the member after this many,
+// the check ends, and the next ping starts another one.
+constexpr int kLinkStepsMax = 8;
+// A member sends at most this many probes to used peers in a period T.
+constexpr int kProbesInPeriod = 2;
+// Even if every member uses the same peer, it gets at most this many probes in T.
+constexpr int kProbesAtPeerInPeriod = 10;
+
+// A little more than half of 5 T: in a cluster of six, one probe fits between two regular pings.
+Duration shortest_interval(const Timing& timing) {
+    return timing.period * 13 / 5;
+}
+
+}  // namespace
+
+void LinkMonitor::set_used(Instant now,
+                           std::vector<MemberId> members,
+                           std::uint32_t member_count,
+                           Random& random) {
+    interval_ =
+        std::max(shortest_interval(timing_), timing_.period * member_count / kProbesAtPeerInPeriod);
+    std::sort(members.begin(), members.end());
+    members.erase(std::unique(members.begin(), members.end()), members.end());
+    std::vector<Used> used;
+    for (const MemberId member : members) {
+        // The phase is random, because all members hear of a new instance at once.
+        const Used* const known = find_used(member);
+        used.push_back({member, known != nullptr
+                                    ? known->due
+                                    : now + random.between(Duration::zero(), interval_)});
+    }
+    used_ = std::move(used);
+    find_first_due();
+}
+
+LinkMonitor::Used* LinkMonitor::find_used(MemberId member) {
+    const auto found = std::partition_point(
+        used_.begin(), used_.end(), [member](const Used& used) { return used.member < member; });
+    return found != used_.end() && found->member == member ? &*found : nullptr;
+}
+
+bool LinkMonitor::is_used(MemberId member) const {
+    return const_cast<LinkMonitor*>(this)->find_used(member) != nullptr;
+}
+
+LinkMonitor::Link* LinkMonitor::find_link(MemberId member) {
+    const auto found = std::find_if(links_.begin(), links_.end(),
+                                    [member](const Link& link) { return link.member == member; });
+    return found == links_.end() ? nullptr : &*found;
+}
+
+// Any ping counts as a probe. A broken link is probed at a fixed interval, also in a large cluster:
+// these probes don't arrive, and programs need the peer back soon.
+void LinkMonitor::postpone(Instant now, MemberId member) {
+    if (Used* const used = find_used(member)) {
+        const Link* const link = find_link(member);
+        const bool is_broken = link != nullptr && link->is_broken;
+        used->due = now + (is_broken ? 2 * shortest_interval(timing_) : interval_);
+        find_first_due();
+    }
+}
+
+void LinkMonitor::find_first_due() {
+    first_due_ = kNever;
+    for (const Used& used : used_) {
+        first_due_ = std::min(first_due_, used.due);
+    }
+}
+
+void LinkMonitor::pinged(Instant now, MemberId member, Duration patience) {
+    if (find_link(member) == nullptr && links_.size() < kSilentLinksMax) {
+        links_.push_back({member, now, patience});
+    }
+    postpone(now, member);
+}
+
+bool LinkMonitor::answered(Instant now, MemberId member, Instant sent) {
+    const Link* const link = find_link(member);
+    if (link == nullptr || (link->is_broken && now - sent > link->patience)) {
+        return false;
+    }
+    const bool was_broken = link->is_broken;
+    std::erase_if(links_, [member](const Link& each) { return each.member == member; });
+    if (was_broken) {
+        // Links that broke together mend together. So try the next one at once.
+        for (const Link& other : links_) {
+            if (Used* const used = other.is_broken ? find_used(other.member) : nullptr) {
+                used->due = std::min(used->due, now);
+            }
+        }
+        may_probe_ = now;
+        find_first_due();
+    }
+    return was_broken;
+}
+
+// One indirect ack isn't enough: a member that was paused answers a helper and this member at the
+// same moment, in either order. So a second one must show that it was alive for a while.
+bool LinkMonitor::on_indirect_ack(Instant now, MemberId member, Instant sent) {
+    Link* const link = find_link(member);
+    if (link == nullptr || link->is_broken || sent <= link->silent_since) {
+        return false;
+    }
+    link->proven_at = std::min(link->proven_at, now);
+    link->is_broken =
+        now >= link->silent_since + link->patience && sent >= link->proven_at + link->patience / 4;
+    if (link->is_broken) {
+        postpone(now, member);
+    }
+    return link->is_broken;
+}
+
+void LinkMonitor::cancel_checks() {
+    std::erase_if(links_, [](const Link& link) { return !link.is_broken; });
+}
+
+void LinkMonitor::forget(MemberId member) {
+    std::erase_if(links_, [member](const Link& link) { return link.member == member; });
+    if (std::erase_if(used_, [member](const Used& used) { return used.member == member; }) > 0) {
+        find_first_due();
+    }
+}
+
+std::vector<MemberId> LinkMonitor::drop_links(const std::function<bool(MemberId)>& is_dropped) {
+    std::vector<MemberId> members = broken();
+    std::erase_if(members, std::not_fn(is_dropped));
+    std::erase_if(links_, [&](const Link& link) { return is_dropped(link.member); });
+    return members;
+}
+
+Instant LinkMonitor::next_step(const Link& link) {
+    return link.is_broken ? kNever : link.silent_since + link.patience * (link.steps + 1) / 2;
+}
+
+std::vector<LinkMonitor::Probe> LinkMonitor::advance(Instant now) {
+    std::vector<Probe> probes;
+    for (Link& link : links_) {
+        if (now >= next_step(link)) {
+            link.steps = std::max(link.steps + 1,
+                                  static_cast<int>((now - link.silent_since) * 2 / link.patience));
+            if (link.steps <= kLinkStepsMax) {
+                probes.push_back({link.member, link.patience / 8, false});
+            }
+        }
+    }
+    std::erase_if(links_, [](const Link& link) { return link.steps > kLinkStepsMax; });
+    if (now >= std::max(first_due_, may_probe_)) {
+        const MemberId member =
+            std::min_element(used_.begin(), used_.end(), [](const Used& a, const Used& b) {
+                return a.due < b.due;
+            })->member;
+        const Link* const link = find_link(member);
+        probes.push_back({member, Duration::zero(), link != nullptr && link->is_broken});
+        may_probe_ = now + timing_.period / kProbesInPeriod;
+        postpone(now, member);
+    }
+    return probes;
+}
+
+Instant LinkMonitor::deadline() const {
+    Instant next = std::max(first_due_, may_probe_);
+    for (const Link& link : links_) {
+        next = std::min(next, next_step(link));
+    }
+    return next;
+}
+
+std::vector<MemberId> LinkMonitor::broken() const {
+    std::vector<MemberId> members;
+    for (const Link& link : links_) {
+        if (link.is_broken) {
+            members.push_back(link.member);
+        }
+    }
+    return members;
+}
+
+bool LinkMonitor::has_broken() const {
+    return std::any_of(links_.begin(), links_.end(),
+                       [](const Link& link) { return link.is_broken; });
+}
+
+}  // namespace memberd

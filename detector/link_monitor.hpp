@@ -1,0 +1,93 @@
+// Finds broken links: peers that answer other members, but not this one. It also schedules the
+// probes of the peers that this machine's programs use. README.md, "Broken links", has the rules.
+//
+// The monitor accuses no member, so it has no part in a death. It returns the members to probe, and
+// the caller sends the pings through the FailureDetector.
+//
+// Not thread-safe. `now` must never fall. A call is O(used peers + links that are silent).
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <vector>
+
+#include "detector/accusations.hpp"
+#include "detector/random.hpp"
+#include "detector/time.hpp"
+#include "detector/timing.hpp"
+
+namespace memberd {
+
+class LinkMonitor {
+  public:
+    struct Probe {
+        MemberId member = kNobody;
+        // If not zero, also ask helpers whether the member has answered them within this time.
+        Duration proof_within{};
+        bool is_broken = false;
+    };
+
+    // `timing` must outlive this.
+    explicit LinkMonitor(const Timing& timing) : timing_(timing) {}
+
+    // Programs use these peers from now on. `member_count` is the size of the cluster.
+    void set_used(Instant now,
+                  std::vector<MemberId> members,
+                  std::uint32_t member_count,
+                  Random& random);
+    [[nodiscard]] bool is_used(MemberId member) const;
+
+    // A ping has left. The link is broken if the member answers only helpers for `patience`.
+    void pinged(Instant now, MemberId member, Duration patience);
+    // The member has answered a ping that left at `sent`. True: that mends a broken link.
+    [[nodiscard]] bool answered(Instant now, MemberId member, Instant sent);
+    // A helper says that the member has answered a ping that left at `sent`. True: the link counts
+    // as broken from now on.
+    [[nodiscard]] bool on_indirect_ack(Instant now, MemberId member, Instant sent);
+
+    // This member doubts its local health, so a silence that is still being checked proves nothing.
+    void cancel_checks();
+    // The member is gone, or has restarted.
+    void forget(MemberId member);
+    // Forgets the silence of these members. Returns those whose link was broken.
+    std::vector<MemberId> drop_links(const std::function<bool(MemberId)>& is_dropped);
+
+    // The probes that are due.
+    [[nodiscard]] std::vector<Probe> advance(Instant now);
+    [[nodiscard]] Instant deadline() const;
+
+    [[nodiscard]] std::vector<MemberId> broken() const;
+    [[nodiscard]] bool has_broken() const;
+
+  private:
+    // A link on which a ping waits for its ack.
+    struct Link {
+        MemberId member = kNobody;
+        Instant silent_since;
+        Duration patience{};
+        Instant proven_at = kNever;  // when the first indirect ack of this silence arrived
+        int steps = 0;
+        bool is_broken = false;
+    };
+
+    struct Used {
+        MemberId member = kNobody;
+        Instant due;
+    };
+
+    [[nodiscard]] static Instant next_step(const Link& link);
+    [[nodiscard]] Link* find_link(MemberId member);
+    [[nodiscard]] Used* find_used(MemberId member);
+    void postpone(Instant now, MemberId member);
+    void find_first_due();
+
+    const Timing& timing_;
+    std::vector<Link> links_;
+    std::vector<Used> used_;              // sorted by member
+    Duration interval_{};                 // between two probes of a used peer
+    Instant first_due_ = kNever;          // of used_
+    Instant may_probe_ = Instant::min();  // the rate limit ends
+};
+
+}  // namespace memberd

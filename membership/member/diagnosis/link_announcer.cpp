@@ -1,0 +1,125 @@
+#include "membership/member/diagnosis/link_announcer.hpp"
+
+#include <algorithm>
+#include <bit>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "gossip/wire/link_tags.hpp"
+
+namespace memberd {
+namespace {
+
+// No further member reports broken links while so many do.
+constexpr std::uint32_t kReportersMax = 8;
+// The following are in periods T.
+constexpr int kReportPauseMin = 2;
+constexpr int kReportPauseMax = 32;
+constexpr int kWithdrawalPause = 4;
+constexpr int kReportsCalm = 120;  // then the pause is the shortest again
+constexpr int kAnnouncementSpreads = 10;
+constexpr int kReachedAgain = 20;  // until the member owns keys again
+
+// Periods that a member waits for its turn. Every 2 T, twice as many members have had theirs.
+int turn_of(std::uint32_t position, std::uint32_t first_count) {
+    return 2 * static_cast<int>(std::bit_width(position / first_count));
+}
+
+TagList broken_link_tags(const std::vector<std::string_view>& names) {
+    TagList tags;
+    for (std::size_t i = 0; i < std::min(names.size(), kBrokenLinksNamedMax); ++i) {
+        tags.emplace_back(fmt::format("{}{}", kBrokenLinkTag, i + 1), names[i]);
+    }
+    if (!names.empty()) {
+        tags.emplace_back(kBrokenLinkCountTag, std::to_string(names.size()));
+    }
+    return tags;
+}
+
+}  // namespace
+
+void LinkAnnouncer::advance() {
+    is_active_ = is_active_ || core_.engine.has_link_trouble();
+    if (!is_active_ || core_.now < next_look_) {
+        return;
+    }
+    next_look_ = core_.now + periods(1);
+    const EngineStatus status = core_.engine.status(core_.now);
+    // A new profile would refute this member's death. And in doubt, its view may be stale.
+    if (core_.is_stopping || status.held_for > Duration::zero() || status.is_alone ||
+        !status.doubt.empty()) {
+        fewer_since_ = kNever;
+        return;
+    }
+    const LinkStanding standing = core_.engine.link_standing();
+    report_broken_links(standing);
+    report_reach(standing, status.is_poorly_reached);
+    is_active_ = core_.engine.has_link_trouble() || !told_.empty() || core_.reach != Reach::Good;
+}
+
+void LinkAnnouncer::report_broken_links(const LinkStanding& standing) {
+    TagList tags = broken_link_tags(core_.engine.broken_links());
+    if (tags == told_ || (told_.empty() && standing.reporters >= kReportersMax)) {
+        waiting_since_ = kNever;
+        return;
+    }
+    waiting_since_ = std::min(waiting_since_, core_.now);
+    const Duration turn = periods(told_.empty() ? turn_of(standing.position, kReportersMax) : 0);
+    const Duration pause = tags.empty() ? std::min(pause_, periods(kWithdrawalPause)) : pause_;
+    if (core_.now < std::max(waiting_since_ + turn, told_at_ + pause) ||
+        !profile_.set_link_tags(tags)) {
+        return;
+    }
+    if (!tags.empty()) {
+        const bool was_calm = core_.now > told_at_ + periods(kReportsCalm);
+        pause_ =
+            was_calm ? periods(kReportPauseMin) : std::min(2 * pause_, periods(kReportPauseMax));
+    }
+    told_ = std::move(tags);
+    told_at_ = core_.now;
+    waiting_since_ = kNever;
+}
+
+void LinkAnnouncer::report_reach(const LinkStanding& standing, bool is_poorly_reached) {
+    // If half of the sentinels are poorly reached, the network is at fault, and no other owner
+    // would be better. The other members wait until the sentinels have had time to say so.
+    const bool is_widespread = 2 * standing.poorly_reached_sentinels >= standing.sentinels;
+    const bool is_sentinel = standing.position < standing.sentinels;
+    const bool counts = is_poorly_reached && (is_sentinel || !is_widespread);
+    poor_since_ = counts ? std::min(poor_since_, core_.now) : kNever;
+    poor_at_ = counts ? core_.now : poor_at_;
+    const Duration turn = periods(
+        is_sentinel ? 0 : kAnnouncementSpreads + turn_of(standing.position, standing.sentinels));
+    const bool are_fewer = !is_widespread && standing.poorly_reached < standing.owners;
+    const bool is_announced = core_.reach != Reach::Good;
+    fewer_since_ = is_announced && are_fewer ? std::min(fewer_since_, core_.now) : kNever;
+
+    Reach reach = Reach::Good;
+    if (core_.reach == Reach::PoorAndKeyless && are_fewer &&
+        core_.now < poor_at_ + periods(kReachedAgain)) {
+        reach = Reach::PoorAndKeyless;
+    } else if (counts && (is_announced || core_.now >= poor_since_ + turn)) {
+        const bool has_spread = fewer_since_ <= core_.now - periods(kAnnouncementSpreads);
+        reach = has_spread ? Reach::PoorAndKeyless : Reach::Poor;
+    }
+    if (reach == core_.reach) {
+        return;
+    }
+    const Reach before = std::exchange(core_.reach, reach);
+    if (!profile_.renew()) {
+        core_.reach = before;  // The profile has no room for it.
+    } else if (reach == Reach::PoorAndKeyless) {
+        core_.log->warn("most members can't connect to {}, so it owns no keys until they can",
+                        core_.config.wording.self);
+    } else if (before == Reach::PoorAndKeyless) {
+        core_.log->info("this member owns keys again: {}",
+                        counts ? "too many members are as hard to reach" : "most members reach it");
+    }
+}
+
+}  // namespace memberd

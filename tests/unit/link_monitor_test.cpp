@@ -1,0 +1,74 @@
+#include "detector/link_monitor.hpp"
+
+#include <map>
+#include <numeric>
+#include <vector>
+
+#include <gtest/gtest.h>
+
+#include "tests/unit/support/start.hpp"
+
+namespace memberd {
+namespace {
+
+using namespace std::chrono_literals;
+
+class LinkMonitorTest : public ::testing::Test {
+  protected:
+    // Programs use so many peers, which all answer at once. Returns the probes of each in a minute.
+    std::map<MemberId, int> probes_in_a_minute(MemberId used_count, std::uint32_t member_count) {
+        std::vector<MemberId> used(used_count);
+        std::iota(used.begin(), used.end(), 0);
+        Random random(1);
+        monitor.set_used(kStart, used, member_count, random);
+        std::map<MemberId, int> probes;
+        for (Instant now = monitor.deadline(); now < kStart + 60s; now = monitor.deadline()) {
+            for (const LinkMonitor::Probe& probe : monitor.advance(now)) {
+                ++probes[probe.member];
+            }
+        }
+        return probes;
+    }
+
+    LinkMonitor monitor{timing_of(TimingProfile::Lan)};
+};
+
+TEST_F(LinkMonitorTest, CallsALinkBrokenWhenOnlyHelpersGetAnswersForItsPatience) {
+    monitor.pinged(kStart, 1, 2s);
+
+    EXPECT_FALSE(monitor.on_indirect_ack(kStart + 300ms, 1, kStart + 299ms));
+    EXPECT_FALSE(monitor.on_indirect_ack(kStart + 1999ms, 1, kStart + 1998ms));
+    EXPECT_TRUE(monitor.on_indirect_ack(kStart + 2s, 1, kStart + 1999ms));
+    EXPECT_FALSE(monitor.on_indirect_ack(kStart + 3s, 1, kStart + 2999ms)) << "said once";
+
+    EXPECT_FALSE(monitor.answered(kStart + 4s, 1, kStart)) << "too late for any use";
+    EXPECT_TRUE(monitor.answered(kStart + 5s, 1, kStart + 4999ms));
+    EXPECT_EQ(monitor.deadline(), kNever);
+}
+
+TEST_F(LinkMonitorTest, BlamesNoLinkForAMemberThatWasPaused) {
+    monitor.pinged(kStart, 1, 2s);
+
+    EXPECT_FALSE(monitor.on_indirect_ack(kStart + 2500ms, 1, kStart + 2s));
+    EXPECT_FALSE(monitor.on_indirect_ack(kStart + 2501ms, 1, kStart + 2400ms));
+    EXPECT_FALSE(monitor.answered(kStart + 2502ms, 1, kStart));
+    EXPECT_FALSE(monitor.has_broken());
+}
+
+TEST_F(LinkMonitorTest, ProbesEveryUsedPeerButOnlyTwiceASecond) {
+    int sum = 0;
+    const auto probes = probes_in_a_minute(30, 31);
+    for (const auto& [member, count] : probes) {
+        EXPECT_GE(count, 3) << member;
+        sum += count;
+    }
+    EXPECT_EQ(probes.size(), 30U);
+    EXPECT_LE(sum, 120);
+}
+
+TEST_F(LinkMonitorTest, ProbesLessOftenWhereManyMembersMayUseTheSamePeer) {
+    EXPECT_EQ(probes_in_a_minute(1, 200)[0], 3);
+}
+
+}  // namespace
+}  // namespace memberd
