@@ -62,9 +62,13 @@ bool is_about_service(const MemberFinding& found) {
            found.kind == finding::kHolder || found.kind == finding::kFullDisk;
 }
 
-// "db.toml" gives "db".
+std::string name_in_path(const std::string& path) {
+    return path.substr(path.rfind('/') + 1);
+}
+
+// "/etc/db.toml" gives "db".
 std::string stem_of(const std::string& path) {
-    const std::string name = path.substr(path.rfind('/') + 1);
+    const std::string name = name_in_path(path);
     return name.substr(0, name.rfind('.'));
 }
 
@@ -91,7 +95,7 @@ void find_absent_members(const StatusSources& sources, std::vector<Fault>& fault
         }
         names.push_back(name);
         found.push_back({FaultLevel::Look,
-                         fmt::format("{} is absent: it has service files for {}. If it is gone for "
+                         fmt::format("{} is absent: it declares {}. If it is gone for "
                                      "good, run `memberctl forget {}`.",
                                      name, declared_text(declaration), shell_word(name)),
                          fmt::format("on {}: systemctl status memberd", name),
@@ -135,6 +139,11 @@ void find_reported_faults(const StatusSources& sources, std::vector<Fault>& faul
                          found.detail),
              fmt::format("on {}: {}", names.front(), fmt::format(fmt::runtime(words.next), word)),
              "", names});
+        if (words.text.starts_with("{1}")) {  // A whole path is too long for a headline.
+            faults.back().title =
+                fmt::format("{} on {} doesn't apply as written", name_in_path(found.subject),
+                            few_of(names, kNamesInFault));
+        }
     }
 }
 
