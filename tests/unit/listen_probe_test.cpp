@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -164,6 +165,24 @@ TEST_F(ListenProbeTest, AProgramThatNeverListensIsReadyAfterTenSeconds) {
 
     const OwnedFd listener = listener_at("127.0.0.2", port);
     EXPECT_EQ(after(2s).host, "127.0.0.2") << "it listens after all";
+}
+
+TEST_F(ListenProbeTest, AStartEndsAfterTenSecondsAlthoughTheSocketsCannotBeListed) {
+    const std::uint16_t port = port_of(listener_at("127.0.0.1"));
+    offer(port);
+    rlimit usual{};
+    ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &usual), 0);
+    const rlimit no_descriptors{0, usual.rlim_max};
+    ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &no_descriptors), 0);
+    const bool is_listed = listening_sockets({port}).has_value();
+    const ServiceState before = after(9s).state;
+    const ServiceState afterwards = after(3s).state;
+    ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &usual), 0);
+
+    EXPECT_FALSE(is_listed);
+    EXPECT_EQ(before, ServiceState::Unhealthy);
+    EXPECT_EQ(afterwards, ServiceState::Ready);
+    EXPECT_EQ(news, 1);
 }
 
 TEST_F(ListenProbeTest, AProgramThatListensNoMoreGetsNoRequests) {

@@ -310,6 +310,10 @@ void ListenProbe::advance(Instant now,
             if (see(now, member, Sockets(first, last), registered, pass_)) {
                 tell(registered);
             }
+        } else if (registered.status.is_starting() && now >= start_ends(registered.port)) {
+            // Any user can open so many sockets that the list is refused. The start still ends.
+            registered.status.seen.reset();
+            tell(registered);
         }
         next_ = std::min(next_, next_look(now, registered));
     }
