@@ -230,10 +230,21 @@ std::vector<ShardEntries::EntryPointer> ShardEntries::dirty_among(const Keys& ke
     return found;
 }
 
+// Gives up when failed saves have taken half the limit. In an outage of the database, their
+// timeouts would add up to a stuck callback, which also costs the keys that stay.
 void ShardEntries::give(const Keys& keys) {
+    Clock::duration failed_for{};
     for (const EntryPointer& entry : dirty_among(keys)) {
+        const auto began_at = now_();
         flush(entry);
         check_in(entry);
+        const std::lock_guard lock(mutex_);
+        if (entry->dirty_place != 0) {
+            failed_for += now_() - began_at;
+        }
+        if (std::chrono::floor<std::chrono::milliseconds>(failed_for) > options_.limit / 2) {
+            break;
+        }
     }
     if (!dirty_among(keys).empty()) {
         throw ClusterError("it " + problem());

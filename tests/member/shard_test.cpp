@@ -2,6 +2,7 @@
 // same in Python.
 #include "membership/shard.hpp"
 
+#include <cstdint>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -13,6 +14,7 @@
 
 #include <gtest/gtest.h>
 
+#include "membership/client/shard_entries.hpp"
 #include "membership/world.hpp"
 #include "tests/net/support/agent_process.hpp"
 
@@ -328,6 +330,29 @@ TEST_F(ShardTest, AssignGivesEachInstanceItsShareOnEveryMember) {
         count += here.at(item) == first ? 1 : 0;
     }
     EXPECT_EQ(count, 3);
+}
+
+TEST(ShardEntries, GiveEndsBeforeTheTimeoutsOfItsSavesAddUpToTheLimit) {
+    ShardEntries::Clock::time_point now;
+    ShardOptions<ShardEntries::Value> options;
+    options.save = [&now](const auto&... /*arguments*/) {
+        now += 2s;
+        throw std::domain_error("timed out");
+    };
+    options.save_after = 1h;
+    options.limit = 10s;
+    ShardEntries entries(options, [&now] { return now; });
+    entries.set_warn([](const std::string& /*text*/) {});
+    for (int i = 0; i < 20; ++i) {
+        const auto entry = entries.check_out("room-" + std::to_string(i), Ring());
+        ASSERT_TRUE(entries.try_to_defer(entry, std::make_shared<int>(i)));
+        entries.check_in(entry);
+    }
+    const Keys all(std::vector<Keys::Range>{{0, UINT64_MAX}});
+
+    EXPECT_THROW(entries.give(all), ClusterError);
+
+    EXPECT_LT(now.time_since_epoch(), options.limit);
 }
 
 TEST(ShardWithThreads, SavesWhenDueAndWhenTheLastHandleIsDestroyed) {

@@ -307,6 +307,24 @@ class WriteBehind(Case):
             until(lambda: not rooms.problem)
             self.assertEqual((self.db.lines(key), self.db.loads[key]), (["one"], 1))
 
+    def test_saves_that_time_out_in_a_handoff_cost_only_the_leaving_keys(self):
+        def time_out():
+            time.sleep(0.5)
+            fail()
+
+        keys = [f"room-{number}" for number in range(80)]
+        rooms = self.shard(save_after=1000, limit=2)
+        for key in keys:
+            say(rooms, key, "one")
+        self.db.before = time_out
+
+        newcomer = self.shard("elm")
+        until(rooms.is_settled)
+        self.db.mend()
+
+        staying = [key for key in keys if newcomer.owner(key) == rooms]
+        self.assertEqual({tuple(rooms.read(key)) for key in staying}, {("one",)})
+
     def test_keys_whose_saves_fail_dont_delay_the_others_in_a_handoff(self):
         def save(key, *arguments):
             order.append(key)

@@ -21,6 +21,7 @@ import math
 import random
 import threading
 import time
+from collections.abc import Iterator
 from typing import Any
 
 from .registrar import Error, as_float, as_number
@@ -176,6 +177,20 @@ class Entries:
         """Those whose last save has failed come last, so that their timeouts don't use up a handoff's limit first."""
         with self._lock:
             return sorted((entry for entry in self._dirty.values() if keys.contains(entry.key)), key=lambda entry: entry.retry_at)
+
+    def to_give(self, keys: Any) -> Iterator[Cached]:
+        """The entries that `give` saves in turn. Ends early when failed saves have taken half the limit.
+
+        In an outage of the database, their timeouts would add up to a stuck callback, which also costs the keys that stay.
+        """
+        failed_for = 0.0
+        for entry in self.dirty_among(keys):
+            began_at = time.monotonic()
+            yield entry
+            if entry.key in self._dirty:
+                failed_for += time.monotonic() - began_at
+            if failed_for > self._limit / 2:
+                return
 
     def forget(self, keys: Any) -> None:
         with self._lock:

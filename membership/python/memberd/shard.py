@@ -174,7 +174,7 @@ class Shard(ShardBase[V]):
                 raise
 
     def _give(self, keys: Keys) -> None:
-        for cached in self._entries.dirty_among(keys):
+        for cached in self._entries.to_give(keys):
             with contextlib.suppress(BaseException):  # as in _run()
                 self._write(cached, cached.value)
             self._entries.check_in(cached)

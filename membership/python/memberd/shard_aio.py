@@ -91,7 +91,7 @@ class Shard(ShardBase[V]):
                 raise
 
     async def _give(self, keys: Keys) -> None:
-        for cached in self._entries.dirty_among(keys):
+        for cached in self._entries.to_give(keys):
             await ignore_failure(self._write(cached, cached.value))
             self._entries.check_in(cached)
         self._check_given(keys)
