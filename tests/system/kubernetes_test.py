@@ -121,11 +121,12 @@ class Workload:
         self.node.until(f"the metrics have {line}", lambda: line in ask(pod["status"]["podIP"], port, "/metrics")[1])
 
     def apply(self, manifest):
-        """As the manual says for the sidecar and the DaemonSet."""
+        """As the manual says for the sidecar, and for the DaemonSet with metrics."""
         must("memberctl", "keys", "generate", f"{self.name}-keys")
         must("kubectl", "create", "secret", "generic", f"{self.name}-keys", "--from-file", f"{self.name}-keys")
         text = (SOURCES / IMAGE / "kustomization.yaml").read_text().replace("kubernetes-join.yaml", manifest)
         folder = shutil.copytree(SOURCES / IMAGE, pathlib.Path(f"{self.name}-manifests"))
+        (folder / manifest).write_text(re.sub(r"# (.*) # for metrics", r"\1", (folder / manifest).read_text()))
         (folder / "kustomization.yaml").write_text(re.sub(r"newName: (\w+)", rf"newName: {REGISTRY}/\1:1", text))
         must("kubectl", "apply", "--kustomize", folder)
 

@@ -30,6 +30,7 @@ import memberd  # noqa: E402
 PROGRAMS, POD_SERVER = (pathlib.Path(sys.argv.pop(1)).resolve() for _ in range(2))
 MANIFEST = yaml.safe_load_all((SOURCES / "cli/packaging/image/kubernetes.yaml").read_text())
 AGENT = next(one for one in MANIFEST if one["kind"] == "DaemonSet")["spec"]["template"]["spec"]["containers"][0]
+HTTP = "--http=:7780", "--http-public"
 PATIENCE_S = 60
 NUMBERS = itertools.count(1)
 
@@ -213,11 +214,12 @@ class PodsTest(unittest.TestCase):
         self.assertEqual(until(PATIENCE_S, "an instance", node.instances), [("10.9.0.1:7000", "ready")])
 
     def test_an_agent_is_ready_only_once_it_has_joined_and_stays_so_in_a_partition(self):
-        first, = self.start_cluster("10.9.0.1")
-        self.soon(first.readiness, (0, 200))
-        stranger = Node(self, "10.9.0.2").start("other-keys")
+        first = Node(self, "10.9.0.1")
+        self.publish(first)
+        self.soon(first.start("keys", *HTTP).readiness, (0, 200))
+        stranger = Node(self, "10.9.0.2").start("other-keys", *HTTP)
         self.publish()
-        late = Node(self, "10.9.0.3").start()
+        late = Node(self, "10.9.0.3").start("keys", *HTTP)
         until(PATIENCE_S, "the stranger is refused", lambda: "key" in stranger.cluster.problem)
         for node in stranger, late:
             self.assertEqual(node.readiness(), (1, 503))
@@ -234,6 +236,17 @@ class PodsTest(unittest.TestCase):
         time.sleep(1.5)  # /readyz answers from a snapshot.
         self.assertEqual(late.readiness(), (0, 200))
 
+    def test_the_agent_opens_only_its_gossip_port_on_the_node(self):
+        node, = self.start_cluster("10.9.0.1")
+
+        self.assertEqual([line.split()[4] for line in node.must("ss", "-Hlntu").splitlines()], ["10.9.0.1:7747"])
+
+    def test_a_rollout_starts_no_two_pods_that_could_form_a_second_cluster(self):
+        for name in "join", "sidecar":
+            manifest = yaml.safe_load_all((SOURCES / f"cli/packaging/image/kubernetes-{name}.yaml").read_text())
+            deployment, = (one["spec"] for one in manifest if one["kind"] == "Deployment")
+            self.assertEqual(deployment.get("strategy"), {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
+
     def test_a_removed_node_has_left_and_its_keys_move(self):
         node, other = self.start_cluster("10.9.0.1", "10.9.0.2")
         Network(self, "10.9.1.1").serve(node)
@@ -248,7 +261,7 @@ class PodsTest(unittest.TestCase):
         for prefix in "fd09::", "240.9.0.":
             with self.subTest(prefix):
                 first, = self.start_cluster(f"{prefix}1")
-                others = [Node(self, f"{prefix}{number}").start("keys", f"--bind={host}:7747", "--http=:7780")
+                others = [Node(self, f"{prefix}{number}").start("keys", f"--bind={host}:7747", *HTTP)
                           for number, host in ((2, ""), (3, "0.0.0.0"))]
                 self.await_members(first, *others)
                 self.soon(others[0].readiness, (0, 200))

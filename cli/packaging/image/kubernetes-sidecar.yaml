@@ -24,6 +24,8 @@ metadata:
   name: sidecar
 spec:
   replicas: 3
+  strategy: # One new pod at a time. Two with the wrong encryption keys would find each other, and become ready.
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   selector:
     matchLabels: {app: sidecar}
   template:

@@ -23,7 +23,7 @@ spec:
   template:
     metadata:
       labels: {app: memberd}
-      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "7780"}
+      # annotations: {prometheus.io/scrape: "true", prometheus.io/port: "7780"} # for metrics
     spec:
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
@@ -38,12 +38,12 @@ spec:
             - --bind=[$(ADDRESS)]:7747
             - --join=memberd:7747
             - --keys=/keys
-            - --http=[$(ADDRESS)]:7780
-            - --http-public
+            # Any host that reaches the node could then list the members and services.
+            # - --http=[$(ADDRESS)]:7780 # for metrics
+            # - --http-public # for metrics
           env:
             - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             - {name: ADDRESS, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}
-          ports: [{name: metrics, containerPort: 7780}]
           # The folders of the node belong to root.
           securityContext:
             runAsUser: 0
