@@ -26,6 +26,10 @@ memberd_link_for_speed(memsim sim)
 add_executable(failover_model model/failover.cpp model/failover_model.cpp)
 memberd_compile_for_speed(failover_model)
 target_link_libraries(failover_model PRIVATE memberd_options)
+# The same for the in-sync set of hot standbys.
+add_executable(in_sync_model model/in_sync_model.cpp)
+memberd_compile_for_speed(in_sync_model)
+target_link_libraries(in_sync_model PRIVATE memberd_options)
 # The same for a fast takeover, with the code of the product.
 add_executable(fast_takeover_model model/fast_takeover_model.cpp)
 memberd_compile_for_speed(fast_takeover_model)

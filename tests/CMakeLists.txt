@@ -223,5 +223,7 @@ foreach(store etcd bucket)
   memberd_add_script(unit failover-model-${store} failover_model ${store} --quick)
   memberd_add_script(unit failover-disks-${store} failover_model ${store} --disks)
 endforeach()
+memberd_add_script(unit in-sync-model in_sync_model)
+memberd_add_script(unit in-sync-rules in_sync_model --rules)
 
 include(system/tests.cmake)
