@@ -4,7 +4,8 @@ pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 
 # The agent only checks service files; memberctl follows them.
-add_executable(memberd memberd.cpp memberd_flags.cpp failover/store/store_address.cpp service_files/offer.cpp service_files/service_file.cpp)
+add_executable(memberd memberd.cpp memberd_flags.cpp failover/store/store_address.cpp service_files/offer.cpp service_files/service_file.cpp
+               service_files/failover_mistakes.cpp)
 target_link_libraries(memberd PRIVATE memberd_servers memberd_guards)
 memberd_compile_quickly(memberd)
 if(CMAKE_BUILD_TYPE STREQUAL "Debug")
@@ -18,7 +19,8 @@ file(GLOB MEMBERD_CTL_SOURCES CONFIGURE_DEPENDS */*.cpp failover/*/*.cpp)
 add_library(memberd_cli STATIC ${MEMBERD_CTL_SOURCES})
 memberd_compile_quickly(memberd_cli)
 if(CMAKE_BUILD_TYPE STREQUAL "Debug")  # The tests simulate days of failover.
-  set_source_files_properties(failover/supervisor/supervisor.cpp PROPERTIES COMPILE_OPTIONS -O1)
+  file(GLOB supervisor_sources failover/supervisor/supervisor*.cpp)
+  set_source_files_properties(${supervisor_sources} PROPERTIES COMPILE_OPTIONS -O1)
 endif()
 # The kernel's header and that of the C library both define struct tcp_info.
 set_source_files_properties(terminal/open_requests.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

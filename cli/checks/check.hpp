@@ -41,6 +41,12 @@ struct Check {
     friend bool operator==(const Check&, const Check&) = default;
 };
 
+// Whether both ask the same, however often they do.
+inline bool has_same_target(const Check& a, const Check& b) {
+    return a.kind == b.kind && a.target == b.target && a.grpc_service == b.grpc_service &&
+           a.text == b.text && a.status == b.status;
+}
+
 // What people call it, such as "tcp 127.0.0.1:5432".
 std::string name_of(const Check& check);
 

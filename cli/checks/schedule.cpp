@@ -34,6 +34,10 @@ Duration spread(Duration every, std::size_t id) {
 
 }  // namespace
 
+Duration detection_time(const Check& check) {
+    return check.every + limit_of(check);
+}
+
 void CheckSchedule::begin(Instant now) {
     *this = CheckSchedule(std::move(check_), id_);
     next_ = now;

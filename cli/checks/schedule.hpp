@@ -14,6 +14,9 @@ namespace memberd::checks {
 // long.
 inline constexpr Duration kFailsFor = std::chrono::minutes(1);
 
+// The longest time from a failure of the program to the first failed result of this check.
+Duration detection_time(const Check& check);
+
 class CheckSchedule {
   public:
     // Many checks of one machine may begin together, at boot and after a pause. They spread over

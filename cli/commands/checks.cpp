@@ -58,7 +58,9 @@ std::string checks_text(const Document& reports, const Look& look) {
                        {waits_for.empty() ? "runs" : "waits", Style::Faint},
                        {waits_for},
                        {source}});
-            continue;
+            if (!report.contains("standby")) {  // Then `checks` has the standby checks.
+                continue;
+            }
         }
         const bool have_passed =
             std::all_of(checks.begin(), checks.end(),

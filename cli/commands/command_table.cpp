@@ -19,6 +19,7 @@
 #include "cli/commands/run_service.hpp"
 #include "cli/commands/services.hpp"
 #include "cli/commands/setup.hpp"
+#include "cli/commands/switch_service.hpp"
 #include "cli/commands/units.hpp"
 #include "cli/commands/why.hpp"
 #include "cli/commands/zones.hpp"
@@ -39,17 +40,17 @@ int show_members(Session& session) {
 }
 
 // Other tools call it so, or say it in other words.
-constexpr std::array<std::pair<std::string_view, std::string_view>, 29> kGuesses{{
-    {"hosts", "members"},        {"list", "members"},         {"ls", "members"},
-    {"machines", "members"},     {"nodes", "members"},        {"peers", "members"},
-    {"ps", "members"},           {"status", "members"},       {"describe", "why"},
-    {"explain", "why"},          {"find", "ring lookup"},     {"locate", "ring lookup"},
-    {"lookup", "ring lookup"},   {"owner", "ring lookup"},    {"log", "events"},
-    {"logs", "events"},          {"monitor", "events"},       {"rtt", "ping"},
-    {"force-leave", "forget"},   {"remove", "forget"},        {"rm", "forget"},
-    {"maint", "maintenance on"}, {"init", "setup"},           {"install", "setup"},
-    {"start", "setup"},          {"keygen", "keys generate"}, {"token", "invite"},
-    {"join-token", "invite"},    {"rotate", "keys rotate"},
+constexpr std::array<std::pair<std::string_view, std::string_view>, 28> kGuesses{{
+    {"hosts", "members"},        {"list", "members"},      {"ls", "members"},
+    {"machines", "members"},     {"nodes", "members"},     {"peers", "members"},
+    {"ps", "members"},           {"status", "members"},    {"describe", "why"},
+    {"explain", "why"},          {"find", "ring lookup"},  {"locate", "ring lookup"},
+    {"lookup", "ring lookup"},   {"owner", "ring lookup"}, {"log", "events"},
+    {"logs", "events"},          {"monitor", "events"},    {"rtt", "ping"},
+    {"force-leave", "forget"},   {"remove", "forget"},     {"rm", "forget"},
+    {"maint", "maintenance on"}, {"init", "setup"},        {"install", "setup"},
+    {"keygen", "keys generate"}, {"token", "invite"},      {"join-token", "invite"},
+    {"rotate", "keys rotate"},
 }};
 
 }  // namespace
@@ -105,6 +106,8 @@ std::vector<CommandRow> command_table(Options& options, RawValues& raw) {
         {"lock", run_service, kLock, {{"NAME", lease_name}}},
         {"leader", run_leader, kLeader, {{"NAME", lease_name}}},
         {"move", run_move, kMove, {{"SERVICE", lease_name}}},
+        {"stop", run_stop, kStopHelp, {{"SERVICE", lease_name}}},
+        {"start", run_start, kStartHelp, {{"SERVICE", lease_name}}},
         {"store", store::run_store, store::kHelp},
         {"store check", store::run_store_check, store::kHelp},
         {"store backup", store::run_store_backup, store::kHelp, {{"FILE", name}}},

@@ -108,11 +108,17 @@ std::string JobMover::move(const std::string& service,
         std::rotate(others.begin(), others.begin() + static_cast<std::ptrdiff_t>(first),
                     others.end());
     }
+    const auto known = ask_store(*job.store, {}, timeout_);
+    std::string unfit;
     for (const std::string& other : others) {
-        const Move move{member_, failover::name_in_store(other), lease};
+        Move move{member_, failover::name_in_store(other), lease};
+        const std::string why = known ? unfit_text(service, *known, move) : "";
+        unfit = why.empty() ? unfit : why;
+        // Even with --force, a fit standby goes first: each had a quick and a slow chance.
+        move.is_forced = session_.options().force && job.refused_count >= 2;
         Arrival arrival(session_, service);
-        const Result<bool> is_accepted =
-            begin_move(*job.store, move, job.was_asked_for ? kSlowAnswer : kQuickAnswer, timeout_);
+        const Result<bool> is_accepted = begin_move(
+            *job.store, move, job.refused_count > 0 ? kSlowAnswer : kQuickAnswer, timeout_);
         if (!is_accepted) {
             return is_accepted.error().text;
         }
@@ -136,7 +142,11 @@ std::string JobMover::move(const std::string& service,
             break;
         }
     }
-    job.was_asked_for = true;
+    ++job.refused_count;
+    if (!unfit.empty()) {
+        return fmt::format("{} runs {}, and {}. With --force it moves anyway, and data may be lost",
+                           service, place_, unfit);
+    }
     return fmt::format("{} runs {}, and no other machine waits for the lease", service, place_);
 }
 

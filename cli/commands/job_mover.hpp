@@ -45,7 +45,7 @@ class JobMover {
     struct Job {
         std::unique_ptr<failover::StoreClient> store;
         Holders holders;
-        bool was_asked_for = false;  // All others were asked to take it, and nobody did.
+        int refused_count = 0;  // how often all others were asked to take it, and none did
     };
 
     Job& job_of(const std::string& service);

@@ -107,6 +107,25 @@ std::string find_lease(Session& session, const failover::StoreAddress& address) 
     return is_lock ? options.lease_name : service;
 }
 
+// `move` for a lease that has no live holder, and isn't stuck.
+std::optional<Move> find_vacant_lease(const failover::Entries& entries,
+                                      const Document& holders,
+                                      Move move) {
+    for (const auto& [key, entry] : entries) {
+        const failover::LeaseRecord value = failover::parse_record(entry.value);
+        const auto is_same = [&lease = key](const Document& holder) {
+            return failover::kLeasePrefix + text_at(holder, "slot") == lease;
+        };
+        if (failover::is_lease_key(key) && (value.state == "free" || value.state == "held") &&
+            std::none_of(holders.begin(), holders.end(), is_same)) {
+            move.from = value.member;
+            move.lease = key;
+            return move;
+        }
+    }
+    return std::nullopt;
+}
+
 // Which lease moves, from where.
 Result<Move> find_move(Session& session,
                        const std::string& lease_name,
@@ -114,7 +133,12 @@ Result<Move> find_move(Session& session,
                        const Document& holders) {
     const RunOptions& options = session.options().run;
     const std::string& name = options.offer.service;
-    Move move{"", failover::name_in_store(options.to), ""};
+    Move move{"", failover::name_in_store(options.to), "", session.options().force};
+    if (entries.contains(failover::keys::kOff)) {
+        return Error{
+            ErrorCode::Conflict,
+            fmt::format("{0} is switched off. To switch it on: memberctl start {0}", name)};
+    }
     if (!options.lost.empty()) {
         const std::set<std::string> alive = witnessed_leases_of(session, lease_name)().alive;
         for (const std::string& lost : options.lost) {
@@ -123,7 +147,8 @@ Result<Move> find_move(Session& session,
             }
         }
         const Result<Move> found = find_lost_lease(entries, options.lost);
-        return found ? Result<Move>(Move{found->from, move.to, found->lease}) : found;
+        return found ? Result<Move>(Move{found->from, move.to, found->lease, move.is_forced})
+                     : found;
     }
     for (const Document& holder : holders) {
         move.lease = failover::kLeasePrefix + text_at(holder, "slot");
@@ -133,11 +158,21 @@ Result<Move> find_move(Session& session,
                          fmt::format("{} runs on {} already", name, options.to)};
         }
     }
+    const std::optional<Move> vacant = find_vacant_lease(entries, holders, move);
+    if (vacant && move.is_forced) {
+        return *vacant;
+    }
     if (move.lease.empty()) {
         const std::string stuck = stuck_text(name, entries);
         const auto members = session.ask_quietly("members", Document::value_t::array);
         std::vector<std::string> why = failed_starts(members ? *members : Document(), name);
         why.insert(why.begin(), name + " runs nowhere");
+        if (vacant && failover::in_sync_set(entries, vacant->lease)) {
+            why.push_back(fmt::format(
+                "Only {} and its fit standbys take over by themselves. With --force, {} does, and "
+                "newer data is lost",
+                failover::name_from_store(vacant->from), options.to));
+        }
         return Error{ErrorCode::NotFound,
                      stuck.empty() ? fmt::format("{}", fmt::join(why, ". ")) : stuck};
     }
@@ -145,7 +180,7 @@ Result<Move> find_move(Session& session,
 }
 
 // Why the machine that should run the service next didn't answer.
-std::string why_refused(Session& session, const std::string& service) {
+std::string why_refused(Session& session, const std::string& service, const std::string& unfit) {
     const std::string& to = session.options().run.to;
     const auto members = session.ask_quietly("members", Document::value_t::array);
     for (const Document& instance : members ? instances_of(*members, service) : Document::array()) {
@@ -169,6 +204,9 @@ std::string why_refused(Session& session, const std::string& service) {
         if (state == "dead" || state == "left") {
             return fmt::format("{} {}", to, state == "dead" ? "is dead" : "has left the cluster");
         }
+    }
+    if (!unfit.empty()) {
+        return unfit + ". With --force it takes over anyway, and data may be lost";
     }
     return fmt::format(
         "{0} doesn't wait for the lease of {1}. There, `memberctl services {1}` may say why", to,
@@ -259,6 +297,8 @@ int run_leader(Session& session) {
         std::vector<std::string> why = failed_starts(members ? *members : Document(), name);
         if (const std::string stuck = entries ? stuck_text(name, *entries) : ""; !stuck.empty()) {
             why = {stuck};
+        } else if (entries && entries->contains(failover::keys::kOff)) {
+            why = {"It is switched off. To switch it on: memberctl start " + name};
         } else if (const std::string here = units::reason_here(name);
                    why.empty() && !here.empty()) {
             why = {"On this machine: " + here};
@@ -297,7 +337,10 @@ int run_move(Session& session) {
         return session.fail(is_accepted.error());
     }
     if (!*is_accepted) {
-        return session.refuse(why_refused(session, name));
+        const auto now = ask_store(*store, {}, timeout);
+        const bool may_be_unfit = now && !move->is_forced;
+        return session.refuse(
+            why_refused(session, name, may_be_unfit ? unfit_text(name, *now, *move) : ""));
     }
     if (!session.options().run.lost.empty()) {
         const auto freed = free_lost_lease(*store, *entries, *move, timeout);

@@ -1,10 +1,10 @@
 #include "cli/commands/run_service.hpp"
 
+#include <algorithm>
 #include <array>
 #include <csignal>
 #include <cstdint>
 #include <cstdlib>
-#include <filesystem>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -17,19 +17,21 @@
 
 #include <fmt/format.h>
 
+#include "cli/commands/failover_options.hpp"
 #include "cli/failover/lease_client/lease_helper.hpp"
 #include "cli/failover/lease_client/legacy_lock.hpp"
 #include "cli/failover/lease_client/release_after_kill.hpp"
 #include "cli/failover/process/command_end.hpp"
+#include "cli/failover/process/side_command.hpp"
 #include "cli/failover/process/survivors.hpp"
 #include "cli/failover/store_admin/run_store.hpp"
 #include "cli/failover/supervisor/executor.hpp"
 #include "cli/failover/supervisor/host.hpp"
 #include "cli/failover/supervisor/supervisor.hpp"
 #include "cli/failover/units/drop_ins.hpp"
+#include "cli/failover/units/no_units.hpp"
 #include "cli/failover/units/runner.hpp"
 #include "cli/failover/units/wait_notes.hpp"
-#include "cli/failover/units/waiting_units.hpp"
 #include "cli/run_each/run_each.hpp"
 #include "cli/service_files/file_follower.hpp"
 #include "cli/service_files/listening.hpp"
@@ -49,18 +51,15 @@ using failover::Host;
 using failover::WatchdogReport;
 
 constexpr Duration kAskAgentEvery = std::chrono::seconds(1);
-constexpr Duration kNoLimit = std::chrono::hours(10'000);
+constexpr std::chrono::seconds kDemotionLimit{30};
+// Longer than an election of the lease store's leader, with the retries that follow it.
+constexpr Duration kElectionTakes = std::chrono::seconds(15);
 
 using RunOutcome = failover::Supervisor::Outcome;
 using failover::Say;
 
 std::string line_of(std::string_view command, const std::string& sentence) {
     return fmt::format("memberctl {}: {}.", command, printable(sentence));
-}
-
-// That of a service file whose units run, without `.toml`.
-std::string file_name(const Options& options) {
-    return std::filesystem::path(options.name).stem();
 }
 
 // For problems before anything runs.
@@ -85,6 +84,8 @@ services::PresenceOptions presence_options(const Session& session) {
                                  services::PortWatch::before_start(options.offer.port, ::getpid())](
                                 Duration since_start) mutable { return watch.find(since_start); };
     result.checks = options.checks;
+    result.standby_checks = options.turns.standby_checks;
+    result.fails_for = options.turns.fails_for();
     result.source = "memberctl run";
     result.is_in_turns = options.turns.active > 0;
     return result;
@@ -96,7 +97,7 @@ const std::string& run_id(const RunOptions& options) {
     static const std::string id = [&options] {
         const char* const by_systemd =
             std::getenv("INVOCATION_ID");  // NOLINT(concurrency-mt-unsafe)
-        const std::string run = !options.turns.units.empty() && by_systemd != nullptr
+        const std::string run = is_of_service_file(options) && by_systemd != nullptr
                                     ? std::string(by_systemd).substr(0, 16)
                                     : fmt::format("{:x}-{:x}", std::random_device()(), ::getpid());
         // Without a number in the firmware, it may be another machine after each boot.
@@ -114,8 +115,10 @@ failover::WatchdogOptions watchdog_options(const Options& all,
     result.programs = {{options.command, false},
                        shell_command_line(options.turns.on_active),
                        shell_command_line(options.turns.on_standby)};
-    for (const checks::Check& check : options.checks) {
-        result.programs.push_back(shell_command_line(check.target));
+    for (const auto* const list : {&options.checks, &options.turns.standby_checks}) {
+        for (const checks::Check& check : *list) {
+            result.programs.push_back(shell_command_line(check.target));
+        }
     }
     result.environment = {{"MEMBERD_SERVICE", options.offer.service}};
     result.contains = options.turns.active > 0;
@@ -124,15 +127,21 @@ failover::WatchdogOptions watchdog_options(const Options& all,
         // that.
         result.environment.emplace_back("NOTIFY_SOCKET", "");
     }
-    result.may_change_addresses = options.turns.vip.empty();
+    result.may_change_addresses = options.turns.vips.empty();
     result.stop_signal = options.stop_signal;
     result.stop_timeout = options.stop_timeout;
-    if (!options.turns.units.empty()) {
-        result.make_outside = [&options, disks, permission = units::permission_of(file_name(all))] {
-            const std::vector<std::string>& units = options.turns.units;
-            return std::make_unique<units::Runner>(
-                units::UnitNames{units, permission, options.unit_ids},
-                std::make_unique<units::Systemd>(units), failover::control_group_root(), disks);
+    if (options.turns.is_address_only) {
+        result.make_outside = [] { return std::make_unique<units::NoUnits>(); };
+    } else if (is_of_service_file(options)) {
+        const std::string name = service_file_name(all);
+        const units::UnitNames names{options.turns.units, units::permission_of(name),
+                                     options.unit_ids,
+                                     units::standby_target_of(name, options.turns)};
+        result.make_outside = [names, disks] {
+            auto systemd = std::make_unique<units::Systemd>(names.units);
+            systemd->observe(names.standby_target);
+            return std::make_unique<units::Runner>(names, std::move(systemd),
+                                                   failover::control_group_root(), disks);
         };
     }
     return result;
@@ -248,6 +257,7 @@ failover::LeaseMachineOptions lease_options(Session& session, const StoreChoice&
                      result.store.allows_frequent_writes();
     result.clock = options.wait ? os_clock_id() : "";
     result.have_ended = failover::have_ended;
+    result.standbys = standby_rules(options);
     if (options.once) {
         const Moment now = os_moment();
         // With a wrong clock, this machine would do a job once more that another one has just done.
@@ -258,7 +268,15 @@ failover::LeaseMachineOptions lease_options(Session& session, const StoreChoice&
 }
 
 // This process was killed, and its reaper calls this when nobody of the command is left.
-void free_lease(Session& session, const std::function<void()>& drop_address) {
+void free_lease(Session& session) {
+    const RunOptions& options = session.options().run;
+    const auto end_term = [&options] {
+        failover::VirtualIps::drop_of_other(options.turns.vips);
+        return !options.turns.is_hot ||
+               failover::run_shell(options.turns.on_standby,
+                                   "MEMBERD_SERVICE=" + options.offer.service, kDemotionLimit)
+                       .exit_code == 0;
+    };
     const StoreChoice choice = find_store(session);
     if (!choice.address) {
         return;
@@ -266,7 +284,7 @@ void free_lease(Session& session, const std::function<void()>& drop_address) {
     failover::Links links{failover::StoreLink(failover::open_store(
                               *choice.address, session.options().run.lease_name)),
                           {find_socket(session, "control.sock"), session.options().run.lease_name}};
-    if (failover::free_lease_of_killed_run(lease_options(session, choice), links, drop_address)) {
+    if (failover::free_lease_of_killed_run(lease_options(session, choice), links, end_term)) {
         session.console().print_error(
             line_of(session.options().command,
                     "it was killed, and so was its command. Others may take over"));
@@ -327,61 +345,22 @@ std::variant<StoreChoice, RunOutcome> wait_for_store(Session& session, Host& hos
     }
 }
 
-// A machine in maintenance gets no new jobs. Its agent leaves a file, because this must be known at
-// any time. A lock is taken nevertheless: nobody else may want to do that work.
-std::function<std::string(bool)> find_maintenance(const Session& session,
-                                                  std::shared_ptr<units::WaitingUnits> units) {
-    if (session.options().command == "lock") {
-        return [](bool) { return ""; };
-    }
-    return [given = session.options().runtime_dir,
-            units = std::move(units)](bool runs_elsewhere) -> std::string {
-        if (std::string obstacle = units ? units->find_obstacle(os_now(), runs_elsewhere) : "";
-            !obstacle.empty()) {
-            return obstacle;
-        }
-        const Result<std::string> folder = runtime_dir(given);
-        const bool is_there = folder && ::access((*folder + "/maintenance").c_str(), F_OK) == 0;
-        return is_there ? "this machine is in maintenance" : "";
-    };
-}
-
-// What a machine does with units while it waits, and when it runs them.
-void follow_units(const Options& options,
-                  const std::shared_ptr<units::WaitingUnits>& waiting,
-                  failover::ExecutorOptions& turns) {
-    turns.find_failure = [waiting] { return waiting->find_trouble(os_now()); };
-    turns.note_wait =
-        [waiting, known = units::wait_note(file_name(options))](const std::string& reason) mutable {
-            units::WaitNote note = known;
-            note.reason = reason;
-            const std::string failure = waiting->find_failure(os_now());  // also notes restarts
-            note.failure = reason.empty() ? "" : failure;
-            note.log_line = note.failure.empty() ? "" : waiting->last_log_line();
-            if (note != known) {
-                known = std::move(note);
-                units::write_wait_note(known);
-            }
-        };
-}
-
-std::shared_ptr<units::WaitingUnits> waiting_units(const Options& options,
-                                                   const std::shared_ptr<units::Disks>& disks) {
-    if (options.run.turns.units.empty()) {
-        return nullptr;
-    }
-    services::ServiceFile file;
-    file.offer = options.run.offer;
-    file.turns = options.run.turns;
-    return std::make_shared<units::WaitingUnits>(file, options.name, options.runtime_dir, disks);
+// cron mails what a job prints, so a job says nothing about a short outage of the store.
+Duration quiet_time(const RunOptions& options) {
+    return options.once ? std::min(kElectionTakes, options.wait.value_or(2 * kElectionTakes) / 2)
+                        : Duration::zero();
 }
 
 // Nothing: no older version has the lock, or gets it as long as `older` lives.
-std::optional<RunOutcome> keep_out(LegacyLock& older, Host& host, const Say& say) {
+std::optional<RunOutcome> keep_out(LegacyLock& older,
+                                   Host& host,
+                                   Duration quiet_for,
+                                   const Say& say) {
     RunOutcome ended{std::nullopt, kExitOwnFailure};
     bool is_told = false;
+    const Instant tell_at = os_now() + quiet_for;
     const auto outcome = older.keep_out([&](const std::string& problem) {
-        if (!problem.empty() && !std::exchange(is_told, true)) {
+        if (!problem.empty() && os_now() >= tell_at && !std::exchange(is_told, true)) {
             say("the lease store can't be reached (" + problem + "); trying again");
         }
         host.wait(os_now() + std::chrono::milliseconds(100));
@@ -400,7 +379,7 @@ std::optional<RunOutcome> keep_out(LegacyLock& older, Host& host, const Say& say
 // Runs the command while it is this machine's turn.
 RunOutcome run_exclusively(Session& session,
                            Host& host,
-                           failover::FloatingAddress* address,
+                           failover::VirtualIps& addresses,
                            const std::shared_ptr<units::Disks>& disks,
                            const Say& say) {
     const RunOptions& options = session.options().run;
@@ -415,43 +394,17 @@ RunOutcome run_exclusively(Session& session,
         return {std::nullopt, kExitOwnFailure};
     }
     follow_setting(session, choice);
-    failover::ExecutorOptions turns;
-    turns.supervisor.lease = lease_options(session, choice);
-    const failover::StoreProperties& store = turns.supervisor.lease.store;
-    if (turns.supervisor.lease.has_priority && !store.allows_frequent_writes()) {
-        say("--prefer has no effect, because the lease store is " + std::string(store.name));
-    }
-    if (options.turns.takeover != Duration::zero() && !store.allows_frequent_writes()) {
-        say("--takeover has no effect, because the lease store is " + std::string(store.name));
-    }
-    turns.supervisor.is_hot = options.turns.is_hot;
-    turns.supervisor.runs_once = session.options().command == "lock";
-    turns.supervisor.wait = options.wait;
-    if (!options.turns.units.empty()) {
-        turns.supervisor.stop_timeout = kNoLimit;  // Their own files say how long it may take.
-    } else if (options.stop_timeout) {
-        // The guard ends the command then, and needs a moment for that.
-        turns.supervisor.stop_timeout = *options.stop_timeout + std::chrono::seconds(1);
-    }
-    turns.rules = options.turns;
-    const std::shared_ptr<units::WaitingUnits> units = waiting_units(session.options(), disks);
-    turns.find_obstacle = find_maintenance(session, units);
-    turns.find_failure = [&host] { return host.presence().failure(os_now()); };
-    if (units) {
-        follow_units(session.options(), units, turns);
-    }
-    turns.take_message = [&store = *choice.address, units] {
-        std::string message = units ? units->take_message() : "";
-        return message.empty() && store.take_message ? store.take_message() : message;
-    };
+    const failover::ExecutorOptions turns = executor_options(
+        session.options(), lease_options(session, choice), *choice.address, host, disks, say);
     LegacyLock older(session, *choice.address, turns.supervisor.lease);
-    if (const auto end = keep_out(older, host, say)) {
+    if (const auto end = keep_out(older, host, quiet_time(options), say)) {
         return *end;
     }
     failover::Links links{
-        failover::StoreLink(failover::open_store(*choice.address, options.lease_name)),
+        failover::StoreLink(failover::open_store(*choice.address, options.lease_name),
+                            quiet_time(options)),
         {find_socket(session, "control.sock"), options.lease_name}};
-    const RunOutcome outcome = failover::run_executor(turns, host, links, address, say);
+    const RunOutcome outcome = failover::run_executor(turns, host, links, addresses, say);
     if (options.once && outcome.status) {
         host.presence().note_job_end(options.lease_name, *outcome.status == 0, *options.once);
         host.leave();
@@ -463,7 +416,7 @@ RunOutcome run_exclusively(Session& session,
 RunOutcome run_with_watchdog(Session& session,
                              failover::Watchdog& watchdog,
                              const services::PresenceOptions& presence,
-                             failover::FloatingAddress* address,
+                             failover::VirtualIps& addresses,
                              const std::shared_ptr<units::Disks>& disks) {
     const std::string_view command = session.options().command;
     LogOutput output([command](std::uint64_t count) {
@@ -476,7 +429,7 @@ RunOutcome run_with_watchdog(Session& session,
     const RunOptions& options = session.options().run;
     return !options.each.empty()       ? run_each(session, host, say)
            : options.turns.active == 0 ? run_everywhere(options, host, say)
-                                       : run_exclusively(session, host, address, disks, say);
+                                       : run_exclusively(session, host, addresses, disks, say);
 }
 
 }  // namespace
@@ -489,48 +442,35 @@ int run_service(Session& session) {
     if (const Result<std::string> folder = runtime_dir(session.options().runtime_dir); !folder) {
         return refuse(session, folder.error().text);
     }
-    std::optional<failover::FloatingAddress> address;
     services::PresenceOptions presence = presence_options(session);
-    if (session.options().command == "lock" || !options.turns.units.empty()) {
+    if (session.options().command == "lock" || is_of_service_file(options)) {
         presence.offer.service.clear();  // The agent shows units as their service files say.
+        presence.checks = presence.standby_checks = {};
     }
-    if (!options.turns.vip.empty()) {
-        auto opened = failover::FloatingAddress::open(options.turns.vip);
-        if (!opened) {
-            return refuse(session, opened.error().text);
-        }
-        address.emplace(*std::move(opened));
+    auto addresses = failover::VirtualIps::open(options.turns.vips);
+    if (!addresses) {
+        return refuse(session, addresses.error().text);
     }
     failover::hold_signals();
     // Before anything that needs threads.
     const auto disks = std::make_shared<units::Disks>();
     failover::WatchdogOptions guarded = watchdog_options(session.options(), disks);
-    if (!options.turns.vip.empty()) {
-        guarded.on_late = [&options] {
-            failover::FloatingAddress::drop_of_other(options.turns.vip);
-        };
-    }
+    guarded.on_late = [&options] { failover::VirtualIps::drop_of_other(options.turns.vips); };
     // Units have an end of their own, and the lines of --each have many leases.
-    if (guarded.contains && options.turns.units.empty() && options.each.empty()) {
+    if (guarded.contains && !is_of_service_file(options) && options.each.empty()) {
         run_id(options);  // The reaper is a copy of this process, and must have the same one.
-        guarded.on_killed = [&] { free_lease(session, guarded.on_late); };
+        guarded.on_killed = [&] { free_lease(session); };
     }
     auto watchdog = failover::Watchdog::create(guarded);
     if (!watchdog) {
         return refuse(session, "no process can be started: " + watchdog.error().text);
     }
-    const RunOutcome outcome =
-        run_with_watchdog(session, *watchdog, presence, address ? &*address : nullptr, disks);
+    const RunOutcome outcome = run_with_watchdog(session, *watchdog, presence, *addresses, disks);
     return outcome.status ? failover::end_like(*outcome.status) : outcome.exit_code;
 }
 
 void free_lease_of_killed(Session& session) {
-    const std::string& vip = session.options().run.turns.vip;
-    free_lease(session, [&vip] {
-        if (!vip.empty()) {
-            failover::FloatingAddress::drop_of_other(vip);
-        }
-    });
+    free_lease(session);
 }
 
 int run_service_files(Session& session) {

@@ -26,8 +26,8 @@ namespace memberd::ctl {
 namespace {
 
 namespace fs = std::filesystem;
+using units::kSystemdFolder;
 
-constexpr const char* kSystemdFolder = "/etc/systemd/system";
 constexpr const char* kServiceFolder = "/etc/memberd/services/";
 constexpr Duration kFirstLook = std::chrono::seconds(5);
 constexpr Duration kLookAtSurvivors = std::chrono::seconds(10);
@@ -53,7 +53,8 @@ Options options_for(const Session& session, const services::ServiceFile& file) {
     options.run.lease_name = options.run.offer.service = file.offer.service;
     options.run.offer.port = file.offer.port;
     options.run.turns = file.turns;
-    options.run.command = {"units"};  // The guard runs them itself.
+    options.run.checks = file.checks;  // The agent runs them, but their times matter here.
+    options.run.command = {"units"};   // The guard runs them itself.
     return options;
 }
 
@@ -109,8 +110,18 @@ int run_units_wait(Session& session) {
         return fail_with(session, file.error().text);
     }
     const units::UnitState unit_state = units::look_at(file->turns.units, kFirstLook);
+    const std::string name = units::name_of(*file);
+    std::vector<std::string> ids;
+    for (const units::Unit* const unit : unit_state.all_own()) {
+        ids.push_back(unit->id);
+    }
+    if (const std::string taken = units::find_other_owner(name, ids, kSystemdFolder);
+        !taken.empty()) {
+        units::write_wait_note({name, file->offer.service, taken});
+        return fail_with(session, taken);
+    }
     const std::string obstacle = units::find_obstacle(unit_state);
-    units::write_wait_note({units::name_of(*file), file->offer.service,
+    units::write_wait_note({name, file->offer.service,
                             obstacle.empty() ? "it has just begun to wait" : obstacle,
                             units::find_failure(unit_state)});
     if (const Status applied = units::apply_to_new_parts(*file, unit_state, kSystemdFolder);
@@ -121,7 +132,10 @@ int run_units_wait(Session& session) {
     for (const units::Unit* const unit : unit_state.all()) {
         options.run.unit_ids.push_back(unit->id);
     }
-    units::let_running_unit_go_first(unit_state);
+    if (!units::let_running_unit_go_first(unit_state,
+                                          units::standby_target_of(name, file->turns))) {
+        return kExitDone;
+    }
     Session run(options, session.console());
     return run_service(run);
 }

@@ -12,7 +12,8 @@ if(TARGET memberd)
                   configure_file(\"${CMAKE_CURRENT_LIST_DIR}/${unit}\"
                                  \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/lib/systemd/system/${name}\" @ONLY)")
   endforeach()
-  install(FILES ${CMAKE_CURRENT_LIST_DIR}/../failover/store_admin/memberd-store.service DESTINATION lib/systemd/system)
+  install(FILES ${CMAKE_CURRENT_LIST_DIR}/../failover/store_admin/memberd-store.service
+                ${CMAKE_CURRENT_LIST_DIR}/../failover/units/memberd-standby@.target DESTINATION lib/systemd/system)
   include(${CMAKE_CURRENT_LIST_DIR}/pages.cmake)
   install(FILES ${CMAKE_CURRENT_LIST_DIR}/alerts.yml ${CMAKE_CURRENT_LIST_DIR}/dashboard.json DESTINATION ${CMAKE_INSTALL_DATADIR}/memberd)
   install(FILES ${CMAKE_CURRENT_LIST_DIR}/man/memberd.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)

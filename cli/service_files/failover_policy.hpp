@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "cli/checks/check.hpp"
+#include "cli/checks/schedule.hpp"
 #include "detector/time.hpp"
 
 namespace memberd::services {
@@ -14,7 +16,7 @@ namespace memberd::services {
 struct FailoverPolicy {
     std::uint32_t active = 0;             // so many machines at once; 0: all that start it
     std::vector<std::string> units = {};  // of systemd, in the order of their start; or a command
-    std::string vip = {};                 // ADDRESS/BITS@INTERFACE
+    std::vector<std::string> vips = {};   // each ADDRESS/BITS@INTERFACE
     std::optional<std::int64_t> preference = {};  // the lowest takes over
     std::string prefer_command = {};              // for the shell; prints such a number
     std::string fence = {};                       // for the shell
@@ -22,6 +24,14 @@ struct FailoverPolicy {
     std::string on_active = {};  // for the shell
     std::string on_standby = {};
     Duration takeover = Duration::zero();  // how soon others may take over; zero: as usual
+    // Whether a standby is fit. A service that is only an address has its own checks here.
+    std::vector<checks::Check> standby_checks = {};
+    bool is_stateless = false;     // A hot standby may take over though it has missed a term.
+    bool is_address_only = false;  // A service file without a unit: only the virtual IPs move.
+    std::optional<Duration> failover_after = {};  // how long a check may fail; else kFailsFor
+    std::optional<Duration> failback = {};  // how long a preferred candidate must have been fit
+
+    [[nodiscard]] Duration fails_for() const { return failover_after.value_or(checks::kFailsFor); }
 
     friend bool operator==(const FailoverPolicy&, const FailoverPolicy&) = default;
 };

@@ -35,7 +35,7 @@
 namespace memberd::services {
 namespace {
 
-constexpr std::size_t kIdsForEach = CheckHelper::kChecksMax;
+constexpr std::size_t kIdsForEach = 2 * CheckHelper::kChecksMax;  // with the standby checks
 // At boot, many programs begin at once. Their first checks don't.
 constexpr Duration kBetweenFirstChecks = std::chrono::milliseconds(20);
 constexpr Duration kLookAtFiles = std::chrono::milliseconds(500);
@@ -199,8 +199,8 @@ class FileFollower {
         }
     }
 
-    void stop_checks(const ServiceProgram& service) {
-        for (std::size_t i = 0; i < service.file().checks.size(); ++i) {
+    void stop_checks(ServiceProgram& service) {
+        for (std::size_t i = 0; i < service.presence().check_count(); ++i) {
             network_.forget(service.first_id() + i);
             commands_.forget(service.first_id() + i);
         }

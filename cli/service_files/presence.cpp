@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
 #include "gossip/wire/msgpack.hpp"
@@ -36,9 +37,13 @@ Presence::Presence(const PresenceOptions& options)
       may_be_known_(options.may_be_known),
       is_always_shown_(options.is_always_shown),
       find_addresses_(options.find_addresses),
+      fails_for_(options.fails_for),
       agent_link_(options.find_socket, options.offer) {
     for (const checks::Check& check : options.checks) {
         checks_.emplace_back(check, options.first_check_id + checks_.size());
+    }
+    for (const checks::Check& check : options.standby_checks) {
+        standby_checks_.emplace_back(check, options.first_check_id + check_count());
     }
 }
 
@@ -109,19 +114,45 @@ void Presence::note_job_end(const std::string& name, bool is_done, Duration peri
     report();
 }
 
+void Presence::set_standby(Instant now, bool is_standby) {
+    if (!is_service_ || standby_checks_.empty() ||
+        std::exchange(is_standby_, is_standby) == is_standby) {
+        return;
+    }
+    for (CheckSchedule& check : standby_checks_) {
+        is_standby ? check.begin(now) : check.end();
+    }
+    report();
+}
+
+CheckSchedule& Presence::schedule(std::size_t index) {
+    return index < checks_.size() ? checks_[index] : standby_checks_.at(index - checks_.size());
+}
+
 std::optional<std::size_t> Presence::next_due(Instant now) {
-    const auto found = std::find_if(checks_.begin(), checks_.end(),
-                                    [now](CheckSchedule& check) { return check.is_due(now); });
-    return found == checks_.end() ? std::nullopt : std::optional(found - checks_.begin());
+    for (std::size_t i = 0; i < check_count(); ++i) {
+        if (schedule(i).is_due(now)) {
+            return i;
+        }
+    }
+    return std::nullopt;
 }
 
 std::optional<std::size_t> Presence::next_late(Instant now) {
-    const auto found = std::find_if(checks_.begin(), checks_.end(),
-                                    [now](CheckSchedule& check) { return check.is_late(now); });
-    return found == checks_.end() ? std::nullopt : std::optional(found - checks_.begin());
+    for (std::size_t i = 0; i < check_count(); ++i) {
+        if (schedule(i).is_late(now)) {
+            return i;
+        }
+    }
+    return std::nullopt;
 }
 
 void Presence::check_ended(Instant now, std::size_t index, const checks::Finding& finding) {
+    if (index >= checks_.size()) {
+        schedule(index).ended(now, finding);
+        report();
+        return;
+    }
     if (!runs_) {
         return;
     }
@@ -141,13 +172,41 @@ void Presence::check_ended(Instant now, std::size_t index, const checks::Finding
     report();
 }
 
-std::string Presence::failure(Instant now) const {
-    return now >= fails_at() ? problem() + ", for a minute now" : "";
+CheckState Presence::check_state(Instant now) const {
+    CheckState state;
+    if (now >= fails_at()) {
+        state.failure = problem() + (fails_for_ == checks::kFailsFor
+                                         ? ", for a minute now"
+                                         : fmt::format(", for {:g} s now", seconds(fails_for_)));
+    }
+    state.is_healthy = runs_ && std::all_of(checks_.begin(), checks_.end(), [](const auto& check) {
+                           return check.is_well() && check.reason().empty();
+                       });
+    for (const CheckSchedule& check : standby_checks_) {
+        if (is_standby_ && check.is_well()) {
+            continue;
+        }
+        const bool has_failed = is_standby_ && !check.reason().empty();
+        const auto is_same = [&check](const CheckSchedule& active) {
+            return has_same_target(active.check(), check.check());
+        };
+        state.is_failure_shared =
+            state.is_failure_shared ||
+            (has_failed && std::any_of(checks_.begin(), checks_.end(), is_same));
+        if (state.unfit.empty()) {
+            state.unfit =
+                has_failed
+                    ? wire::plain_text("its standby check fails: " + public_part(check.reason()),
+                                       kReasonMax)
+                    : kNoStandbyResult;
+        }
+    }
+    return state;
 }
 
 // When the failing check becomes a reason to fail over.
 Instant Presence::fails_at() const {
-    return runs_ && failing_since_ != kNever ? failing_since_ + checks::kFailsFor : kNever;
+    return runs_ && failing_since_ != kNever ? failing_since_ + fails_for_ : kNever;
 }
 
 // Why the program isn't well, from the first such check; empty if it is.
@@ -236,21 +295,17 @@ void Presence::work(Instant now) {
     agent_link_.work(now);
 }
 
-// Builds what `memberctl checks` prints. memberd-unit@ reads the failure there, and fails over.
-// Every field is derived from this object's state, so no caller can erase another one's news.
-void Presence::report() {
-    const std::string waits_for = !runs_                                        ? waits_for_
-                                  : checks_.empty() && !is_shown_ && port_ != 0 ? no_answer()
-                                                                                : "";
+nlohmann::json Presence::check_list() const {
+    const bool are_run = runs_ || is_standby_;
     nlohmann::json list = nlohmann::json::array();
-    for (const CheckSchedule& check : checks_) {
-        const std::string reason = !runs_                   ? ""
+    for (const CheckSchedule& check : is_standby_ ? standby_checks_ : checks_) {
+        const std::string reason = !are_run                 ? ""
                                    : check.reason().empty() ? check.warning()
                                                             : check.reason();
         list.push_back({{"name", wire::plain_text(checks::name_of(check.check()), kNameMax)},
-                        {"result", !runs_ || !check.has_result() ? "none"
-                                   : check.reason().empty()      ? "passed"
-                                                                 : "failed"},
+                        {"result", !are_run || !check.has_result() ? "none"
+                                   : check.reason().empty()        ? "passed"
+                                                                   : "failed"},
                         {"reason", wire::plain_text(public_part(reason), kReasonMax)}});
         if (is_private_) {
             list.back()["private_reason"] = wire::plain_text(reason, kReasonMax);
@@ -259,11 +314,27 @@ void Presence::report() {
             list.back()["reported"] = true;
         }
     }
+    return list;
+}
+
+// Builds what `memberctl checks` prints. memberd-unit@ reads the failure there, and fails over.
+// Every field is derived from this object's state, so no caller can erase another one's news.
+void Presence::report() {
+    const std::string waits_for = !runs_                                        ? waits_for_
+                                  : checks_.empty() && !is_shown_ && port_ != 0 ? no_answer()
+                                                                                : "";
+    const CheckState state = check_state(worked_at_);
     nlohmann::json document{{"source", source_},
                             {"service", agent_link_.service()},
                             {"waits_for", waits_for},
-                            {"failure", failure(worked_at_)},
-                            {"checks", std::move(list)}};
+                            {"failure", state.failure},
+                            {"checks", check_list()}};
+    if (is_in_turns_ && !checks_.empty()) {
+        document["healthy"] = state.is_healthy;
+    }
+    if (is_standby_) {
+        document["standby"] = {{"unfit", state.unfit}, {"shared", state.is_failure_shared}};
+    }
     if (!job_.is_null()) {
         document["job"] = job_;
     }
@@ -289,6 +360,9 @@ Instant Presence::wake_at() const {
         next = std::min(next, fails_at());
     }
     for (const CheckSchedule& check : checks_) {
+        next = std::min(next, check.wake_at());
+    }
+    for (const CheckSchedule& check : standby_checks_) {
         next = std::min(next, check.wake_at());
     }
     return next;

@@ -13,6 +13,7 @@
 
 #include "cli/checks/schedule.hpp"
 #include "cli/service_files/agent_link.hpp"
+#include "cli/service_files/check_state.hpp"
 #include "cli/service_files/listening.hpp"
 #include "detector/time.hpp"
 #include "gossip/members/service_instance.hpp"
@@ -25,8 +26,10 @@ struct PresenceOptions {
     // Returns where the program listens, this long after its start.
     std::function<PortUse(Duration)> find_addresses;
     std::vector<checks::Check> checks;
-    std::size_t first_check_id = 0;  // see CheckSchedule
-    std::string source;              // who runs it, for `memberctl checks`
+    std::vector<checks::Check> standby_checks;  // Their indexes follow those of `checks`.
+    Duration fails_for = checks::kFailsFor;     // see CheckState::failure
+    std::size_t first_check_id = 0;             // see CheckSchedule
+    std::string source;                         // who runs it, for `memberctl checks`
     // The program may be older than this process, and registered by one like it.
     bool may_be_known = false;
     // The cluster sees it too if it has never been well.
@@ -44,6 +47,10 @@ class Presence {
     void begin(Instant now, Instant check_at);
 
     void begin(Instant now) { begin(now, now); }
+
+    // Whether the program runs as a hot standby. The cluster doesn't see it then, and only its
+    // standby checks run.
+    void set_standby(Instant now, bool is_standby);
 
     // The program is about to stop. Tells the agent at once, so that nobody chooses it any more.
     void drain(Instant now, const std::string& reason);
@@ -80,19 +87,25 @@ class Presence {
     [[nodiscard]] AgentLink& agent_link() { return agent_link_; }
 
     [[nodiscard]] const checks::Check& check(std::size_t index) const {
-        return checks_.at(index).check();
+        return (index < checks_.size() ? checks_[index]
+                                       : standby_checks_.at(index - checks_.size()))
+            .check();
+    }
+
+    [[nodiscard]] std::size_t check_count() const {
+        return checks_.size() + standby_checks_.size();
     }
 
     [[nodiscard]] bool is_ready() const { return is_shown_; }  // since the program has begun
 
-    // Why the program doesn't do its work, though it runs, as a sentence without a full stop: since
-    // it was ready, a check has failed for checks::kFailsFor. Empty: it does.
-    [[nodiscard]] std::string failure(Instant now) const;
+    [[nodiscard]] CheckState check_state(Instant now) const;
 
     // News for the user, once each, as a sentence without a full stop. May be empty.
     std::string take_message();
 
   private:
+    checks::CheckSchedule& schedule(std::size_t index);
+    [[nodiscard]] nlohmann::json check_list() const;
     void look_for_addresses(Instant now);
     void note_ready(Instant now);
     void say_state();
@@ -128,6 +141,9 @@ class Presence {
     Duration ran_{};              // before its latest failure
     Instant proven_at_ = kNever;  // when the failure is over, if the program still runs then
     std::vector<checks::CheckSchedule> checks_;
+    std::vector<checks::CheckSchedule> standby_checks_;
+    bool is_standby_ = false;
+    Duration fails_for_;
     AgentLink agent_link_;
     std::string message_;
 };

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cctype>
 #include <cerrno>
 #include <filesystem>
 #include <fstream>
@@ -14,6 +13,7 @@
 
 #include <fmt/format.h>
 
+#include "cli/service_files/failover_mistakes.hpp"
 #include "cli/service_files/offer.hpp"
 #include "gossip/wire/endpoint.hpp"
 #include "gossip/wire/messages.hpp"
@@ -147,28 +147,6 @@ class ServiceFileReader {
             if (!file_.pid_file.starts_with('/')) {
                 toml_.fail(value.source(), "pid_file must be a whole path, which begins with /");
             }
-        } else if (name == "active") {
-            file_.turns.active = times(key, value);
-        } else if (name == "vip") {
-            file_.turns.vip = toml_.text(key, value);
-        } else if (name == "prefer" && value.is_string()) {
-            file_.turns.prefer_command = toml_.text(key, value);
-        } else if (name == "prefer") {
-            file_.turns.preference = static_cast<std::int64_t>(toml_.count(key, value));
-        } else if (name == "fence") {
-            file_.turns.fence = toml_.text(key, value);
-        } else if (name == "takeover") {
-            file_.turns.takeover = duration(key, value, std::chrono::seconds(2));
-        } else if (name == "standby") {
-            const std::string standby = toml_.text(key, value);
-            file_.turns.is_hot = standby == "hot";
-            if (standby != "hot" && standby != "cold") {
-                toml_.fail(value.source(), "standby must be \"hot\" or \"cold\"");
-            }
-        } else if (name == "on_active") {
-            file_.turns.on_active = toml_.text(key, value);
-        } else if (name == "on_standby") {
-            file_.turns.on_standby = toml_.text(key, value);
         } else if (name == "weight") {
             offer.weight_milli = to_milli(toml_.number(key, value));
         } else if (name == "hold") {
@@ -176,7 +154,47 @@ class ServiceFileReader {
         } else if (name == "tags") {
             tags(key, value);
         } else if (name == "check" || name == "checks") {
-            all_checks(key, value);
+            all_checks(key, value, file_.checks);
+        } else {
+            return failover_setting(name, key, value);
+        }
+        return true;
+    }
+
+    bool failover_setting(const std::string& name, const toml::key& key, const toml::node& value) {
+        FailoverPolicy& turns = file_.turns;
+        if (name == "active") {
+            turns.active = times(key, value);
+        } else if (name == "vip") {
+            turns.vips = value.is_array() ? toml_.texts(key, value, "addresses")
+                                          : std::vector{toml_.text(key, value)};
+            std::erase(turns.vips, "");
+        } else if (name == "prefer" && value.is_string()) {
+            turns.prefer_command = toml_.text(key, value);
+        } else if (name == "prefer") {
+            turns.preference = static_cast<std::int64_t>(toml_.count(key, value));
+        } else if (name == "fence") {
+            turns.fence = toml_.text(key, value);
+        } else if (name == "takeover") {
+            turns.takeover = duration(key, value, std::chrono::seconds(2));
+        } else if (name == "failover_after") {
+            turns.failover_after = duration(key, value, std::chrono::seconds(1));
+        } else if (name == "failback") {
+            turns.failback = duration(key, value, std::chrono::seconds(1));
+        } else if (name == "standby") {
+            const std::string standby = toml_.text(key, value);
+            turns.is_hot = standby == "hot";
+            if (standby != "hot" && standby != "cold") {
+                toml_.fail(value.source(), "standby must be \"hot\" or \"cold\"");
+            }
+        } else if (name == "standby_check") {
+            all_checks(key, value, turns.standby_checks);
+        } else if (name == "stateless") {
+            turns.is_stateless = toml_.boolean(key, value);
+        } else if (name == "on_active") {
+            turns.on_active = toml_.text(key, value);
+        } else if (name == "on_standby") {
+            turns.on_standby = toml_.text(key, value);
         } else {
             return false;
         }
@@ -214,50 +232,14 @@ class ServiceFileReader {
         file_.unit = program != all.end() ? *program : all.empty() ? "" : all.front();
     }
 
-    // Names of units become names of files, and root writes them into commands.
-    static bool is_unit_name(const std::string& name) {
-        return std::all_of(name.begin(), name.end(), [](unsigned char c) {
-            return std::isalnum(c) != 0 ||
-                   std::string_view(":-_.@\\").find(static_cast<char>(c)) != std::string_view::npos;
-        });
-    }
-
-    // What only counts if the machines take turns.
-    void check_turns(const toml::table& table) {
-        const FailoverPolicy& turns = file_.turns;
-        const bool has_choice = !turns.vip.empty() || turns.preference ||
-                                !turns.prefer_command.empty() || !turns.fence.empty() ||
-                                turns.is_hot || turns.takeover != Duration::zero();
-        const std::size_t hook_count = (turns.on_active.empty() ? 0 : 1) +  //
-                                       (turns.on_standby.empty() ? 0 : 1);
-        if (turns.active == 0 && (has_choice || turns.units.size() > 1)) {
-            toml_.fail(
-                table.source(),
-                "vip, prefer, fence, takeover, standby and several units need active = 1: so "
-                "many machines run the unit at once");
-        } else if (hook_count != (turns.is_hot ? 2 : 0)) {
-            toml_.fail(table.source(),
-                       "on_active, on_standby and standby = \"hot\" need each other");
-        } else if (turns.active > 0 && file_.unit.empty()) {
-            toml_.fail(table.source(), "active needs a unit, which systemd runs on this machine");
-        } else if (turns.active > 0 &&
-                   !std::all_of(turns.units.begin(), turns.units.end(), is_unit_name)) {
-            toml_.fail(table.source(),
-                       "systemd has no such unit: names have letters, digits and :-_.@\\");
-        } else if (turns.active > 1 && !turns.vip.empty()) {
-            toml_.fail(table.source(),
-                       "several machines can't have one address: vip needs active = 1");
-        }
-    }
-
-    void all_checks(const toml::key& key, const toml::node& value) {
+    void all_checks(const toml::key& key, const toml::node& value, std::vector<Check>& checks) {
         const toml::array* const list = value.as_array();
         if (list == nullptr) {
-            file_.checks.push_back(check(key, value, Check().every));
+            checks.push_back(check(key, value, Check().every));
             return;
         }
         for (const toml::node& entry : *list) {
-            file_.checks.push_back(check(key, entry, Check().every));
+            checks.push_back(check(key, entry, Check().every));
         }
         if (list->size() > kChecksMax) {
             toml_.fail(value.source(), fmt::format("a service has at most {} checks, not {}",
@@ -404,7 +386,13 @@ class ServiceFileReader {
     }
 
     void check_whole(const toml::table& table) {
-        check_turns(table);
+        file_.turns.is_address_only = file_.turns.active > 0 && file_.turns.units.empty();
+        if (const std::string mistake = mistake_in_failover(file_); !mistake.empty()) {
+            toml_.fail(table.source(), mistake);
+        }
+        if (file_.turns.is_address_only && file_.turns.standby_checks.empty()) {
+            file_.turns.standby_checks = file_.checks;
+        }
         for (const Check& one : file_.checks) {
             if (one.kind == Check::Kind::Command &&
                 one.target.find_first_not_of(" \t\n") == std::string::npos) {
@@ -423,7 +411,8 @@ class ServiceFileReader {
                    (file_.offer.port == 0 || !file_.unit.empty() || !file_.pid_file.empty())) {
             toml_.fail(table.source(),
                        "address needs a port, and checks instead of unit and pid_file");
-        } else if (file_.unit.empty() && file_.pid_file.empty() && file_.checks.empty()) {
+        } else if (file_.unit.empty() && file_.pid_file.empty() && file_.checks.empty() &&
+                   !file_.turns.is_address_only) {
             toml_.fail(table.source(),
                        "nothing says whether the program runs: name its unit or pid_file, or a "
                        "check");
@@ -499,6 +488,7 @@ ServiceFolder read_service_folder(const std::string& folder) {
             result.wrong.emplace_back(path.filename().string(), file.error());
         }
     }
+    refuse_shared_units(result, [](const ServiceFile& file) { return file.turns.units; });
     return result;
 }
 

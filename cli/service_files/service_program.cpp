@@ -46,6 +46,8 @@ PresenceOptions ServiceProgram::presence_options(const AgentLink::FindSocket& fi
         return file_.address ? PortUse{{*file_.address}, ""} : ports_.find(since_start);
     };
     options.checks = file_.checks;
+    options.standby_checks = file_.turns.standby_checks;
+    options.fails_for = file_.turns.fails_for();
     options.first_check_id = first_id_;
     options.source = file_.name;
     options.is_in_turns = file_.turns.active > 0;
@@ -54,6 +56,8 @@ PresenceOptions ServiceProgram::presence_options(const AgentLink::FindSocket& fi
     // for the store needs all its machines, because it works only when most of them are found.
     options.is_always_shown =
         file_.offer.service == kStoreService ||
+        file_.turns.is_address_only ||  // Its checks have passed as standby checks.
+
         std::any_of(file_.offer.tags.begin(), file_.offer.tags.end(),
                     [](const auto& tag) { return tag.first == consul::kIdTag; });
     return options;
@@ -64,7 +68,10 @@ bool ServiceProgram::set_process(Instant now,
                                  std::uint32_t crashes,
                                  Instant check_at) {
     // Clients look for the active machine.
-    const bool is_standby = file_.turns.is_hot && !turn_.is_active;
+    const bool is_standby = (file_.turns.is_hot || file_.turns.is_address_only) && !turn_.is_active;
+    if (found.is_known) {
+        presence_.set_standby(now, is_standby && found.runs());
+    }
     const units::ProcessState state =
         is_standby ? units::ProcessState{0, false, "it is a standby"} : found;
     // The agent sees by itself when a process ends. So without an answer, what is known counts.

@@ -138,6 +138,13 @@ Systemd::~Systemd() {
     sd_bus_close_unref(bus_);
 }
 
+void Systemd::observe(const std::string& unit) {
+    if (!unit.empty()) {
+        questions_[unit] = std::make_unique<Question>(this, unit);
+        questions_[unit]->has_parts = false;
+    }
+}
+
 bool Systemd::is_fresh() const {
     return is_recent() && std::none_of(questions_.begin(), questions_.end(),
                                        [](const auto& one) { return one.second->is_outdated; });

@@ -24,6 +24,9 @@ class Systemd final : public UnitControl {
     explicit Systemd(std::vector<std::string> names, Duration look_every = std::chrono::seconds(2));
     ~Systemd() override;
 
+    // Adds a unit to the picture that is neither named nor a part. An empty name adds none.
+    void observe(const std::string& unit);
+
     // Waits for a fresh picture, but not longer than `limit`. Nothing else here waits.
     void poll(Duration limit);
 

@@ -160,6 +160,12 @@ std::string find_hanging(const UnitState& unit_state) {
     return found == units.end() ? "" : (*found)->id;
 }
 
+bool is_stopped(const UnitState& unit_state, const std::string& name) {
+    const auto unit = unit_state.units.find(name);
+    return unit != unit_state.units.end() && unit->second.load == "loaded" &&
+           unit->second.has_ended();
+}
+
 bool is_stopping(const UnitState& unit_state) {
     const Units units = unit_state.all();
     return std::any_of(units.begin(), units.end(),

@@ -116,6 +116,9 @@ std::string find_rest(const UnitState& unit_state, const std::string& name);
 // none.
 std::string find_hanging(const UnitState& unit_state);
 
+// Whether systemd has this unit, and it neither runs nor is about to.
+bool is_stopped(const UnitState& unit_state, const std::string& name);
+
 // Somebody has begun to stop a unit or a part.
 bool is_stopping(const UnitState& unit_state);
 

@@ -82,6 +82,8 @@ Run
   lock NAME -- COMMAND...    runs a command under a distributed lock
   leader NAME                which member holds the lease of a service or a lock
   move SERVICE --to MEMBER   moves a service of `run --active` to a standby
+  stop SERVICE               switches such a service off in the whole cluster
+  start SERVICE              switches it on again
   store                      the machines and the health of the lease store
   store backup FILE          copies the data of the lease store
   store restore [FILE]       recreates the lease store from a backup, or after loss of quorum

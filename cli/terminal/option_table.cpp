@@ -72,7 +72,8 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
         {"maintenance on", "--member", "NAME", &options.member,
          "cordons this member instead, even if it doesn't cooperate. Needs --for"},
         {"maintenance on", "--force", "", &options.force,
-         "with --member: even if fewer than half of the members would remain"},
+         "moves a service even to an unfit standby, which may lose data. With --member: also even "
+         "if fewer than half of the members would remain"},
         {"maintenance off", "--member", "NAME", &options.member,
          "ends the cordon of this member instead"},
 
@@ -124,8 +125,8 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
          "{} stands for the line"},
         {"run", "--active", "N", &run.active,
          "N machines run the command, the others are standbys and wait for the lease"},
-        {"run", "--vip", "ADDRESS/BITS@INTERFACE", &run.vip,
-         "a virtual IP that moves with the lease. Needs --active 1"},
+        {"run", "--vip", "ADDRESS/BITS@INTERFACE", &run.vips,
+         "a virtual IP that moves with the lease. May be repeated. Needs --active 1"},
         {"run", "--standby", "cold|hot", &run.standby,
          "hot: the command runs on every machine. Needs --on-active and --on-standby. Default: "
          "cold"},
@@ -133,8 +134,19 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
          "a shell command that promotes a hot standby, so that it serves"},
         {"run", "--on-standby", "COMMAND", &run.on_standby,
          "a shell command that demotes the program to a standby again"},
+        {"run", "--standby-check", "CHECK", &run.standby_checks,
+         "a health check of a hot standby, such as whether it replicates. An unfit standby doesn't "
+         "take over. May be repeated"},
+        {"run", "--stateless", "", &run.is_stateless,
+         "a hot standby has no data to lose, so it may take over even if it has missed a term"},
+        {"run", "--failover-after", "TIME", &run.failover_after,
+         "how long a --check may fail before a standby takes over. Default: 1m"},
+        {"run", "--failback", "TIME", &run.failback,
+         "when this machine has been a fit standby for this time, it takes over from a holder with "
+         "a higher --prefer. Default: never"},
         {"run", "--prefer", "N", &run.prefer,
-         "the standby with the lowest N takes over. A better standby never preempts the holder. "
+         "the standby with the lowest N takes over. Only with --failback does it preempt the "
+         "holder. "
          "Set it on all candidate machines"},
         {"run", "--prefer-command", "COMMAND", &run.prefer_command,
          "a shell command that prints N, such as how far a replica is behind. Runs every 2 s. A "
@@ -175,6 +187,11 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
          "prints a line for each change, until you press Ctrl-C"},
         {"leader", "--store", "ADDRESS", &run.store, "see memberctl help run"},
         {"move", "--to", "MEMBER", &run.to, "the member that runs the service next", true},
+        {"stop", "--store", "ADDRESS", &run.store, "see memberctl help run"},
+        {"start", "--store", "ADDRESS", &run.store, "see memberctl help run"},
+        {"move", "--force", "", &options.force,
+         "even if the member is an unfit standby, or has missed the last holder's writes, and also "
+         "if the service runs nowhere. The other machines then copy its data"},
         {"move", "--lost", "MEMBER", &run.lost,
          "declares that this member will never come back, so that it loses the lease. May be "
          "repeated"},

@@ -382,7 +382,7 @@ class Parser {
         if (takes_out && !options_.member.empty() && !options_.drain_for) {
             return wrong_usage("--member needs --for: after that time, it is back by itself");
         }
-        if (takes_out && options_.member.empty() && options_.force) {
+        if (options_.command == "drain" && options_.member.empty() && options_.force) {
             return wrong_usage("--force needs --member");
         }
         if (options_.command == "ring plan" && options_.add.empty() && options_.remove.empty()) {
@@ -415,7 +415,8 @@ class Parser {
 
     Status check_run_values() {
         const std::string words = command_words();
-        if (!runs_command(words) && words != "leader" && words != "move") {
+        if (!runs_command(words) && words != "leader" && words != "move" && words != "stop" &&
+            words != "start") {
             return {};
         }
         std::vector<std::string> command = std::move(options_.run.command);

@@ -118,12 +118,37 @@ inline constexpr std::string_view kMove =
     R"(Usage: memberctl move SERVICE --to MEMBER [OPTION]...
 
 Stops a service of `run --active` where it runs, and starts it on another member. That member must
-be waiting for the lease; otherwise nothing is stopped.
+be waiting for the lease, and a hot standby must be fit; otherwise nothing is stopped.
 
 {move}
 
 Examples
   memberctl move db --to store-2
+)";
+
+inline constexpr std::string_view kStopHelp =
+    R"(Usage: memberctl stop SERVICE [OPTION]...
+
+Switches a failover service off in the whole cluster: one of `run --active`, or a service file with
+`active`. The holder stops it, then hot standbys stop, and no machine takes over. That lasts until
+`memberctl start`, even across reboots. Exit code 1 if it still runs after 60 s.
+
+{stop}
+
+Examples
+  memberctl stop db
+)";
+
+inline constexpr std::string_view kStartHelp =
+    R"(Usage: memberctl start SERVICE [OPTION]...
+
+Switches a service on again after `memberctl stop`. Exit code 1 if no machine has acquired its lease
+after 30 s. To start the agent, see `memberctl help setup`.
+
+{start}
+
+Examples
+  memberctl start db
 )";
 
 }  // namespace memberd::ctl

@@ -92,6 +92,21 @@ Status set_offer(RunOptions& options, const RawRunOptions& raw) {
     return raw.is_lock ? Status() : services::check_offer(offer);
 }
 
+Status read_checks(const std::vector<std::string>& words,
+                   Duration every,
+                   std::vector<checks::Check>& checks) {
+    for (const std::string& word : words) {
+        const auto check = services::parse_check(word, every);
+        if (!check) {
+            return check.error();
+        }
+        if (!word.empty()) {
+            checks.push_back(*check);
+        }
+    }
+    return {};
+}
+
 Status set_checks(RunOptions& options, const RawRunOptions& raw) {
     Duration every = Duration::zero();
     if (Status read = set_duration("--every", raw.every, every); !read) {
@@ -100,16 +115,8 @@ Status set_checks(RunOptions& options, const RawRunOptions& raw) {
     if (every < std::chrono::milliseconds(100)) {
         return wrong_usage("--every must be at least 100ms");
     }
-    for (const std::string& word : raw.checks) {
-        const auto check = services::parse_check(word, every);
-        if (!check) {
-            return check.error();
-        }
-        if (!word.empty()) {
-            options.checks.push_back(*check);
-        }
-    }
-    return {};
+    const Status own = read_checks(raw.checks, every, options.checks);
+    return own ? read_checks(raw.standby_checks, every, options.turns.standby_checks) : own;
 }
 
 Status set_waiting(RunOptions& options, const RawRunOptions& raw) {
@@ -130,10 +137,12 @@ Status set_active(RunOptions& options, const RawRunOptions& raw) {
         return wrong_usage(fmt::format("--standby must be cold or hot, not '{}'", raw.standby));
     }
     options.turns.is_hot = raw.standby == "hot";
+    options.turns.vips = raw.vips;
+    std::erase(options.turns.vips, "");
     if (options.turns.active > 0 && options.drain_before_stop > Duration::zero()) {
         return wrong_usage("--drain-before-stop doesn't go with --active");
     }
-    if (options.turns.active == 0 && (options.turns.is_hot || !raw.vip.empty() ||
+    if (options.turns.active == 0 && (options.turns.is_hot || !options.turns.vips.empty() ||
                                       !raw.on_active.empty() || !raw.on_standby.empty())) {
         return wrong_usage("--standby, --vip, --on-active and --on-standby need --active");
     }
@@ -143,7 +152,7 @@ Status set_active(RunOptions& options, const RawRunOptions& raw) {
     if (!options.turns.is_hot && !(raw.on_active.empty() && raw.on_standby.empty())) {
         return wrong_usage("--on-active and --on-standby need --standby hot");
     }
-    if (!raw.vip.empty() && options.turns.active > 1) {
+    if (!options.turns.vips.empty() && options.turns.active > 1) {
         return wrong_usage("--vip needs --active 1: an address belongs to one machine");
     }
     return {};
@@ -172,6 +181,30 @@ Status set_choice(RunOptions& options, const RawRunOptions& raw) {
         return wrong_usage("--prefer, --prefer-command, --fence and --takeover need --active");
     }
     return {};
+}
+
+Status set_fitness(RunOptions& options, const RawRunOptions& raw) {
+    services::FailoverPolicy& turns = options.turns;
+    turns.is_stateless = raw.is_stateless;
+    if (!turns.is_hot && (turns.is_stateless || !turns.standby_checks.empty())) {
+        return wrong_usage("--standby-check and --stateless need --standby hot");
+    }
+    for (const Status& read :
+         {set_given_duration("--failover-after", raw.failover_after, turns.failover_after),
+          set_given_duration("--failback", raw.failback, turns.failback)}) {
+        if (!read) {
+            return read;
+        }
+    }
+    const Duration least = std::chrono::seconds(1);
+    if (turns.fails_for() < least || turns.failback.value_or(least) < least) {
+        return wrong_usage("--failover-after and --failback must be at least 1s");
+    }
+    if (turns.failover_after && (turns.active == 0 || options.checks.empty())) {
+        return wrong_usage("--failover-after needs --active and --check");
+    }
+    return turns.failback && !turns.preference ? wrong_usage("--failback needs --prefer")
+                                               : Status();
 }
 
 Status set_each(RunOptions& options, const RawRunOptions& raw) {
@@ -242,14 +275,13 @@ std::vector<std::string> take_command(std::vector<std::string>& arguments) {
 Result<RunOptions> checked_run_options(const RawRunOptions& raw) {
     RunOptions result;
     for (const auto set : {set_service, set_offer, set_checks, set_waiting, set_active, set_choice,
-                           set_each, set_stop}) {
+                           set_fitness, set_each, set_stop}) {
         if (const Status done = set(result, raw); !done) {
             return done.error();
         }
     }
     result.turns.on_active = raw.on_active;
     result.turns.on_standby = raw.on_standby;
-    result.turns.vip = raw.vip;
     result.turns.prefer_command = raw.prefer_command;
     result.turns.fence = raw.fence;
     result.store = raw.store;

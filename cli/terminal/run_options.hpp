@@ -50,7 +50,11 @@ struct RawRunOptions {
     std::string standby = "cold";
     std::string on_active;
     std::string on_standby;
-    std::string vip;
+    std::vector<std::string> vips;
+    std::vector<std::string> standby_checks;
+    bool is_stateless = false;
+    std::string failover_after;
+    std::string failback;
     std::string store;
     std::string wait;
     std::string once;

@@ -66,6 +66,9 @@ StatusTags StatusAnnouncer::facts() const {
     }
     facts.turns = parts_.requests.services_as("active");
     facts.waits = parts_.requests.services_as("standby");
+    facts.unfit = parts_.requests.services_as("unfit");
+    facts.stale = parts_.requests.services_as("stale");
+    facts.off = parts_.requests.services_as("off");
     const Duration silence = parts_.requests.store_silence().value_or(Duration::zero());
     if (silence >= kStoreSilence) {
         facts.store_silent_since =

@@ -22,6 +22,8 @@ constexpr Duration kReserved = std::chrono::seconds(10);
 // fourfold with each loss.
 constexpr Duration kBackoffFirst = milliseconds(40);
 constexpr Duration kBackoffMax = milliseconds(640);
+// After each move, the standby checks need a moment to pass. That is no news for operators.
+constexpr Duration kUnfitAfter = std::chrono::seconds(5);
 
 std::int64_t utc_seconds(Instant now, const Once& once) {
     return std::chrono::duration_cast<std::chrono::seconds>(now.time_since_epoch() + once.utc)
@@ -37,13 +39,18 @@ bool is_recent(Instant now, const Job& job, const Once& once) {
 
 std::optional<Transaction> LeaseMachine::next_as_candidate(Instant now) {
     fast_grants_.drop_expired(now);
-    if (!has_read_ || now >= read_at_) {
+    const bool must_report = has_read_ && now >= standbys_.report_at(entries_);
+    if (!has_read_ || now >= read_at_ || must_report) {
         read_at_ = now + options_.store.read_interval;
         Transaction result;
-        if (options_.has_priority && is_wanted_) {
+        // A candidate that may not take over must not delay those that may.
+        if (options_.has_priority && is_wanted_ && (may_take(lease_key(0)) || options_.count > 1)) {
             result.writes[keys::kPriorityPrefix + options_.member] = to_text(own_priority(now));
-            result.is_urgent = false;
         }
+        if (must_report) {
+            standbys_.add_report(now, result);
+        }
+        result.is_urgent = result.writes.empty();
         return result;
     }
     if (std::exchange(must_write_note_, false)) {
@@ -52,7 +59,7 @@ std::optional<Transaction> LeaseMachine::next_as_candidate(Instant now) {
     if (auto freed = free_stuck_lease()) {
         return freed;
     }
-    if (!is_wanted_ || is_job_done(now)) {
+    if (!is_wanted_ || is_job_done(now) || is_off()) {
         return std::nullopt;
     }
     if (auto missing = create_leases(now)) {
@@ -61,33 +68,126 @@ std::optional<Transaction> LeaseMachine::next_as_candidate(Instant now) {
     if (has_other_count() || is_refused()) {
         return std::nullopt;
     }
-    const auto move = entries_.find(keys::kMove);
-    const MoveRequest request = parse_move(move == entries_.end() ? "" : move->second.value);
-    if (request.state == "asked" && request.member == options_.member) {
-        Transaction result;
-        result.conditions = {{keys::kMove, move->second.revision}};
-        result.writes[keys::kMove] = "ready " + request.member + ' ' + request.lease;
-        return result;
+    if (auto answer = answer_move(now)) {
+        return answer;
     }
     for (const auto& [key, entry] : entries_) {
         if (is_lease_key(key) && now >= acquirable_at(key)) {
-            Transaction result = write_held(now, key, entry.revision, 0);
-            is_acquiring_ = true;
-            if (!options_.is_lock && !entries_.contains(keys::kService)) {
-                result.writes[keys::kService] = "run --active";
-            }
-            if (options_.once) {
-                result.writes[keys::kJob] = "began " + std::to_string(job_began(now));
-            }
-            result.conditions.push_back({keys::kCount, entries_.at(keys::kCount).revision});
-            if (request.lease == key) {
-                result.conditions.push_back({keys::kMove, move->second.revision});
-                result.removed.emplace_back(keys::kMove);
-            }
+            return acquire(now, key);
+        }
+    }
+    return request_failback(now);
+}
+
+Transaction LeaseMachine::acquire(Instant now, const std::string& key) {
+    Transaction result = write_held(now, key, entries_.at(key).revision, 0);
+    is_acquiring_ = true;
+    standbys_.add_to_acquisition(entries_, key, result);
+    if (!options_.is_lock) {
+        result.conditions.push_back({keys::kOff, 0});
+    }
+    if (!options_.is_lock && !entries_.contains(keys::kService)) {
+        result.writes[keys::kService] = "run --active";
+    }
+    if (priority_) {  // for request_failback()
+        result.writes[keys::kPriorityPrefix + options_.member] = to_text(own_priority(now));
+    }
+    if (options_.once) {
+        result.writes[keys::kJob] = "began " + std::to_string(job_began(now));
+    }
+    result.conditions.push_back({keys::kCount, entries_.at(keys::kCount).revision});
+    if (parse_move(value_in(entries_, keys::kMove)).lease == key) {
+        result.conditions.push_back({keys::kMove, entries_.at(keys::kMove).revision});
+        result.removed.emplace_back(keys::kMove);
+    }
+    return result;
+}
+
+// The holder stops only after this answer, so a candidate that keeps silent refuses the move.
+std::optional<Transaction> LeaseMachine::answer_move(Instant now) const {
+    MoveRequest request = parse_move(value_in(entries_, keys::kMove));
+    if (request.state != "asked" || request.member != options_.member ||
+        !(request.is_forced || accepts_move(now, request.lease))) {
+        return std::nullopt;
+    }
+    request.state = "ready";
+    Transaction result;
+    result.conditions = {{keys::kMove, entries_.at(keys::kMove).revision}};
+    result.writes[keys::kMove] = to_text(request);
+    return result;
+}
+
+// A failback is a move that the candidate asks for itself, so holders of all versions obey it.
+std::optional<Transaction> LeaseMachine::request_failback(Instant now) const {
+    if (!is_failback_due_ || !priority_ || priority_delay_ > Duration::zero()) {
+        return std::nullopt;
+    }
+    const auto move = entries_.find(keys::kMove);
+    if (move != entries_.end() && (parse_move(move->second.value).state == "ready" ||
+                                   now < seen_.at(keys::kMove).first_at + kReserved)) {
+        return std::nullopt;
+    }
+    for (const auto& [key, entry] : entries_) {
+        const LeaseRecord value = parse_record(entry.value);
+        const Priority holder =
+            parse_priority(value_in(entries_, keys::kPriorityPrefix + value.member));
+        if (is_lease_key(key) && value.state == "held" && value.member != options_.member &&
+            *priority_ < holder.number && standbys_.may_replace(entries_, key)) {
+            Transaction result;
+            result.conditions = {{keys::kMove, move == entries_.end() ? 0 : move->second.revision}};
+            result.writes[keys::kMove] = to_text(MoveRequest{"ready", options_.member, key});
             return result;
         }
     }
     return std::nullopt;
+}
+
+// Whether this candidate may acquire the lease once it is vacant.
+bool LeaseMachine::may_take(const std::string& key) const {
+    const MoveRequest request = parse_move(value_in(entries_, keys::kMove));
+    const bool is_forced = request.is_forced && request.state == "ready" && request.lease == key &&
+                           request.member == options_.member;
+    return !is_off() && (is_forced || standbys_.may_take(entries_, key));
+}
+
+// Without a live holder, a standby's check may fail although the standby has all data.
+bool LeaseMachine::accepts_move(Instant now, const std::string& key) const {
+    const bool has_holder = parse_record(value_in(entries_, key)).state == "held" &&
+                            (now < silent_at(key) || !options_.store.allows_frequent_writes());
+    return has_holder ? standbys_.may_replace(entries_, key) : standbys_.may_take(entries_, key);
+}
+
+Standing LeaseMachine::standing(Instant now) const {
+    if (is_off()) {
+        return Standing::Off;
+    }
+    bool accepts = options_.standbys.takeover == StandbyRules::Takeover::Any ||
+                   !entries_.contains(lease_key(0));
+    bool is_allowed = false;
+    bool is_vacant = false;
+    for (const auto& [key, entry] : entries_) {
+        if (!accepts && is_lease_key(key)) {
+            accepts = accepts_move(now, key);
+            is_allowed = is_allowed || may_take(key);
+            is_vacant = is_vacant || (has_read_ && now >= holder_stopped_at(key));
+        }
+    }
+    if (accepts) {
+        return Standing::Standby;
+    }
+    if (is_vacant && !is_allowed && options_.standbys.takeover != StandbyRules::Takeover::Fit) {
+        return Standing::Stale;
+    }
+    const bool is_unfit =
+        standbys_.unfit_since() != kNever && now >= standbys_.unfit_since() + kUnfitAfter;
+    return is_unfit ? Standing::Unfit : is_allowed ? Standing::Standby : Standing::Starting;
+}
+
+bool LeaseMachine::has_live_holder(Instant now) const {
+    return std::any_of(entries_.begin(), entries_.end(), [this, now](const auto& entry) {
+        return is_lease_key(entry.first) && parse_record(entry.second.value).state == "held" &&
+               now < holder_stopped_at(entry.first);
+    });
 }
 
 // A holder that repeats an interrupted job keeps the time of the first attempt. Otherwise the next
@@ -108,6 +208,7 @@ std::optional<Transaction> LeaseMachine::free_stuck_lease() const {
             Transaction result;
             result.conditions = {{key, entry.revision}};
             result.writes[key] = to_text({"free", value.member, "", 0, 0, ""});
+            keep_in_sync_set(entries_, key, result);
             update_version_barrier(result, key, false);
             return result;
         }
@@ -124,7 +225,7 @@ std::optional<Transaction> LeaseMachine::create_leases(Instant now) const {
     const bool is_new = count == entries_.end() || has_other_count();
     for (const auto& [key, entry] : entries_) {
         if (is_lease_key(key) && count != entries_.end() && is_new) {
-            if (now < acquirable_at(key)) {
+            if (now < vacant_at(key)) {
                 return std::nullopt;  // A holder with the other number may still run.
             }
             result.conditions.push_back({key, entry.revision});
@@ -232,6 +333,10 @@ bool LeaseMachine::needs_fence(const std::string& key) const {
 
 // When this candidate may send the write that acquires the lease, as far as it knows.
 Instant LeaseMachine::acquirable_at(const std::string& key) const {
+    return may_take(key) ? vacant_at(key) : kNever;
+}
+
+Instant LeaseMachine::vacant_at(const std::string& key) const {
     const Instant stopped = holder_stopped_at(key);
     if (stopped == kNever || needs_fence(key)) {
         return kNever;
@@ -251,7 +356,7 @@ std::string LeaseMachine::find_fence_target(Instant now) {
     }
     for (const auto& [key, entry] : entries_) {
         const LeaseRecord value = parse_record(entry.value);
-        if (is_lease_key(key) && needs_fence(key) && !is_of_namesake(value) &&
+        if (is_lease_key(key) && may_take(key) && needs_fence(key) && !is_of_namesake(value) &&
             holder_stopped_at(key) != kNever &&
             now >= holder_stopped_at(key) + kWitnessTimeout + priority_delay_) {
             fence_target_ = entry.revision;

@@ -1,6 +1,7 @@
 #include "membership/lease/lease_machine.hpp"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "detector/check.hpp"
@@ -23,12 +24,14 @@ constexpr Duration kReadAgain = std::chrono::seconds(1);
 // An older revision counts as stale for this long. If it persists, the store has been reset.
 constexpr Duration kStaleReadsMax = std::chrono::seconds(10);
 constexpr Duration kNotifyTimeout = milliseconds(1500);
+constexpr Duration kBetweenSets = milliseconds(50);  // A new in-sync set waits for no renewal.
 
 }  // namespace
 
 LeaseMachine::LeaseMachine(LeaseMachineOptions options)
     : options_(std::move(options)),
       validity_(options_.store),
+      standbys_(options_.standbys, name_in_store(options_.member), options_.run, options_.store),
       questions_(std::hash<std::string>()(options_.run)) {
     options_.member = name_in_store(options_.member);
     // A candidate with a priority writes it at each read, which not every store allows.
@@ -55,6 +58,8 @@ std::optional<Transaction> LeaseMachine::next_as_holder(Instant now) {
             const Job job = parse_job(value_in(entries_, keys::kJob));
             result.writes[keys::kJob] = "done " + std::to_string(job.began);
         }
+        keep_in_sync_set(entries_, held_->key, result);
+        standbys_.add_report(now, result);
         update_version_barrier(result, held_->key, false);
         return result;
     }
@@ -65,7 +70,9 @@ std::optional<Transaction> LeaseMachine::next_as_holder(Instant now) {
             return write_stuck();
         }
         not_before_ = stuck_ ? now + kRenewInterval : not_before_;
-        return write_held(now, held_->key, held_->revision, held_->token);
+        Transaction result = write_held(now, held_->key, held_->revision, held_->token);
+        standbys_.add_to_renewal(entries_, held_->key, result);
+        return result;
     }
     // Before a release, the holder reads to see that the store answers. If it doesn't, no candidate
     // could acquire the lease, and the holder does better to restart the command.
@@ -92,8 +99,12 @@ Instant LeaseMachine::renew_at() const {
     if (stuck_) {
         return has_written_stuck() ? kNever : not_before_;
     }
-    return retry_ > Duration::zero() && validity_.is_in_doubt() ? not_before_
-                                                                : validity_.renew_at();
+    if (retry_ > Duration::zero() && validity_.is_in_doubt()) {
+        return not_before_;
+    }
+    return std::min(validity_.renew_at(), standbys_.has_set_changed(entries_, held_->key)
+                                              ? replied_at_ + kBetweenSets
+                                              : kNever);
 }
 
 // The write that renews a lease, or with token 0 acquires it. Its condition on the revision lets
@@ -215,6 +226,7 @@ void LeaseMachine::on_answer(Instant now, const Answer& answer) {
             answer.newest_write > std::exchange(announced_write_, answer.newest_write);
         read_at_ = std::min(read_at_, is_new ? now : replied_at_ + kReadAgain);
     }
+    standbys_.on_candidates(now, answer.candidates);
     if (asked->question.lease.ends_with(kFastSuffix)) {
         on_fast_answer(now, *asked, answer);
     } else if (asked->question.kind == Question::Kind::Notify) {
@@ -245,10 +257,8 @@ std::vector<Question> LeaseMachine::questions(Instant now) {
     if (now >= report_at_ && (held_ || is_wanted_)) {
         // The own agent gossips this process's role, and for how long the store has not answered.
         report_at_ = now + kReportInterval;
-        result.push_back(questions_.add(now, {Question::Kind::Notify, 0, "", kNoLease, 0, silence,
-                                              !options_.is_lock ? held_ ? "active" : "standby"
-                                              : held_           ? ""
-                                                                : "lock"}));
+        result.push_back(
+            questions_.add(now, {Question::Kind::Notify, 0, "", kNoLease, 0, silence, role(now)}));
         result.back().holder = renewing_holder(now);
     }
     if (now >= ask_fast_at_) {
@@ -290,12 +300,26 @@ std::vector<Question> LeaseMachine::questions(Instant now) {
     return result;
 }
 
+std::string LeaseMachine::role(Instant now) const {
+    if (options_.is_lock) {
+        return held_ ? "" : "lock";
+    }
+    constexpr std::array kWords{"standby", "starting", "unfit", "stale", "off"};  // by Standing
+    return held_ ? "active" : kWords.at(static_cast<std::size_t>(standing(now)));
+}
+
 void LeaseMachine::ask_for_grants(Instant now, const Ask& ask) {
     std::vector<std::string> renewed;
     const bool asks_only_if_held = options_.store.has_watch && !options_.store.may_lose_records;
     ask_at_ = now + kAskGrantInterval;
     for (const auto& [key, entry] : entries_) {
         const LeaseRecord value = parse_record(entry.value);
+        if (is_lease_key(key) && value.state == "free" && !options_.store.has_watch &&
+            !may_take(key)) {
+            // `memberctl start` and `move --force` tell these agents of their writes.
+            ask(Question::Kind::Notify, "", key);
+            ask(Question::Kind::Notify, value.member, key);
+        }
         if (!is_lease_key(key) || value.state == "free" ||
             (value.state != "held" && asks_only_if_held)) {
             continue;
@@ -423,6 +447,7 @@ void LeaseMachine::on_entries_changed(Instant now) {
             seen = {entry.revision, noted == note.end() ? now : std::min(now, noted->second)};
         }
     }
+    standbys_.on_entries(now, entries_);
     rank_candidates(now);
     track_running_job();
     if (held_) {
@@ -480,6 +505,9 @@ Instant LeaseMachine::ask_store_at() const {
     Instant result = is_releasing_ ? not_before_ : read_at_;
     if (held_ && !is_releasing_) {
         result = std::min(result, renew_at());
+    }
+    if (!held_ && has_read_) {
+        result = std::min(result, standbys_.report_at(entries_));
     }
     if (!held_ && is_wanted_ && has_read_ && !has_other_count()) {
         for (const auto& [key, entry] : entries_) {

@@ -19,6 +19,7 @@
 #include "membership/lease/lease_record.hpp"
 #include "membership/lease/lease_timing.hpp"
 #include "membership/lease/lease_validity.hpp"
+#include "membership/lease/standbys.hpp"
 #include "membership/lease/store.hpp"
 #include "membership/lease/witness_messages.hpp"
 #include "membership/lease/witnesses.hpp"
@@ -50,6 +51,16 @@ struct LeaseMachineOptions {
     // Whether the Stuck::processes of an earlier run on this machine have ended. Null: unknown.
     std::function<bool(const std::string& processes)> have_ended = nullptr;
     bool is_fast = false;  // Candidates may take over after 2 s; see fast_takeover.hpp.
+    StandbyRules standbys = {};
+};
+
+// What a candidate of a service would do if the holder failed now.
+enum class Standing : std::uint8_t {
+    Standby,   // It would take over.
+    Starting,  // It has just become a hot standby, and isn't in the in-sync set yet.
+    Unfit,     // Its standby check fails.
+    Stale,     // The holder is gone already, but this candidate may lack its data.
+    Off        // An operator has switched the service off.
 };
 
 class LeaseMachine {
@@ -65,6 +76,18 @@ class LeaseMachine {
         priority_ = number ? number : priority_;
         is_priority_known_ = number.has_value();
     }
+
+    // What this machine reports to the holder; see Standbys.
+    void set_fitness(Instant now, std::optional<Fitness> fitness) {
+        standbys_.set_fitness(now, fitness);
+    }
+
+    void set_holder_state(Instant now, HolderState state) {
+        standbys_.set_holder_state(now, state);
+    }
+
+    // Whether this candidate asks a holder with a higher priority number to move to it.
+    void set_failback(bool is_due) { is_failback_due_ = is_due; }
 
     // This candidate gives up. It saves since when each lease has been silent, so that the next
     // candidate on this machine needn't wait from the start.
@@ -152,6 +175,27 @@ class LeaseMachine {
     // Why this candidate can't acquire a lease, in words. Empty if there is just another holder.
     [[nodiscard]] std::string problem() const;
 
+    [[nodiscard]] bool has_read() const { return has_read_; }
+
+    // `memberctl stop`: the holder must stop, and no candidate acquires a lease.
+    [[nodiscard]] bool is_off() const { return !options_.is_lock && entries_.contains(keys::kOff); }
+
+    [[nodiscard]] Standing standing(Instant now) const;
+
+    // Whether the holder of any lease may still run its command.
+    [[nodiscard]] bool has_live_holder(Instant now) const;
+
+    // This machine's report in the store, which may be that of an earlier run.
+    [[nodiscard]] std::optional<Fitness> reported_fitness() const {
+        return fitness_in(entries_, options_.member);
+    }
+
+    // For the holder: see Standbys::successor().
+    [[nodiscard]] std::optional<Fitness> successor(const std::string& member) const {
+        return held_ ? standbys_.successor(entries_, held_->key, name_in_store(member))
+                     : std::nullopt;
+    }
+
     // The holders that the records name, as a text for people.
     [[nodiscard]] std::string holders() const { return holders_in(entries_); }
 
@@ -195,6 +239,12 @@ class LeaseMachine {
     Transaction write_stuck();
     [[nodiscard]] std::optional<Transaction> free_stuck_lease() const;
     std::optional<Transaction> next_as_candidate(Instant now);
+    Transaction acquire(Instant now, const std::string& key);
+    [[nodiscard]] std::optional<Transaction> answer_move(Instant now) const;
+    [[nodiscard]] std::optional<Transaction> request_failback(Instant now) const;
+    [[nodiscard]] bool may_take(const std::string& key) const;
+    [[nodiscard]] bool accepts_move(Instant now, const std::string& key) const;
+    [[nodiscard]] std::string role(Instant now) const;
     [[nodiscard]] std::optional<Transaction> create_leases(Instant now) const;
     [[nodiscard]] bool has_other_count() const;
     [[nodiscard]] Instant renew_at() const;
@@ -203,6 +253,7 @@ class LeaseMachine {
     [[nodiscard]] Instant holder_stopped_at(const std::string& key) const;
     [[nodiscard]] bool needs_fence(const std::string& key) const;
     [[nodiscard]] bool is_of_namesake(const LeaseRecord& value) const;
+    [[nodiscard]] Instant vacant_at(const std::string& key) const;
     [[nodiscard]] Instant acquirable_at(const std::string& key) const;
     void increase_backoff();
     [[nodiscard]] Duration random_backoff(std::uint64_t revision) const;
@@ -212,6 +263,7 @@ class LeaseMachine {
     LeaseMachineOptions options_;
     bool is_wanted_ = false;
     bool is_releasing_ = false;
+    bool is_failback_due_ = false;
     bool has_done_job_ = false;
     bool must_write_note_ = false;
     std::optional<std::int64_t> priority_;
@@ -232,6 +284,7 @@ class LeaseMachine {
     std::optional<Held> held_;
     std::optional<Stuck> stuck_;
     LeaseValidity validity_;
+    Standbys standbys_;
     Questions questions_;
     TakeoverGrants grants_;
     FastGrants fast_grants_;

@@ -145,8 +145,15 @@ void add_newer(Entries& entries, const Entries& changes) {
 
 MoveRequest parse_move(const std::string& value) {
     MoveRequest result;
-    std::istringstream(value) >> result.state >> result.member >> result.lease;
+    std::string mark;
+    std::istringstream(value) >> result.state >> result.member >> result.lease >> mark;
+    result.is_forced = mark == "force";
     return result;
+}
+
+std::string to_text(const MoveRequest& request) {
+    return request.state + ' ' + request.member + ' ' + request.lease +
+           (request.is_forced ? " force" : "");
 }
 
 Priority parse_priority(const std::string& value) {

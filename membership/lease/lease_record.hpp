@@ -6,6 +6,9 @@
 //     slot/002   "held oak ... stuck ..."       a holder that can't kill its processes
 //     move       "ready elm slot/000"           a MoveRequest
 //     wait/elm   "17 4"                         the Priority of a candidate
+//     standby/elm "fit"                         the Fitness of a hot standby
+//     insync/000 "5f0c... healthy elm,oak"      the InSyncSet of slot/000
+//     off        "by root"                      `memberctl stop`: no candidate acquires a lease
 //     seen/elm   "BOOT 71:382210"               a SilenceNote: revision 71, seen at this time in ms
 //     job        "done 1766423000"              a Job
 //     service    "run --active"                 It is a service, so no lock can have its name.
@@ -32,6 +35,9 @@ inline constexpr const char* kCount = "count";
 inline constexpr const char* kMove = "move";
 inline constexpr const char* kJob = "job";
 inline constexpr const char* kService = "service";
+inline constexpr const char* kOff = "off";
+inline constexpr const char* kStandbyPrefix = "standby/";
+inline constexpr const char* kInSyncPrefix = "insync/";
 inline constexpr const char* kPriorityPrefix = "wait/";
 inline constexpr const char* kNotePrefix = "seen/";
 // Versions before 0.3 ("legacy") know no witnesses, so they must not acquire a lease that has any.
@@ -104,9 +110,11 @@ struct MoveRequest {
     std::string state;  // asked; then ready, once the chosen candidate has answered
     std::string member;
     std::string lease;
+    bool is_forced = false;  // The candidate takes over even if it is unfit or stale.
 };
 
 MoveRequest parse_move(const std::string& value);
+std::string to_text(const MoveRequest& request);
 
 // Of `--prefer`: the candidate with the lowest number goes first. The defaults mean "none".
 struct Priority {

@@ -220,6 +220,19 @@ class Commands(unittest.TestCase):
         self.etcd.start()
         self.expect_starts("ash", "ash")
 
+    def test_a_job_says_nothing_while_the_store_is_briefly_unavailable(self):
+        self.etcd.put("memberd/failover/job/count", "1")
+        self.etcd.put("memberd/failover/job/slot/000", "free x")
+        self.etcd.stop()
+        lock = [MEMBERCTL, "--runtime-dir", self.folder / "ash", "lock", "job", "--once", "1h"]
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            patient = pool.submit(run, *lock, "--", "true")
+            impatient = run(*lock, "--wait", "4s", "--", "true")
+            self.etcd.start()
+            self.assertEqual(patient.result(), (0, ""))
+        self.assertEqual(impatient[0], 125)
+        self.assertIn("the lease store can't be reached", impatient[1])
+
     def test_a_holder_without_its_interface_stops_though_it_has_no_standby(self):
         first = self.start_holder("--vip", VIP + "@ash")
         must("ip", "link", "delete", "ash")

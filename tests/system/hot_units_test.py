@@ -48,7 +48,9 @@ class HotUnits(unittest.TestCase):
         def find():
             for one, other in ((self.ash, self.elm), (self.elm, self.ash)):
                 if self.is_active(one) and "master_link_status:up" in other.run("redis-cli", "info", "replication")[1]:
-                    return one, other
+                    waits = [name for service in other.ask()["services"] for name in service["waits"]]
+                    is_fit = other.ask("checks", "redis")[0].get("standby", {}).get("unfit") == ""
+                    return (one, other) if is_fit and other.name in waits else None
             return None
 
         def state():

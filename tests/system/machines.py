@@ -204,7 +204,8 @@ class Machine(BareMachine):
         for program in programs:
             shutil.copy(program, self.root / "usr/bin")
         units = self.root / "etc/systemd/system"
-        for unit in ("packaging/memberd.service", "failover/store_admin/memberd-store.service", "failover/units/memberd-unit@.service"):
+        for unit in ("packaging/memberd.service", "failover/store_admin/memberd-store.service", "failover/units/memberd-unit@.service",
+                     "failover/units/memberd-standby@.target"):
             text = (SOURCES / "cli" / unit).read_text().replace("@bindir@", "/usr/bin")
             (units / pathlib.Path(unit).name).write_text(text)
         (units / "lan.service").write_text(LAN.format(address))

@@ -34,6 +34,7 @@ memberd_add_system_test(declared-units 150 system/declared_units_test.py ${progr
 memberd_add_system_test(unit-actions 80 system/unit_actions_test.py ${programs})
 memberd_add_system_test(disks 100 system/disks_test.py ${programs})
 memberd_add_system_test(hot-units 100 system/hot_units_test.py ${programs})
+memberd_add_system_test(standbys 140 system/standbys_test.py ${programs})
 memberd_add_system_test(key-rotation 60 system/key_rotation_test.py ${programs})
 memberd_add_system_test(invite 60 system/invite_test.py ${programs})
 memberd_add_system_test(take-out 60 system/take_out_test.py ${programs})

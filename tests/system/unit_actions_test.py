@@ -29,11 +29,20 @@ class UnitActions(UnitPair):
     def move(self, name, machine):
         return self.elm.run("memberctl", "move", name, "--to", machine.name)
 
-    def test_1_stop_on_a_standby_leaves_it_a_candidate(self):
-        self.elm.must("systemctl", "stop", "stopped")
+    def test_1_stop_on_a_standby_withdraws_it_until_start(self):
+        self.elm.must("systemctl", "restart", "stopped")
+        self.elm.must("systemctl", "try-restart", "stopped")
+        time.sleep(2)
+        self.expect_standby(self.elm, "stopped")
         self.expect_undisturbed("stopped")
 
-        self.ash.must("systemctl", "stop", "stopped")
+        for machine in (self.elm, self.ash):
+            machine.must("systemctl", "stop", "stopped")
+        for machine in (self.elm, self.ash):
+            self.expect("stopped", "both withdraw", lambda machine=machine: self.show(machine, "memberd-unit@stopped", "ActiveState") == "inactive")
+        self.assertEqual(self.starts(self.elm, "stopped"), [])
+
+        self.elm.must("systemctl", "start", "stopped")
         self.expect_on(self.elm, "stopped")
 
     def test_2_mask_on_a_standby_withdraws_it(self):
@@ -97,6 +106,8 @@ class UnitActions(UnitPair):
         for name in names:
             self.expect(name, "elm starts it", lambda name=name: self.starts(self.elm, name))
         self.expect("process", "it has ended on ash", lambda: self.show(self.ash, "process", "ActiveState") in ("inactive", "failed"))
+        self.expect("tunnel", "the log says what takes long", lambda: "ExecStop= of tunnel.service" in self.ash.log("memberd-unit@tunnel"))
+        self.assertNotIn("can't be killed", self.ash.log("memberd-unit@tunnel"))
 
         (self.ash.root / "srv/may-stop").touch()
         self.expect("tunnel", "its ExecStop= finishes", (self.ash.root / "srv/tunnel.stopped").exists)

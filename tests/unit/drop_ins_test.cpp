@@ -42,12 +42,16 @@ TEST(DropIns, LetEachUnitStartOnlyWhileItIsThisMachinesTurn) {
     const DropIns all = drop_ins_of({file_of("db.toml", units)}, known(units), "/etc");
 
     EXPECT_THAT(all.names, ElementsAre("db"));
-    EXPECT_THAT(all.texts, ElementsAre(Key("/etc/postgresql@15-main.service.d/memberd.conf"),
+    EXPECT_THAT(all.texts, ElementsAre(Key("/etc/memberd-standby@db.target.d/memberd.conf"),
+                                       Key("/etc/postgresql@15-main.service.d/memberd.conf"),
                                        Key("/etc/srv-data.mount.d/memberd.conf")));
     for (const auto& [path, text] : all.texts) {
-        EXPECT_THAT(text, HasSubstr("\nConditionPathExists=/run/memberd-here/db\n")) << path;
+        EXPECT_THAT(text, HasSubstr(path.find("memberd-standby@") == std::string::npos
+                                        ? "\nConditionPathExists=/run/memberd-here/db\n"
+                                        : "\nPartOf=srv-data.mount postgresql@15-main.service\n"));
     }
-    EXPECT_THAT(all.texts.begin()->second, HasSubstr("\nWants=memberd-unit@db.service\n"));
+    EXPECT_THAT(all.texts.at("/etc/postgresql@15-main.service.d/memberd.conf"),
+                HasSubstr("\nWants=memberd-unit@db.service\nWants=memberd-standby@db.target\n"));
 }
 
 TEST(DropIns, GuardTheAutomaticRestartsOfAUnitThatSeesTheMachinesFiles) {
@@ -96,7 +100,9 @@ TEST(DropIns, HaveTheRealNamesOfAllThatBeginWithATurn) {
     const DropIns all = drop_ins_of(
         {file_of("cache.toml", {"redis.service"}), file_of("db.toml", {"postgresql.service"})},
         unit_state, "/etc");
-    EXPECT_THAT(all.texts, ElementsAre(Key("/etc/postgresql.service.d/memberd.conf"),
+    EXPECT_THAT(all.texts, ElementsAre(Key("/etc/memberd-standby@cache.target.d/memberd.conf"),
+                                       Key("/etc/memberd-standby@db.target.d/memberd.conf"),
+                                       Key("/etc/postgresql.service.d/memberd.conf"),
                                        Key("/etc/postgresql@15-main.service.d/memberd.conf"),
                                        Key("/etc/redis-server.service.d/memberd.conf")));
     EXPECT_THAT(all.unsure, IsEmpty());
@@ -104,13 +110,15 @@ TEST(DropIns, HaveTheRealNamesOfAllThatBeginWithATurn) {
     const DropIns twice = drop_ins_of(
         {file_of("a.toml", {"redis.service"}), file_of("b.toml", {"redis-server.service"})},
         unit_state, "/etc");
-    EXPECT_THAT(twice.unsure, ElementsAre("b")) << "nobody has asked about this name";
-    EXPECT_THAT(twice.problems, ElementsAre(HasSubstr("both have redis-server.service")));
+    EXPECT_THAT(twice.texts, IsEmpty());
+    EXPECT_THAT(twice.unsure, ElementsAre("a", "b")) << "what is in effect stays";
+    EXPECT_THAT(twice.problems, testing::Contains(HasSubstr("both have redis-server.service")));
 }
 
 TEST(DropIns, OfUnitsThatSystemdDoesNotKnowHaveTheirNameFromTheFile) {
     const DropIns all = drop_ins_of({file_of("db.toml", {"db.service"})}, UnitState(), "/etc");
-    EXPECT_THAT(all.texts, ElementsAre(Key("/etc/db.service.d/memberd.conf")));
+    EXPECT_THAT(all.texts, ElementsAre(Key("/etc/db.service.d/memberd.conf"),
+                                       Key("/etc/memberd-standby@db.target.d/memberd.conf")));
     EXPECT_THAT(all.unsure, ElementsAre("db")) << "nothing of it is removed";
 }
 
@@ -125,9 +133,10 @@ TEST(DropIns, NameWhatCannotWork) {
         drop_ins_of({file_of("a.toml", {"db.service"}), file_of("b.toml", {"db.service"}),
                      file_of("my db.toml", {"other.service"})},
                     known({"db.service", "other.service"}), "/etc");
-    EXPECT_THAT(all.names, ElementsAre("a"));
-    EXPECT_THAT(all.problems, ElementsAre(HasSubstr("both have db.service"),
-                                          HasSubstr("needs a name of letters")));
+    EXPECT_THAT(all.names, IsEmpty());
+    EXPECT_THAT(all.problems,
+                ElementsAre(HasSubstr("both have db.service"), HasSubstr("both have db.service"),
+                            HasSubstr("needs a name of letters")));
 }
 
 }  // namespace

@@ -61,13 +61,14 @@ TEST(Presence, SaysThatAProgramWhichWasReadyFailsForAMinute) {
     };
 
     check(false);
-    EXPECT_EQ(presence.failure(now + seconds(600)), "") << "it has just started";
+    EXPECT_EQ(presence.check_state(now + seconds(600)).failure, "") << "it has just started";
     check(true);
     check(false);
-    EXPECT_EQ(presence.failure(now + seconds(59)), "");
-    EXPECT_EQ(presence.failure(now + seconds(60)), "its check fails: no disk, for a minute now");
+    EXPECT_EQ(presence.check_state(now + seconds(59)).failure, "");
+    EXPECT_EQ(presence.check_state(now + seconds(60)).failure,
+              "its check fails: no disk, for a minute now");
     check(true);
-    EXPECT_EQ(presence.failure(now + seconds(600)), "");
+    EXPECT_EQ(presence.check_state(now + seconds(600)).failure, "");
 }
 
 TEST(Presence, KeepsTheFailureInItsReportUntilTheCheckPasses) {

@@ -52,6 +52,29 @@ TEST(ServiceFile, SaysHowManyMachinesRunTheUnits) {
     EXPECT_EQ(file->turns.prefer_command, "cat /run/lag");
 }
 
+TEST(ServiceFile, MayBeOnlyAddressesAndACheck) {
+    const auto file = parse_service_file(
+        "service = \"gate\"\nactive = 1\ncheck = {tcp = 80}\nfailover_after = \"5s\"\n"
+        "vip = [\"10.0.0.9/24@eth0\", \"fd00::9/64@eth1\"]\n",
+        "gate.toml");
+
+    ASSERT_TRUE(file) << file.error().text;
+    EXPECT_TRUE(file->turns.is_address_only);
+    EXPECT_EQ(file->turns.vips.size(), 2U);
+    EXPECT_EQ(file->turns.standby_checks, file->checks);
+    EXPECT_EQ(file->turns.fails_for(), std::chrono::seconds(5));
+}
+
+TEST(ServiceFile, RefusesAFailoverSettingThatWouldHaveNoEffect) {
+    for (const std::string setting : {"standby_check = \"true\"", "stateless = true",
+                                      "failover_after = \"5s\"", "failback = \"5s\""}) {
+        const std::string error =
+            error_of("service = \"db\"\nunit = \"db\"\nactive = 1\n" + setting);
+        EXPECT_NE(error.find(setting.substr(0, setting.find(' '))), std::string::npos) << error;
+        EXPECT_NE(error.find("need"), std::string::npos) << error;
+    }
+}
+
 TEST(ServiceFile, NamesWhatIsMissingForTurns) {
     const std::string service = "service = \"db\"\n";
     EXPECT_NE(error_of(service + "unit = \"db\"\nvip = \"10.0.0.9/24@eth0\"\n").find("active = 1"),

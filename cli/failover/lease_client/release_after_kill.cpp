@@ -9,13 +9,13 @@ namespace memberd::failover {
 
 bool free_lease_of_killed_run(const LeaseMachineOptions& options,
                               Links& links,
-                              const std::function<void()>& drop_address) {
+                              const std::function<bool()>& end_term) {
     LeaseMachine lease(options);
     lease.set_wanted(false);
     bool has_read = false;
     bool had_lease = false;
     // Later, others take the lease anyway.
-    for (const Instant end = os_now() + kTakeoverDelay; os_now() < end;) {
+    for (Instant end = os_now() + kTakeoverDelay; os_now() < end;) {
         while (const auto news = links.store.next()) {
             lease.on_store_news(os_now(), *news);
             has_read = has_read || (news->is_reply && news->reply.is_answered);
@@ -24,7 +24,10 @@ bool free_lease_of_killed_run(const LeaseMachineOptions& options,
             lease.on_answer(os_now(), *answer);
         }
         if (lease.is_held() && !lease.is_releasing()) {
-            drop_address();
+            if (end_term()) {
+                lease.set_fitness(os_now(), Fitness::Ended);
+            }
+            end = std::max(end, os_now() + kReleaseTimeout);
             lease.release();
             had_lease = true;
         }

@@ -9,10 +9,11 @@
 
 namespace memberd::failover {
 
-// `options` are those of the killed run. If it had a lease, calls `drop_address`, and then writes
-// `free`. False: it had none, or the store doesn't answer soon.
+// `options` are those of the killed run. If it had a lease, calls `end_term`, and then writes
+// `free`. `end_term` returns whether nothing of the active role is left. False: it had none, or the
+// store doesn't answer soon.
 bool free_lease_of_killed_run(const LeaseMachineOptions& options,
                               Links& links,
-                              const std::function<void()>& drop_address);
+                              const std::function<bool()>& end_term);
 
 }  // namespace memberd::failover

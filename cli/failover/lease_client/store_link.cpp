@@ -8,6 +8,7 @@
 #include <unistd.h>
 #include <utility>
 
+#include "membership/os/os_clock.hpp"
 #include "membership/os/worker.hpp"
 
 namespace memberd::failover {
@@ -23,17 +24,22 @@ struct Failures {
     int count = 0;
     std::set<std::string> reasons;  // what the user knows
 
-    bool is_worth_saying(const std::string& problem) {
+    Instant since = kNever;
+
+    bool is_worth_saying(Instant now, const std::string& problem, Duration quiet_for) {
+        since = std::min(since, now);
         // Before the reason comes the endpoint.
         const std::string reason = problem.substr(std::min(problem.find(": "), problem.size()));
-        return ++count >= kUnansweredMax && !problem.empty() && reasons.insert(reason).second;
+        return ++count >= kUnansweredMax && now >= since + quiet_for && !problem.empty() &&
+               reasons.insert(reason).second;
     }
 };
 
 }  // namespace
 
-StoreLink::StoreLink(std::unique_ptr<StoreClient> store)
+StoreLink::StoreLink(std::unique_ptr<StoreClient> store, Duration quiet_for)
     : store_(std::move(store)),
+      quiet_for_(quiet_for),
       wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
       answering_(start_or_exit([this] { answer(); })),
       watching_(start_or_exit([this] { watch(); })) {}
@@ -98,7 +104,7 @@ void StoreLink::answer() {
         Failures& failures = transaction.writes.empty() ? of_reads : of_writes;
         if (news.reply.is_answered) {
             failures = {};
-        } else if (failures.is_worth_saying(news.reply.problem)) {
+        } else if (failures.is_worth_saying(os_now(), news.reply.problem, quiet_for_)) {
             news.complaint =
                 "the lease store can't be reached (" + news.reply.problem + "); trying again";
         }

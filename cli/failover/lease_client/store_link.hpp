@@ -17,7 +17,8 @@ namespace memberd::failover {
 
 class StoreLink {
   public:
-    explicit StoreLink(std::unique_ptr<StoreClient> store);
+    // There is no StoreNews::complaint before requests have failed for `quiet_for`.
+    explicit StoreLink(std::unique_ptr<StoreClient> store, Duration quiet_for = Duration::zero());
     ~StoreLink();
     StoreLink(const StoreLink&) = delete;
     StoreLink& operator=(const StoreLink&) = delete;
@@ -35,6 +36,7 @@ class StoreLink {
     void publish(StoreNews news);
 
     const std::unique_ptr<StoreClient> store_;
+    const Duration quiet_for_;
     int wake_;
     std::mutex mutex_;
     std::condition_variable changed_;

@@ -62,7 +62,8 @@ Result<bool> begin_move(failover::StoreClient& store,
                         const Move& move,
                         Duration limit,
                         Duration timeout) {
-    const std::string question = "asked " + move.to + ' ' + move.lease;
+    const std::string question =
+        to_text(failover::MoveRequest{"asked", move.to, move.lease, move.is_forced});
     auto entries = ask_store(store, {}, timeout);
     if (!entries) {
         return entries.error();
@@ -86,7 +87,8 @@ Result<bool> begin_move(failover::StoreClient& store,
     if (!entries) {
         return entries.error();
     }
-    return (*entries)[failover::keys::kMove].value == "ready " + move.to + ' ' + move.lease ||
+    const auto answer = failover::parse_move((*entries)[failover::keys::kMove].value);
+    return (answer.state == "ready" && answer.member == move.to && answer.lease == move.lease) ||
            has_lease(*entries, move);
 }
 
@@ -125,7 +127,27 @@ Result<failover::Entries> free_lost_lease(failover::StoreClient& store,
     failover::Transaction request;
     request.conditions = {{move.lease, entries.at(move.lease).revision}};
     request.writes[move.lease] = "free " + move.from;
+    failover::keep_in_sync_set(entries, move.lease, request);
     return ask_store(store, request, timeout);
+}
+
+std::string unfit_text(const std::string& service,
+                       const failover::Entries& entries,
+                       const Move& move) {
+    using failover::Fitness;
+    const auto fitness = failover::fitness_in(entries, move.to);
+    const auto set = failover::in_sync_set(entries, move.lease);
+    const std::string to = failover::name_from_store(move.to);
+    if (fitness == Fitness::Unfit || fitness == Fitness::Failing) {
+        return fmt::format(
+            "{} is unfit: its standby check fails, as `memberctl checks {}` shows there", to,
+            service);
+    }
+    const bool is_stale = fitness == Fitness::Fit && set && !set->members.contains(move.to) &&
+                          failover::parse_record(value_in(entries, move.lease)).member != move.to;
+    return is_stale ? fmt::format("{} is not known to have the data of {}", to,
+                                  failover::name_from_store(move.from))
+                    : "";
 }
 
 std::string stuck_text(const std::string& service, const failover::Entries& entries) {

@@ -16,8 +16,15 @@ namespace memberd::ctl {
 struct Move {
     std::string from;  // members
     std::string to;
-    std::string lease;  // such as "slot/000"
+    std::string lease;       // such as "slot/000"
+    bool is_forced = false;  // even if that member is unfit, or lacks the last holder's data
 };
+
+// Why this hot standby refuses a move, as a sentence without a full stop. Empty: it is none, or
+// isn't known to.
+std::string unfit_text(const std::string& service,
+                       const failover::Entries& entries,
+                       const Move& move);
 
 // Asks the store, and tries again for as long as `timeout`.
 Result<failover::Entries> ask_store(failover::StoreClient& store,

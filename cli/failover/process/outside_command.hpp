@@ -3,6 +3,7 @@
 #pragma once
 
 #include <optional>
+#include <string>
 #include <sys/types.h>
 #include <vector>
 
@@ -34,6 +35,9 @@ class OutsideCommand {
     virtual bool kill(Instant now) = 0;
     // Who is left.
     [[nodiscard]] virtual std::vector<pid_t> processes() const = 0;
+
+    // What kill() waits for instead of killing it, as a sentence without a full stop. May be empty.
+    [[nodiscard]] virtual std::string spared() const { return ""; }
 };
 
 }  // namespace memberd::failover

@@ -11,6 +11,9 @@
 
 namespace memberd::failover {
 
+// Runs a shell command to its end, with one more variable, such as "MEMBERD_LOST=ash".
+Ran run_shell(const std::string& command, const std::string& variable, std::chrono::seconds limit);
+
 class SideCommand {
   public:
     // It is killed if it takes longer than `limit`.

@@ -233,6 +233,11 @@ Survivors Watchdog::survivors() {
         result.text = others.text;
         result.name = others.name;
     }
+    if (const OutsideCommand* const command = outside();
+        command != nullptr && !result.is_blocked && !result.text.empty()) {
+        const std::string spared = command->spared();
+        result.text = spared.empty() ? result.text : spared;
+    }
     return result;
 }
 

@@ -25,12 +25,12 @@ class Executor {
     Executor(const ExecutorOptions& options,
              Host& host,
              Links& links,
-             FloatingAddress* address,
+             VirtualIps& addresses,
              const Say& say)
         : options_(options),
           host_(host),
           links_(links),
-          address_(address),
+          addresses_(addresses),
           say_(say),
           supervisor_(options.supervisor, os_now()),
           preference_(options.rules.preference),
@@ -43,6 +43,8 @@ class Executor {
             for (const Action& action : supervisor_.work(os_now(), find_chance())) {
                 std::visit([this](const auto& one) { carry_out(one); }, action);
             }
+            // work() may have changed the role, and the checks must not wait for the next event.
+            host_.presence().set_standby(os_now(), supervisor_.is_hot_standby());
             if (options_.note_wait) {
                 options_.note_wait(reason_to_wait());
             }
@@ -113,9 +115,9 @@ class Executor {
     }
 
     Chance find_chance() {
-        const std::string weakness = address_ == nullptr ? "" : address_->weakness();
+        const services::CheckState checks = options_.find_check_state(supervisor_.is_waiting());
         if (!supervisor_.is_waiting()) {
-            return {"", {}, weakness, options_.find_failure ? options_.find_failure() : ""};
+            return {"", {}, addresses_.weakness(), checks.failure, checks.is_healthy};
         }
         if (const auto ran = prefer_.next()) {
             char* end = nullptr;
@@ -128,9 +130,15 @@ class Executor {
             prefer_at_ = os_now() + kPreferEvery;
             prefer_.start();
         }
-        const Status good = address_ == nullptr ? Status() : address_->check();
-        return {good ? options_.find_obstacle(supervisor_.runs_elsewhere()) : good.error().text,
-                preference_, weakness, ""};
+        Chance chance = options_.find_obstacle(supervisor_);
+        if (const Status good = addresses_.check(); !good) {
+            chance.obstacle = good.error().text;
+        }
+        chance.preference = preference_;
+        chance.weakness = addresses_.weakness();
+        chance.unfit = checks.unfit;
+        chance.is_failure_shared = checks.is_failure_shared;
+        return chance;
     }
 
     void wait() {
@@ -139,7 +147,7 @@ class Executor {
                    {links_.store.descriptor(), links_.agents.descriptor()});
         tell(host_.presence().take_message());
         tell(options_.take_message());
-        tell(address_ == nullptr ? std::string() : address_->take_message());
+        tell(addresses_.take_message());
     }
 
     void tell(const std::string& news) {
@@ -167,9 +175,7 @@ class Executor {
     void carry_out(const action::KillAll& kill) { host_.watchdog().kill_all(kill.number); }
 
     void carry_out(const action::EndIdleConnections& /*action*/) {
-        if (address_ != nullptr) {
-            address_->end_idle_connections();
-        }
+        addresses_.end_idle_connections();
     }
 
     void carry_out(const action::Force& force) {
@@ -201,15 +207,10 @@ class Executor {
     }
 
     void carry_out(const action::HoldAddress& hold) {
-        supervisor_.hear_of_address(
-            os_now(), address_ == nullptr ? Status() : address_->hold(os_now(), hold.until));
+        supervisor_.hear_of_address(os_now(), addresses_.hold(os_now(), hold.until));
     }
 
-    void carry_out(const action::DropAddress& /*action*/) {
-        if (address_ != nullptr) {
-            address_->drop();
-        }
-    }
+    void carry_out(const action::DropAddress& /*action*/) { addresses_.drop(); }
 
     void carry_out(const action::Fence& fence) {
         is_fencing_ = true;
@@ -223,7 +224,7 @@ class Executor {
     const ExecutorOptions& options_;
     Host& host_;
     Links& links_;
-    FloatingAddress* address_;
+    VirtualIps& addresses_;
     const Say& say_;
     Supervisor supervisor_;
     std::optional<std::int64_t> preference_;
@@ -238,9 +239,9 @@ class Executor {
 Supervisor::Outcome run_executor(const ExecutorOptions& options,
                                  Host& host,
                                  Links& links,
-                                 FloatingAddress* address,
+                                 VirtualIps& addresses,
                                  const Say& say) {
-    return Executor(options, host, links, address, say).run();
+    return Executor(options, host, links, addresses, say).run();
 }
 
 }  // namespace memberd::failover

@@ -7,7 +7,8 @@
 #include "cli/failover/lease_client/links.hpp"
 #include "cli/failover/supervisor/host.hpp"
 #include "cli/failover/supervisor/supervisor.hpp"
-#include "cli/failover/vip/floating_address.hpp"
+#include "cli/failover/vip/virtual_ips.hpp"
+#include "cli/service_files/check_state.hpp"
 #include "cli/service_files/failover_policy.hpp"
 
 namespace memberd::failover {
@@ -18,21 +19,20 @@ using Say = std::function<void(const std::string& sentence)>;
 struct ExecutorOptions {
     SupervisorOptions supervisor;
     services::FailoverPolicy rules;
-    // Why this machine should get no jobs, as a sentence without a full stop. Empty: it may.
-    std::function<std::string(bool runs_elsewhere)> find_obstacle;
-    // Chance::failure, while the command runs. May be empty.
-    std::function<std::string()> find_failure;
+    // While this machine waits: Chance::obstacle and Chance::is_withdrawn.
+    std::function<Chance(const Supervisor& supervisor)> find_obstacle;
+    // What the checks say about the standby while this machine waits, else about the command.
+    std::function<services::CheckState(bool is_waiting)> find_check_state;
     // Hears again and again why this machine waits. An empty text: it doesn't. May be empty.
     std::function<void(const std::string& reason)> note_wait;
     // What else the user should know, once each. May be empty.
     std::function<std::string()> take_message;
 };
 
-// `address` may be null.
 Supervisor::Outcome run_executor(const ExecutorOptions& options,
                                  Host& host,
                                  Links& links,
-                                 FloatingAddress* address,
+                                 VirtualIps& addresses,
                                  const Say& say);
 
 }  // namespace memberd::failover

@@ -7,38 +7,21 @@
 #include <utility>
 
 #include "cli/failover/process/command_end.hpp"
+#include "cli/failover/supervisor/supervisor_timing.hpp"
 #include "detector/check.hpp"
 
 namespace memberd::failover {
 namespace {
 
-using std::chrono::milliseconds;
-
-constexpr Duration kTimeout = std::chrono::seconds(30);  // for hooks
-// If the guard has not done its work by then, it is killed too.
-constexpr Duration kWatchdogDelay = milliseconds(200);
-constexpr Duration kForceAgain = milliseconds(50);  // while a process can't be killed
-constexpr Duration kKillLimit = std::chrono::seconds(20);
 // A command that ran so long did not fail at its start.
 constexpr Duration kSuccess = std::chrono::seconds(60);
 constexpr int kFailuresMax = 6;
-constexpr Duration kFenceAgain = std::chrono::seconds(10);
-constexpr Duration kDoneLimit = std::chrono::minutes(10);
 // Witnesses have forgotten lost candidates by then, so a failure of all networks moves nothing.
 constexpr Duration kWeakLimit = kCandidateTtl + std::chrono::seconds(3);
 constexpr Duration kOthersWait = std::chrono::seconds(1);   // since we heard of them
-constexpr Duration kOthersFirst = std::chrono::seconds(5);  // They take a free lease at once.
 constexpr Duration kLookAgain = std::chrono::seconds(1);    // while this machine is weak
-constexpr Duration kStaysAfterMove = std::chrono::minutes(10);
 constexpr Duration kFailedStop = std::chrono::seconds(60);  // for a command that hangs
-// A busy disk keeps a killed process for a moment. A candidate fences no sooner than 6.5 s later.
-constexpr Duration kFindSurvivors = std::chrono::seconds(1);
-constexpr Duration kNameSurvivors = std::chrono::seconds(5);  // for people
-// The kernel needs some time to free much memory. Whoever is there for longer won't end.
-constexpr Duration kEndsAnyway = std::chrono::seconds(60);
-// At a shutdown, nobody waits for a dead disk.
-constexpr Duration kLeaveSurvivors = std::chrono::seconds(10);
-constexpr Supervisor::Outcome kFailure{std::nullopt, 125};
+constexpr Duration kFirstRead = std::chrono::seconds(2);
 
 }  // namespace
 
@@ -46,7 +29,8 @@ Supervisor::Supervisor(const SupervisorOptions& options, Instant now)
     : options_(options),
       lease_(options.lease),
       worked_at_(now),
-      give_up_at_(options.wait ? now + *options.wait : kNever) {}
+      give_up_at_(options.wait ? now + *options.wait : kNever),
+      start_unread_at_(now + kFirstRead) {}
 
 void Supervisor::hear(Instant now, const StoreNews& news) {
     lease_.on_store_news(now, news);
@@ -56,7 +40,11 @@ void Supervisor::hear(Instant now, const StoreNews& news) {
 }
 
 void Supervisor::hear(Instant now, const Answer& answer) {
-    others_wait_at_ = answer.candidates.empty() ? others_wait_at_ : now;
+    for (const std::string& candidate : answer.candidates) {
+        if (const auto fitness = lease_.successor(candidate)) {
+            successor_at_[*fitness] = now;
+        }
+    }
     lease_.on_answer(now, answer);
 }
 
@@ -103,8 +91,8 @@ Instant Supervisor::wake_at() const {
     const Instant now = worked_at_;
     result = std::min(
         result, give_up_at_ > now ? give_up_at_ : give_up_at_ + extra_store_wait(options_.wait));
-    if (contend_at_ > now) {
-        result = std::min(result, contend_at_);
+    for (const Instant at : {contend_at_, demote_at_, options_.is_hot ? start_unread_at_ : now}) {
+        result = at > now ? std::min(result, at) : result;
     }
     if (left_over_at_ != kNever || weak_since_ != kNever) {
         result = std::min(result, now + kLookAgain);
@@ -117,28 +105,11 @@ Instant Supervisor::wake_at() const {
         if (is_told_to_end_ && lease_.has_written_stuck()) {
             result = std::min(result, kill_at_ + kLeaveSurvivors);
         }
-    } else if (part_ != Part::Waiting && lease_.is_held()) {
+    } else if (part_ != Part::Waiting && part_ != Part::Demoting && lease_.is_held()) {
         result =
             std::min(result, part_ == Part::Stopping ? lease_.kill_at(now) : lease_.stop_at(now));
     }
     return result;
-}
-
-// When to kill everything without the guard's help. A process may take long to end, so there is no
-// hurry as long as the lease is ours.
-Instant Supervisor::force_at() const {
-    if (force_again_at_ != kNever) {
-        return force_again_at_;
-    }
-    const Instant now = worked_at_;
-    const Instant patient = kill_at_ + kKillLimit;
-    if (lease_.is_stuck()) {
-        return patient;  // The guard has done what it can.
-    }
-    const Instant urgent = lease_.is_held() ? std::max(lease_.kill_at(now), kill_at_)
-                           : is_lost_       ? kill_at_
-                                            : patient;
-    return std::min(patient, urgent + kWatchdogDelay);
 }
 
 void Supervisor::hear(Instant now, const Signal& signal) {
@@ -150,7 +121,13 @@ void Supervisor::hear(Instant now, const Signal& signal) {
     }
     finish({signal.number, 0});
     is_told_to_end_ = true;
-    if (part_ == Part::Claiming && !has_standby_) {
+    if (options_.is_hot && part_ == Part::Active) {
+        stop(now, "it was told to end", stop_limit());
+    }
+    if (demoting_since_ != kNever) {
+        // --on-standby may need the program.
+        deferred_signal_ = has_standby_ ? std::optional(signal) : std::nullopt;
+    } else if (part_ == Part::Claiming && !has_standby_) {
         kill(now, "it is about to stop");  // No command will end.
     } else if (part_ == Part::Active || part_ == Part::Starting || command_runs_ || has_standby_) {
         show(action::Show::Part::Stopping, "it is about to stop");
@@ -182,12 +159,14 @@ void Supervisor::hear(Instant now, const WatchdogReport& report) {
             }
             break;
         case WatchdogReport::Kind::Failed:
-            program == kCommand ? command_failed(now, report.value)
-                                : hook_ended(now, program == kOnActive, false);
+            program == kCommand    ? command_failed(now, report.value)
+            : program == kOnActive ? promotion_ended(now, false)
+                                   : demotion_ended(now, false);
             break;
         case WatchdogReport::Kind::Ended:
-            program == kCommand ? command_ended(now, report.value)
-                                : hook_ended(now, program == kOnActive, report.value == 0);
+            program == kCommand    ? command_ended(now, report.value)
+            : program == kOnActive ? promotion_ended(now, report.value == 0)
+                                   : demotion_ended(now, report.value == 0);
             break;
         case WatchdogReport::Kind::Late:
             if (part_ != Part::Killing) {
@@ -238,7 +217,7 @@ void Supervisor::command_ended(Instant now, int status) {
     }
     if (end_) {
         end_->status = end_->status ? status : end_->status;
-    } else if (part_ != Part::Stopping || options_.is_hot) {
+    } else if (!is_switching_off_ && (part_ != Part::Stopping || options_.is_hot)) {
         if (!WIFEXITED(status) || WEXITSTATUS(status) != 0) {
             give_way(now, "the command " + end_text(status), {status, 0});
             return;
@@ -253,6 +232,7 @@ void Supervisor::command_ended(Instant now, int status) {
 
 // Kills everything after a failure. Others may try first, and after some failures only others.
 void Supervisor::give_way(Instant now, const std::string& reason, Outcome outcome) {
+    fail_back_at_ = now + kStaysAfterMove;
     failures_ = now - started_at_ >= kSuccess ? 1 : failures_ + 1;
     if (failures_ >= kFailuresMax) {
         say(reason + "; that is failure " + std::to_string(failures_) +
@@ -266,24 +246,11 @@ void Supervisor::give_way(Instant now, const std::string& reason, Outcome outcom
     kill(now, reason);
 }
 
-void Supervisor::hook_ended(Instant now, bool is_on_active, bool passed) {
-    late_at_ = kNever;
-    if (is_on_active && part_ == Part::Starting && passed) {
-        become_active();
-    } else if (!is_on_active && part_ == Part::Stopping && passed && !end_) {
-        // A standby again: it may run without a lease.
-        actions_.emplace_back(action::SetDeadline{kNever});
-        actions_.emplace_back(action::DropAddress{});
-        show(action::Show::Part::Nothing);
-        free_lease(now);
-        part_ = Part::Waiting;
-    } else if ((is_on_active && part_ == Part::Starting) ||
-               (!is_on_active && part_ == Part::Stopping && !end_)) {
-        give_way(now, is_on_active ? "--on-active failed" : "--on-standby failed", kFailure);
-    }
-}
-
 void Supervisor::step(Instant now, const Chance& chance) {
+    const bool is_healthy = chance.is_healthy && chance.weakness.empty() && no_address_.empty();
+    lease_.set_holder_state(now, part_ != Part::Active ? HolderState::Changing
+                                 : is_healthy          ? HolderState::Healthy
+                                                       : HolderState::Sick);
     if (part_ == Part::Waiting) {
         wait_for_turn(now, chance);
         return;
@@ -294,6 +261,14 @@ void Supervisor::step(Instant now, const Chance& chance) {
             force(now);
         }
         find_survivors(now);
+        return;
+    }
+    if (part_ == Part::Demoting) {
+        if (now >= late_at_) {
+            say("--on-standby takes too long, so everything is killed");
+            count_demotion(now, false);
+            kill(now, "--on-standby takes too long");
+        }
         return;
     }
     if (!lease_.is_held()) {
@@ -307,6 +282,9 @@ void Supervisor::step(Instant now, const Chance& chance) {
         const std::string what = part_ == Part::Starting ? "--on-active"
                                  : options_.is_hot       ? "--on-standby"
                                                          : "its end";
+        if (demoting_since_ != kNever) {
+            count_demotion(now, false);
+        }
         give_way(now, what + " takes too long", kFailure);
     } else if (lease_.is_held() && now >= lease_.kill_at(now)) {
         kill(now, "the lease could not be renewed in time");
@@ -317,6 +295,8 @@ void Supervisor::step(Instant now, const Chance& chance) {
         find_survivors(now);
     } else if (now >= lease_.stop_at(now)) {
         stop(now, lease_.stop_reason(now), stop_limit());
+    } else if (lease_.is_off() && part_ != Part::Starting) {
+        stop(now, "it is switched off", stop_limit());
     } else if (part_ == Part::Claiming) {
         begin(now);
     } else if (!no_address_.empty() && now >= address_held_at_ + kStopAfter) {
@@ -331,117 +311,27 @@ void Supervisor::step(Instant now, const Chance& chance) {
 // Stops if another machine can do better.
 void Supervisor::leave_to_others(Instant now, const Chance& chance) {
     weak_since_ = chance.weakness.empty() ? kNever : std::min(weak_since_, now);
-    if (now >= others_wait_at_ + kOthersWait) {
-        return;
-    }
-    if (weak_since_ != kNever && now >= weak_since_ + kWeakLimit) {
+    const auto waits = [&](Fitness fitness) {
+        return successor_at_.contains(fitness) && now < successor_at_.at(fitness) + kOthersWait;
+    };
+    const bool may_do_better = waits(Fitness::Fit) || waits(Fitness::Unfit);
+    const bool does_better = waits(Fitness::Fit) && options_.standbys_run_all_checks;
+    if (weak_since_ != kNever && now >= weak_since_ + kWeakLimit &&
+        (may_do_better || waits(Fitness::Failing))) {
         stop(now, chance.weakness, stop_limit());
-    } else if (!chance.failure.empty() && now >= stays_until_) {
+    } else if (!chance.failure.empty() && (does_better || (may_do_better && now >= stays_until_))) {
         others_first_ = true;
+        fail_back_at_ = now + kStaysAfterMove;
         stop(now, chance.failure, std::min(stop_limit(), kFailedStop));
-    }
-}
-
-void Supervisor::wait_for_turn(Instant now, const Chance& chance) {
-    if (end_ && !has_standby_ && leave_at_ == kNever) {
-        // A job that is done would be repeated if the store didn't hear of it.
-        leave_at_ = now + (options_.lease.once ? kDoneLimit : kReleaseTimeout);
-    }
-    const bool is_ready = !options_.is_hot || command_runs_;
-    if (!is_ready && !end_ && now >= contend_at_ && !has_standby_) {
-        has_standby_ = true;
-        actions_.emplace_back(action::Start{kCommand});
-    }
-    bool is_able = !end_ && is_ready && now >= contend_at_ && chance.obstacle.empty();
-    lease_.set_wanted(is_able);
-    if (is_able && !is_left_over(now, chance.weakness)) {
-        is_able = lease_.is_held();
-        lease_.set_wanted(false);
-    }
-    lease_.set_priority(chance.preference);
-    elsewhere_at_ = runs_elsewhere() ? now : elsewhere_at_;
-    fence_lost_holder(now);
-    if (!end_ && lease_.is_job_done(now)) {
-        finish({std::nullopt, 0});
-    }
-    if (!end_ && lease_.is_refused()) {
-        say(lease_.problem());
-        finish(kFailure);
-    }
-    if (!lease_.is_held()) {
-        explain_waiting(chance.obstacle.empty() && left_over_at_ != kNever ? chance.weakness
-                                                                           : chance.obstacle);
-        const auto more =
-            lease_.may_acquire_soon(now) ? extra_store_wait(options_.wait) : Duration();
-        if (now - more >= give_up_at_) {
-            say("the lease was not acquired in time");
-            lease_.request_silence_note();
-            finish(kFailure);
-        }
-        return;
-    }
-    if (!is_able) {
-        free_lease(now);
-    } else if (!lease_.is_releasing() && lease_.may_start(now)) {
-        part_ = Part::Claiming;
-        give_up_at_ = kNever;
-        waits_for_.clear();
-        held_until_ = address_until_ = Instant();
-        keep(now);
-    }
-}
-
-// Whether this machine may take a lease. If it is weak, the others go first, but a weak machine is
-// better than none.
-bool Supervisor::is_left_over(Instant now, const std::string& weakness) {
-    if (weakness.empty()) {
-        left_over_at_ = kNever;
-        return true;
-    }
-    if (!lease_.may_acquire_soon(now)) {
-        left_over_at_ = now + kOthersFirst;
-    }
-    left_over_at_ = std::min(left_over_at_, now + kOthersFirst);
-    return now >= left_over_at_;
-}
-
-// Cuts off the machine whose silent lease comes next.
-void Supervisor::fence_lost_holder(Instant now) {
-    const std::string lost = now >= fence_at_ ? lease_.find_fence_target(now) : "";
-    if (!lost.empty()) {
-        say(lost + " no longer renews the lease, and is fenced by --fence");
-        actions_.emplace_back(action::Fence{lost});
-        fence_at_ = kNever;
-    }
-}
-
-void Supervisor::hear_of_fence(Instant now, const std::string& problem) {
-    fence_at_ = now;
-    if (problem.empty()) {
-        lease_.on_fenced();
-    } else {
-        say("--fence failed, so this machine doesn't take over: " + problem);
-        fence_at_ = now + kFenceAgain;
-    }
-}
-
-void Supervisor::explain_waiting(const std::string& obstacle) {
-    std::string reason = obstacle.empty() ? lease_.problem() : obstacle;
-    std::string text = obstacle.empty() ? reason : obstacle + ", so this machine waits";
-    if (reason.empty() && !lease_.holders().empty() && !options_.lease.once) {
-        reason = "it runs on " + lease_.holders();
-        text = "waiting for the lease: " + reason;
-    }
-    if (!reason.empty() && reason != waits_for_ && !end_) {
-        waits_for_ = reason;
-        say(text);
     }
 }
 
 void Supervisor::begin(Instant now) {
     MEMBERD_CHECK(lease_.is_held(), "only the holder of the lease starts the command");
-    weak_since_ = left_over_at_ = kNever;
-    stays_until_ = elsewhere_at_ == Instant() ? Instant() : now + kStaysAfterMove;
+    weak_since_ = left_over_at_ = fit_since_ = kNever;
+    // A failback is no reason to stay: the service was healthy where it ran.
+    stays_until_ =
+        elsewhere_at_ == Instant() || is_failing_back_ ? Instant() : now + kStaysAfterMove;
     elsewhere_at_ = Instant();
     started_at_ = now;
     if (!no_address_.empty()) {
@@ -449,14 +339,12 @@ void Supervisor::begin(Instant now) {
         return;
     }
     part_ = options_.is_hot ? Part::Starting : Part::Active;
-    late_at_ = options_.is_hot ? now + kTimeout : kNever;
+    late_at_ = options_.is_hot ? now + kHookTimeout : kNever;
+    owes_demotion_ = options_.is_hot;
+    failed_demotions_ = 0;
+    lease_.set_fitness(now, std::nullopt);  // Its report says `active` until it is demoted.
     actions_.emplace_back(
         action::Start{options_.is_hot ? kOnActive : kCommand, lease_.token(), lease_.kill_at(now)});
-}
-
-void Supervisor::become_active() {
-    part_ = Part::Active;
-    show(action::Show::Part::Active);
 }
 
 // Tells the guard and the kernel how long the lease is ours, after each renewal.
@@ -478,121 +366,6 @@ void Supervisor::keep(Instant now) {
 void Supervisor::hear_of_address(Instant now, const Status& held) {
     no_address_ = held ? "" : held.error().text;
     address_held_at_ = held ? now : address_held_at_;
-}
-
-Duration Supervisor::stop_limit() const {
-    return options_.is_hot ? kTimeout : options_.stop_timeout;
-}
-
-void Supervisor::stop(Instant now, const std::string& reason, Duration limit) {
-    say(reason + ", so it stops here");
-    if (part_ == Part::Starting || part_ == Part::Claiming) {
-        // --on-active is still at work, and could finish after --on-standby.
-        kill(now, reason);
-        return;
-    }
-    show(action::Show::Part::Stopping, reason);
-    begin_stopping(now, now + limit);
-    if (options_.is_hot) {
-        actions_.emplace_back(action::Start{kOnStandby});
-    } else {
-        actions_.emplace_back(action::AskToEnd{});
-    }
-}
-
-void Supervisor::begin_stopping(Instant now, Instant late_at) {
-    if (part_ != Part::Stopping) {
-        find_survivors_at_ = now + kFindSurvivors;
-        name_slow_at_ = now + 2 * kNameSurvivors;
-        disk_waits_ = {};
-    }
-    part_ = Part::Stopping;
-    late_at_ = late_at;
-}
-
-void Supervisor::find_survivors(Instant now) {
-    if (now >= find_survivors_at_) {
-        find_survivors_at_ = now + kFindSurvivors;
-        actions_.emplace_back(action::FindSurvivors{});
-    }
-}
-
-void Supervisor::kill(Instant now, const std::string& reason) {
-    if (part_ != Part::Stopping) {  // Otherwise the cluster knows a better reason.
-        show(action::Show::Part::Stopping, reason);
-    }
-    part_ = Part::Killing;
-    kill_at_ = now;
-    find_survivors_at_ = now + kFindSurvivors;
-    has_named_survivors_ = false;
-    late_at_ = kNever;
-    actions_.emplace_back(action::KillAll{++kill_number_});
-}
-
-// Without the guard, which is dead or frozen.
-void Supervisor::force(Instant now) {
-    if (part_ != Part::Killing) {
-        kill_at_ = now;
-        find_survivors_at_ = now + kFindSurvivors;
-        has_named_survivors_ = false;
-    }
-    part_ = Part::Killing;
-    finish(kFailure);
-    force_again_at_ = now + kForceAgain;
-    actions_.emplace_back(action::Force{kill_number_});
-}
-
-// Nobody else may run the command as long as one of these may still write.
-void Supervisor::hear_of_survivors(Instant now, const Survivors& left) {
-    if (part_ == Part::Stopping && disk_waits_.are_endless(now, left.waits)) {
-        // It can't end in peace. Whoever loses patience kills this process too, and then nobody
-        // could tell the others that something is left.
-        say("the command waits for a dead disk, so everything is killed");
-        kill(now, "it waits for a dead disk");
-    }
-    if (part_ == Part::Stopping && !options_.is_hot && now >= name_slow_at_ && !left.name.empty()) {
-        name_slow(left.name);
-    }
-    if (part_ != Part::Killing || left.text.empty()) {
-        return;
-    }
-    if (lease_.is_held() && !lease_.is_stuck() &&
-        (left.is_blocked || now >= kill_at_ + kEndsAnyway)) {
-        lease_.set_stuck(Stuck{left.ids, left.text});
-    }
-    if (now >= kill_at_ + kNameSurvivors && !std::exchange(has_named_survivors_, true)) {
-        say(left.text + (lease_.is_held()
-                             ? ". No standby takes over before it has ended, or this machine "
-                               "is switched off"
-                             : ""));
-        show(action::Show::Part::Stopping, left.text);
-        waits_for_ = left.text;
-    }
-}
-
-// Nobody is left.
-void Supervisor::leave_turn(Instant now) {
-    command_runs_ = false;
-    has_standby_ = false;
-    actions_.emplace_back(action::SetDeadline{kNever});
-    actions_.emplace_back(action::DropAddress{});
-    show(action::Show::Part::Nothing);
-    part_ = Part::Waiting;
-    is_lost_ = false;
-    waits_for_.clear();
-    force_again_at_ = kNever;
-    lease_.set_stuck(std::nullopt);
-    free_lease(now);
-}
-
-// While the store is away, nobody could take it. So it stays here, and the command starts again.
-void Supervisor::free_lease(Instant now) {
-    if (std::exchange(others_first_, false)) {
-        contend_at_ = now + kOthersFirst;
-    }
-    if (end_ || !lease_.relies_on_extensions(now)) {
-        lease_.release();
-    }
 }
 
 }  // namespace memberd::failover

@@ -1,7 +1,7 @@
 // Runs a command on N machines at once and no more. lease_machine.hpp decides who, the guard makes
 // sure that a command ends in time, and this class connects the two:
 //
-//     Waiting -> Claiming -> Starting -> Active -> Stopping -> Killing -> Waiting
+//     Waiting -> Claiming -> Starting -> Active -> Stopping -> Killing -> Demoting -> Waiting
 //
 // The order at the end is what makes it safe: kill all, wait until nobody is left, drop the
 // address, write `free`.
@@ -13,6 +13,7 @@
 //     for (const Action& action : supervisor.work(now, chance)) ...
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -32,6 +33,11 @@ struct SupervisorOptions {
     std::optional<Duration> wait;  // give up if there was no turn for so long
     // How long the command may take to end, once it was asked to.
     Duration stop_timeout = std::chrono::seconds(30);
+    std::string service = {};  // for messages
+    // A candidate that has been fit for so long takes the lease from a less preferred holder.
+    std::optional<Duration> failback = std::nullopt;
+    // Each check of the holder is a standby check too, so a fit standby is known to do better.
+    bool standbys_run_all_checks = false;
 };
 
 // How well this machine can serve.
@@ -46,6 +52,11 @@ struct Chance {
     // Why the command doesn't do its work, though it runs. The others may do no better, for example
     // if the check itself is wrong. So the service moves for this only once in 10 min.
     std::string failure = {};
+    bool is_healthy = true;  // The active command runs, and its latest checks have passed.
+    // Why this standby is unfit, as a sentence without a full stop. Empty: it is fit.
+    std::string unfit = {};
+    bool is_failure_shared = false;  // That standby check is a check of the holder too.
+    bool is_withdrawn = false;       // An operator has stopped this cold standby.
 };
 
 class Supervisor {
@@ -77,9 +88,16 @@ class Supervisor {
 
     [[nodiscard]] bool is_active() const { return part_ == Part::Active; }
 
+    // The standby checks must run now.
+    [[nodiscard]] bool is_hot_standby() const { return is_waiting() && command_runs_; }
+
+    // `memberctl stop` is in effect, and this supervisor runs no program.
+    [[nodiscard]] bool is_off() const { return lease_.is_off() && is_waiting() && !has_standby_; }
+
     // It was told to end, and waits for the command, which may take its time.
     [[nodiscard]] bool is_ending_in_peace() const {
-        return is_told_to_end_ && (part_ == Part::Stopping || (is_waiting() && has_standby_));
+        return is_told_to_end_ && (part_ == Part::Stopping || part_ == Part::Demoting ||
+                                   (is_waiting() && has_standby_));
     }
 
     // Why this machine waits, as a sentence without a full stop. Empty: it doesn't, or has just
@@ -101,6 +119,7 @@ class Supervisor {
         Active,
         Stopping,  // The command has been asked to end. Hot: --on-standby runs.
         Killing,   // until nobody is left
+        Demoting,  // hot: --on-standby runs after the term, so no deadline applies
     };
 
     void say(const std::string& sentence) { actions_.emplace_back(action::Say{sentence}); }
@@ -119,14 +138,18 @@ class Supervisor {
 
     void command_failed(Instant now, int error);
     void command_ended(Instant now, int status);
-    void hook_ended(Instant now, bool is_on_active, bool passed);
+    void keep_standby(Instant now);
+    void demote(Instant now);
+    void promotion_ended(Instant now, bool passed);
+    void demotion_ended(Instant now, bool passed);
+    void count_demotion(Instant now, bool passed);
     void give_way(Instant now, const std::string& reason, Outcome outcome);
     void step(Instant now, const Chance& chance);
     void wait_for_turn(Instant now, const Chance& chance);
+    [[nodiscard]] bool run_for_lease(Instant now, const Chance& chance);
     [[nodiscard]] bool is_left_over(Instant now, const std::string& weakness);
     void leave_to_others(Instant now, const Chance& chance);
     void begin(Instant now);
-    void become_active();
     void keep(Instant now);
     void stop(Instant now, const std::string& reason, Duration limit);
     void begin_stopping(Instant now, Instant late_at);
@@ -136,7 +159,8 @@ class Supervisor {
     void leave_turn(Instant now);
     void free_lease(Instant now);
     void fence_lost_holder(Instant now);
-    void explain_waiting(const std::string& obstacle);
+    void explain_waiting(Instant now, const Chance& chance);
+    [[nodiscard]] std::string explain_standing(Instant now, const Chance& chance) const;
     void finish(Outcome outcome);
     [[nodiscard]] bool is_over(Instant now) const;
     [[nodiscard]] Instant force_at() const;
@@ -161,16 +185,16 @@ class Supervisor {
     std::string shown_reason_;
     Instant late_at_ = kNever;  // when a hook, or the end of the command, takes too long
     std::int32_t kill_number_ = 0;
-    int failures_ = 0;               // in a row
-    Instant contend_at_;             // after failures, others go first
-    Instant left_over_at_ = kNever;  // when a weak machine may take the lease
-    Instant weak_since_ = kNever;    // while it runs here
-    Instant others_wait_at_;         // when we last heard of somebody who waits
-    Instant elsewhere_at_;           // when another machine last had the lease
-    Instant stays_until_;            // though its checks fail
-    bool others_first_ = false;      // when the lease is free again
-    std::optional<Outcome> end_;     // set when this process must end
-    bool is_told_to_end_ = false;    // by a signal
+    int failures_ = 0;                         // in a row
+    Instant contend_at_;                       // after failures, others go first
+    Instant left_over_at_ = kNever;            // when a weak machine may take the lease
+    Instant weak_since_ = kNever;              // while it runs here
+    std::map<Fitness, Instant> successor_at_;  // when a witness last listed such a candidate
+    Instant elsewhere_at_;                     // when another machine last had the lease
+    Instant stays_until_;                      // though its checks fail
+    bool others_first_ = false;                // when the lease is free again
+    std::optional<Outcome> end_;               // set when this process must end
+    bool is_told_to_end_ = false;              // by a signal
     std::optional<Outcome> outcome_;
     Instant give_up_at_;         // when the wait for a turn has taken too long
     Instant leave_at_ = kNever;  // when this process ends even if the lease is not free
@@ -180,6 +204,19 @@ class Supervisor {
     bool is_lost_ = false;             // Another one has our lease.
     Instant fence_at_;                 // not before; kNever: it is under way
     std::string waits_for_;
+    Instant fit_since_ = kNever;  // as a candidate, for the failback
+    Instant fail_back_at_;        // not before, because the service has failed here
+    bool is_failing_back_ = false;
+    // Of hot standbys:
+    bool has_read_ = false;  // the store, at least once
+    Instant start_unread_at_;
+    Instant off_since_ = kNever;
+    bool is_switching_off_ = false;  // The program was asked to end for that.
+    bool owes_demotion_ = false;     // from the start of --on-active until --on-standby succeeds
+    int failed_demotions_ = 0;
+    Instant demoting_since_ = kNever;  // while --on-standby runs
+    Instant demote_at_;                // not before
+    std::optional<Signal> deferred_signal_;
 };
 
 }  // namespace memberd::failover

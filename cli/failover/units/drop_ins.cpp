@@ -14,6 +14,7 @@
 #include <fmt/format.h>
 
 #include "cli/failover/units/wait_notes.hpp"
+#include "cli/service_files/failover_mistakes.hpp"
 #include "cli/systemd/systemd.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/child.hpp"
@@ -53,6 +54,14 @@ bool is_simple(const std::string& name) {
     });
 }
 
+std::string target_name(const std::string& name) {
+    return "memberd-standby@" + name + ".target";
+}
+
+std::string drop_in_path(const std::string& folder, const std::string& unit) {
+    return fmt::format("{}/{}.d/{}", folder, unit, kFile);
+}
+
 // It names no order. Early in the boot, systemd mounts disks and opens sockets; an order after
 // memberd-unit@, which starts late, would be a cycle, and systemd drops other units to break it.
 // Nor may such a unit start memberd-unit@, not even in a rescue system.
@@ -60,8 +69,11 @@ std::string text_of(const std::string& name, const std::string& unit, bool is_ho
     // A hot standby runs on every machine.
     const std::string condition =
         is_hot ? "" : fmt::format("ConditionPathExists={}\n", permission_of(name));
-    const std::string wants =
-        unit.ends_with(".service") ? fmt::format("Wants=memberd-unit@{}.service\n", name) : "";
+    std::string wants;
+    if (unit.ends_with(".service")) {
+        wants = fmt::format("Wants=memberd-unit@{}.service\n", name);
+        wants += is_hot ? "" : "Wants=" + target_name(name) + '\n';
+    }
     return fmt::format(
         "{}{}.toml says `active`. Without this file, {}\n"
         "# To give the unit back, remove that line and reload memberd.\n"
@@ -139,12 +151,47 @@ std::string name_of(const services::ServiceFile& file) {
     return fs::path(file.name).stem().string();
 }
 
+std::string standby_target_of(const std::string& name, const services::FailoverPolicy& turns) {
+    return turns.is_hot || turns.units.empty() ? "" : target_name(name);
+}
+
+std::string find_other_owner(const std::string& name,
+                             const std::vector<std::string>& units,
+                             const std::string& folder) {
+    const auto known = known_drop_ins(folder);
+    for (const std::string& unit : units) {
+        const auto owner = known.find(drop_in_path(folder, unit));
+        if (owner != known.end() && owner->second != name) {
+            return fmt::format("{} belongs to {}.toml", unit, owner->second);
+        }
+    }
+    return "";
+}
+
 DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
                     const UnitState& unit_state,
                     const std::string& folder) {
     DropIns result;
-    std::map<std::string, std::string> owners;  // by unit
-    for (const services::ServiceFile& file : files) {
+    const auto ids_of_file = [&](const services::ServiceFile& file) {
+        std::vector<std::string> ids;
+        for (const std::string& unit : file.turns.units) {
+            std::vector<std::string> known = ids_of(unit_state, unit);
+            if (known.empty()) {
+                result.unsure.insert(name_of(file));
+                known = {unit};
+            }
+            ids.insert(ids.end(), known.begin(), known.end());
+        }
+        return ids;
+    };
+    services::ServiceFolder usable;
+    usable.files = files;
+    services::refuse_shared_units(usable, ids_of_file);
+    for (const auto& [file, error] : usable.wrong) {
+        result.unsure.insert(fs::path(file).stem().string());
+        result.problems.push_back(error.text);
+    }
+    for (const services::ServiceFile& file : usable.files) {
         if (file.turns.active == 0) {
             continue;
         }
@@ -156,28 +203,16 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
                             file.name));
             continue;
         }
-        std::vector<std::string> ids;
-        for (const std::string& unit : file.turns.units) {
-            std::vector<std::string> known = ids_of(unit_state, unit);
-            if (known.empty()) {
-                result.unsure.insert(name);
-                known = {unit};
-            }
-            ids.insert(ids.end(), known.begin(), known.end());
-        }
-        const auto taken = std::find_if(ids.begin(), ids.end(), [&](const std::string& unit) {
-            return owners.contains(unit) && owners[unit] != name;
-        });
-        if (taken != ids.end()) {
-            result.problems.push_back(fmt::format("{} and {}.toml both have {}: the first counts",
-                                                  owners[*taken] + ".toml", name, *taken));
-            continue;
-        }
+        const std::vector<std::string> ids = ids_of_file(file);
         for (const std::string& unit : ids) {
-            owners[unit] = name;
-            result.texts[fmt::format("{}/{}.d/{}", folder, unit, kFile)] =
+            result.texts[drop_in_path(folder, unit)] =
                 text_of(name, unit, file.turns.is_hot) +
                 (file.turns.is_hot ? "" : restart_guard(name, unit_state, unit));
+        }
+        // apply() knows a service by its drop-ins, so one without units has this one too.
+        if (!file.turns.is_hot) {
+            result.texts[drop_in_path(folder, target_name(name))] = fmt::format(
+                "{}{}.toml says `active`.\n[Unit]\nPartOf={}\n", kMark, name, fmt::join(ids, " "));
         }
         result.names.push_back(name);
     }

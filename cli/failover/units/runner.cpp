@@ -88,10 +88,19 @@ void Runner::start(Instant now) {
     active_since_.clear();
     crashes_ = Crashes();
     systemd_->work(now);
-    systemd_->start(names_.units.front());
+    if (names_.standby_target.empty()) {
+        systemd_->start(names_.units.front());
+    } else {
+        part_ = Part::Looking;  // A start of the unit would start the target too.
+    }
+}
+
+bool Runner::is_withdrawn() const {
+    return is_stopped(systemd_->unit_state(), names_.standby_target);
 }
 
 void Runner::stop(Instant now) {
+    part_ = part_ == Part::Looking ? Part::Starting : part_;
     if (part_ == Part::Starting || part_ == Part::Running) {
         at_ = part_ == Part::Running ? names_.units.size() - 1 : at_;
         part_ = Part::Stopping;
@@ -140,6 +149,15 @@ std::optional<int> Runner::work(Instant now) {
     }
     note_units_without_process();
     switch (part_) {
+        case Part::Looking:
+            if (is_withdrawn()) {
+                stop(now);
+            } else {
+                part_ = Part::Starting;
+                systemd_->start(names_.units.front());
+            }
+            systemd_->work(now);  // Asks for the next picture.
+            break;
         case Part::Starting:
         case Part::Running:
             return follow(now);
@@ -164,7 +182,9 @@ std::optional<int> Runner::follow(Instant now) {
     for (std::size_t i = 0; i < count; ++i) {
         const std::string& name = names_.units[i];
         const Finding found = find_life(unit_state, name, have_run_);
-        const bool is_starting = part_ == Part::Starting && i == at_;
+        // An operator's stop cancels a start, and is no failure.
+        const bool is_starting =
+            part_ == Part::Starting && i == at_ && !(found.life == Life::Stopped && is_withdrawn());
         if (found.life == Life::Failed || found.life == Life::Stopped) {
             const std::string refusal = systemd_->refusal(name);
             status_ = found.life == Life::Failed || is_starting ? kFailedStatus : 0;
@@ -264,6 +284,7 @@ bool Runner::has_rest() const {
 
 void Runner::stop_all(Instant now) {
     order_at_ = now + kKillOrderAgain;
+    is_target_started_ = false;
     for (const std::string& name : names_.units) {
         systemd_->stop(name);
     }
@@ -281,7 +302,7 @@ bool Runner::kill(Instant now) {
     if (std::exchange(part_, Part::Killing) != Part::Killing) {
         kill_began_at_ = now;
         killed_once_.clear();
-        is_stop_ordered_ = false;
+        is_stop_ordered_ = is_target_started_ = false;
         order_at_ = now;
     }
     const bool is_forbidden = ::unlink(names_.permission.c_str()) != 0 && errno == ENOENT;
@@ -327,6 +348,12 @@ bool Runner::kill(Instant now) {
         return false;
     }
     if (!disks_->free(now, say)) {
+        return false;
+    }
+    // These stops were no operator's, so the machine is a candidate again.
+    if (!names_.standby_target.empty() && !std::exchange(is_target_started_, true)) {
+        systemd_->start(names_.standby_target);
+        systemd_->work(now);
         return false;
     }
     forget_failures();
@@ -411,6 +438,15 @@ std::vector<std::string> Runner::groups(
         }
     }
     return result;
+}
+
+std::string Runner::spared() const {
+    for (const Unit* const unit : systemd_->unit_state().all()) {
+        if (unit->ends_by_command() && unit->active == "deactivating") {
+            return "the ExecStop= of " + unit->id + " has not finished yet";
+        }
+    }
+    return "";
 }
 
 std::vector<pid_t> Runner::processes() const {

@@ -28,6 +28,7 @@ struct UnitNames {
     // The real names of these units and of all that end with them, as known when this began. The
     // kernel's control groups have these names, also while systemd stands still.
     std::vector<std::string> ids = {};
+    std::string standby_target = {};  // see standby_target_of(); `systemd` must observe it
 };
 
 class Runner final : public failover::OutsideCommand {
@@ -54,16 +55,19 @@ class Runner final : public failover::OutsideCommand {
 
     bool kill(Instant now) override;
     [[nodiscard]] std::vector<pid_t> processes() const override;
+    [[nodiscard]] std::string spared() const override;
 
   private:
     enum class Part {
         Idle,
+        Looking,  // whether an operator has stopped this standby just now
         Starting,
         Running,
         Stopping,
         Killing
     };
 
+    [[nodiscard]] bool is_withdrawn() const;
     std::optional<int> follow(Instant now);
     std::optional<int> follow_end(Instant now);
     void stop_at(Instant now);
@@ -99,6 +103,7 @@ class Runner final : public failover::OutsideCommand {
     Instant kill_began_at_;
     std::set<std::string> told_to_end_;  // ids of those that lived then
     std::set<std::string> killed_once_;  // ids of those whose ExecStop= ends the rest
+    bool is_target_started_ = false;     // again, since the units have ended
     bool is_stop_ordered_ = false;       // since no process was left
 };
 

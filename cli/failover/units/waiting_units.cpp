@@ -3,15 +3,17 @@
 #include <algorithm>
 #include <filesystem>
 #include <system_error>
-#include <unistd.h>
+#include <thread>
 #include <utility>
 
 #include <fmt/format.h>
 
 #include "cli/checks/schedule.hpp"
+#include "cli/failover/units/drop_ins.hpp"
 #include "cli/service_files/listening.hpp"
 #include "cli/terminal/document.hpp"
 #include "membership/client.hpp"
+#include "membership/os/child.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::units {
@@ -26,6 +28,9 @@ constexpr std::chrono::seconds kRestartLimit{60};
 constexpr std::chrono::seconds kLogLimit{10};
 constexpr std::chrono::seconds kChecksLimit{5};
 constexpr Duration kAskChecksEvery = std::chrono::seconds(5);
+constexpr Duration kAskChecksOften = std::chrono::milliseconds(900);  // every second renewal
+// Without the agent, no check runs.
+constexpr Duration kCheckStateTtl = std::chrono::seconds(10);
 constexpr Duration kReadFileAgain = std::chrono::seconds(1);
 constexpr Duration kLookAtPort = std::chrono::seconds(5);
 constexpr std::size_t kLastWordsMax = 200;
@@ -38,25 +43,31 @@ std::set<std::string> own_ids(const UnitState& unit_state) {
     return result;
 }
 
-// Of this service file, as the agent says.
-std::string failed_check(const std::string& runtime_dir, const std::string& file) {
+// Of this service file, as the agent says. Nothing: it doesn't.
+std::optional<services::CheckState> ask_check_state(const std::string& runtime_dir,
+                                                    const std::string& file) {
     Result<Client> agent = Client::open(runtime_dir);
     const auto answer = agent ? agent->request("checks", Document::object(), kChecksLimit)
                               : Result<Answer>(agent.error());
     for (const Document& report : answer && answer->ok ? answer->document : Document::array()) {
-        if (ctl::text_at(report, "source") == file) {
-            return ctl::text_at(report, "failure");
+        if (ctl::text_at(report, "source") == file && report.contains("checks")) {
+            const Document& standby = ctl::at(report, "standby");
+            return services::CheckState{
+                ctl::text_at(report, "failure"),
+                !report.contains("healthy") || ctl::true_at(report, "healthy"),
+                standby.is_object() ? ctl::text_at(standby, "unfit") : services::kNoStandbyResult,
+                ctl::true_at(standby, "shared")};
         }
     }
-    return "";
+    return std::nullopt;
 }
 
 }  // namespace
 
-void let_running_unit_go_first(const UnitState& unit_state) {
+bool let_running_unit_go_first(const UnitState& unit_state, const std::string& standby_target) {
     const std::vector<const Unit*> units = unit_state.all_own();
     if (units.empty()) {
-        return;
+        return true;
     }
     const fs::path file = "/etc/systemd/system/" + units.front()->id + ".d/memberd.conf";
     std::error_code error;
@@ -64,10 +75,18 @@ void let_running_unit_go_first(const UnitState& unit_state) {
     const auto age = fs::file_time_type::clock::now() - written;
     const bool runs = std::any_of(units.begin(), units.end(),
                                   [](const Unit* unit) { return !unit->has_ended(); });
-    if (!error && age >= Duration::zero() && age < kFirstTurn && !runs) {
-        ::usleep(static_cast<useconds_t>(
-            std::chrono::duration_cast<std::chrono::microseconds>(kFirstTurn - age).count()));
+    if (error || age < Duration::zero() || age >= kFirstTurn || runs) {
+        return true;
     }
+    const Instant end = os_now() + std::chrono::duration_cast<Duration>(kFirstTurn - age);
+    const auto is_target_stopped = [&standby_target] {
+        return is_stopped(look_at({standby_target}, kFirstAnswer), standby_target);
+    };
+    const bool has_target =
+        !standby_target.empty() &&
+        run_to_end({"systemctl", "start", standby_target}, kChecksLimit).exit_code == 0;
+    std::this_thread::sleep_for(end - os_now());
+    return !has_target || !is_target_stopped();
 }
 
 WaitingUnits::WaitingUnits(services::ServiceFile known,
@@ -81,11 +100,21 @@ WaitingUnits::WaitingUnits(services::ServiceFile known,
       restart_("systemctl --no-block restart memberd-unit@" + fs::path(path_).stem().string(),
                kRestartLimit),
       runtime_dir_(std::move(runtime_dir)),
-      disks_(std::move(disks)) {
+      disks_(std::move(disks)),
+      standby_target_(standby_target_of(fs::path(path_).stem(), known_.turns)),
+      check_state_{"", true, services::kNoStandbyResult} {
+    if (!standby_target_.empty()) {
+        systemd_.observe(standby_target_);
+        systemd_.start(standby_target_);
+    }
     systemd_.poll(kFirstAnswer);
 }
 
-std::string WaitingUnits::find_obstacle(Instant now, bool runs_elsewhere) {
+bool WaitingUnits::is_withdrawn() const {
+    return systemd_.is_fresh() && is_stopped(systemd_.unit_state(), standby_target_);
+}
+
+std::string WaitingUnits::find_obstacle(Instant now, Lease lease) {
     systemd_.work(now);
     if (has_file_changed(now)) {
         restart_.start();
@@ -98,8 +127,8 @@ std::string WaitingUnits::find_obstacle(Instant now, bool runs_elsewhere) {
         restart_.start();
         return "other units belong to it now";
     }
-    if (runs_elsewhere && !known_.turns.is_hot) {
-        stop_strays(now);
+    if (lease == Lease::Off || (lease == Lease::Elsewhere && !known_.turns.is_hot)) {
+        stop_strays(now, lease);
     }
     return find_stranger(now);
 }
@@ -117,16 +146,20 @@ bool WaitingUnits::has_new_parts() {
     return !std::includes(ids_.begin(), ids_.end(), now.begin(), now.end());
 }
 
-void WaitingUnits::stop_strays(Instant now) {
-    if (now < stop_at_ || !systemd_.is_fresh()) {
+void WaitingUnits::stop_strays(Instant now, Lease lease) {
+    if ((now < stop_at_ && lease != Lease::Off) || !systemd_.is_fresh()) {
         return;
     }
     for (const Unit* const unit : systemd_.unit_state().all_own()) {
         if (!unit->has_ended() && unit->active != "deactivating") {
-            message_ =
-                unit->id + " was started here, but another machine holds the lease. So it stops";
+            message_ = fmt::format(
+                "{} was started here, but {}. So it stops", unit->id,
+                lease == Lease::Off ? "it is switched off" : "another machine holds the lease");
             stop_at_ = now + kStopAgain;
             systemd_.stop(unit->id);
+            if (!standby_target_.empty()) {
+                systemd_.start(standby_target_);  // This stop is no operator's.
+            }
         }
     }
 }
@@ -134,7 +167,8 @@ void WaitingUnits::stop_strays(Instant now) {
 // Somebody may have started the program without systemd, as `pg_ctlcluster` does for the user
 // postgres.
 std::string WaitingUnits::find_stranger(Instant now) {
-    if (known_.offer.port == 0 || known_.turns.is_hot || now < look_at_port_) {
+    if (known_.offer.port == 0 || known_.turns.is_hot || known_.turns.is_address_only ||
+        now < look_at_port_) {
         return stranger_;
     }
     look_at_port_ = now + kLookAtPort;
@@ -189,30 +223,65 @@ void WaitingUnits::ask_last_words() {
     }
 }
 
-std::string WaitingUnits::find_trouble(Instant now) {
-    if (systemd_.is_recent()) {
-        for (const Unit* const unit : systemd_.unit_state().all()) {
-            if (unit->active == "active") {
-                disks_->note(now, *unit);
-            }
-        }
-        const std::string hanging = find_hanging(systemd_.unit_state());
-        hangs_since_ = hanging.empty() ? kNever : std::min(hangs_since_, now);
-        if (hangs_since_ != kNever && now >= hangs_since_ + checks::kFailsFor) {
-            return hanging + " has ended by itself, but hangs while it stops";
+std::string WaitingUnits::find_hang(Instant now) {
+    if (!systemd_.is_recent()) {
+        return "";
+    }
+    for (const Unit* const unit : systemd_.unit_state().all()) {
+        if (unit->active == "active") {
+            disks_->note(now, *unit);
         }
     }
-    std::string failure = ask_checks_.next().value_or("");
-    if (now < ask_checks_at_) {
-        return failure;
+    const std::string hanging = find_hanging(systemd_.unit_state());
+    hangs_since_ = hanging.empty() ? kNever : std::min(hangs_since_, now);
+    return hangs_since_ != kNever && now >= hangs_since_ + checks::kFailsFor
+               ? hanging + " has ended by itself, but hangs while it stops"
+               : "";
+}
+
+void WaitingUnits::ask_agent(Instant now) {
+    if (const auto answer = ask_checks_.next(); answer && *answer) {
+        check_state_ = **answer;
+        check_state_at_ = now;
     }
-    // What has ended before that may be about an earlier turn.
-    const bool is_new_turn = now >= ask_checks_at_ + kAskChecksEvery;
-    ask_checks_at_ = now + kAskChecksEvery;
-    ask_checks_.start([folder = runtime_dir_, file = fs::path(path_).filename().string()] {
-        return failed_check(folder, file);
-    });
-    return is_new_turn ? "" : failure;
+    if (now >= ask_checks_at_) {
+        const services::FailoverPolicy& turns = known_.turns;
+        const bool is_urgent = turns.is_hot || turns.is_address_only || turns.failover_after;
+        ask_checks_at_ = now + (is_urgent ? kAskChecksOften : kAskChecksEvery);
+        ask_checks_.start([folder = runtime_dir_, file = fs::path(path_).filename().string()] {
+            return ask_check_state(folder, file);
+        });
+    }
+}
+
+services::CheckState WaitingUnits::find_check_state(Instant now, bool is_waiting) {
+    if (std::exchange(was_waiting_, is_waiting) != is_waiting) {
+        // What is known, or on its way, is about the other role. The agent needs a moment for it.
+        ask_checks_ = decltype(ask_checks_)();
+        ask_checks_at_ = now + kAskChecksOften;
+        check_state_ = {"", true, services::kNoStandbyResult};
+        check_state_at_ = Instant();
+        if (is_waiting && !standby_target_.empty()) {
+            systemd_.start(standby_target_);  // Also voids the picture from the end of the term.
+        }
+    }
+    const bool has_standby_checks = !known_.turns.standby_checks.empty();
+    if (!is_waiting || has_standby_checks) {
+        ask_agent(now);
+    }
+    services::CheckState state = check_state_;
+    if (now >= check_state_at_ + kCheckStateTtl) {
+        state = {"", state.is_healthy, services::kNoStandbyResult};
+    }
+    state.unfit = has_standby_checks ? state.unfit : "";
+    if (!is_waiting) {
+        const std::string hang = find_hang(now);
+        state.failure = hang.empty() ? state.failure : hang;
+        for (const std::string& unit : known_.turns.units) {
+            state.is_healthy = state.is_healthy && find_process(systemd_.unit_state(), unit).runs();
+        }
+    }
+    return state;
 }
 
 // A file that is wrong, or has gone, changes nothing.
@@ -223,7 +292,8 @@ bool WaitingUnits::has_file_changed(Instant now) {
     read_at_ = now + kReadFileAgain;
     const Result<services::ServiceFile> file = services::load_service_file(path_);
     return file && file->turns.active > 0 &&
-           (file->turns != known_.turns || file->offer.service != known_.offer.service);
+           (file->turns != known_.turns || file->offer.service != known_.offer.service) &&
+           find_other_owner(name_of(*file), file->turns.units, kSystemdFolder).empty();
 }
 
 }  // namespace memberd::units

@@ -1,6 +1,7 @@
 // Units of systemd on a machine that waits for its turn to run them.
 #pragma once
 
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <set>
@@ -11,6 +12,7 @@
 #include "cli/failover/process/async_task.hpp"
 #include "cli/failover/process/side_command.hpp"
 #include "cli/failover/units/disks.hpp"
+#include "cli/service_files/check_state.hpp"
 #include "cli/service_files/service_file.hpp"
 #include "cli/systemd/crashes.hpp"
 #include "cli/systemd/systemd.hpp"
@@ -19,7 +21,8 @@
 namespace memberd::units {
 
 // When `active` is new in a service file, the unit may run already. So the others wait for 10 s.
-void let_running_unit_go_first(const UnitState& unit_state);
+// False: an operator has stopped the units meanwhile, as `standby_target` shows.
+bool let_running_unit_go_first(const UnitState& unit_state, const std::string& standby_target);
 
 class WaitingUnits {
   public:
@@ -31,10 +34,20 @@ class WaitingUnits {
                  std::string runtime_dir,
                  std::shared_ptr<Disks> disks);
 
-    // Why this machine can't run them, as a sentence without a full stop. Empty: it can. If another
-    // machine has the turn, this stops a unit that runs here all the same: it may be older than
-    // `active`. Starts this service anew if its file has changed, or the units that belong to it.
-    std::string find_obstacle(Instant now, bool runs_elsewhere);
+    enum class Lease : std::uint8_t {
+        Available,
+        Elsewhere,
+        Off  // memberctl stop
+    };
+
+    // Why this machine can't run them, as a sentence without a full stop. Empty: it can. Stops a
+    // unit that runs here although the lease forbids that: it may be older than `active`, or a hot
+    // standby that the boot has started. Starts this service anew if its file has changed, or the
+    // units that belong to it.
+    std::string find_obstacle(Instant now, Lease lease);
+
+    // After find_obstacle(): an operator has stopped the units on this cold standby.
+    [[nodiscard]] bool is_withdrawn() const;
 
     // Which unit has failed here, as a sentence without a full stop. Empty: none. Call it every
     // second, also while they run.
@@ -43,9 +56,12 @@ class WaitingUnits {
     // What that unit has logged last. Only root may see it, like the journal itself.
     [[nodiscard]] const std::string& last_log_line() const { return last_words_; }
 
-    // While they run here: why they haven't done their work for a minute, as a sentence without a
-    // full stop. A check of their service file fails, or a unit hangs. Empty: nothing new is known.
-    std::string find_trouble(Instant now);
+    // What the checks of their service file say, which the agent runs. While they run here, a unit
+    // that hangs is a failure too, and one that restarts isn't healthy.
+    services::CheckState find_check_state(Instant now, bool is_waiting);
+
+    // How much older than the checks' results that state may be.
+    static constexpr Duration kCheckStateAge = std::chrono::seconds(2);
 
     // News for the user, once each, as a sentence without a full stop. May be empty.
     std::string take_message() { return std::exchange(message_, ""); }
@@ -53,7 +69,9 @@ class WaitingUnits {
   private:
     [[nodiscard]] bool has_file_changed(Instant now);
     [[nodiscard]] bool has_new_parts();
-    void stop_strays(Instant now);
+    void stop_strays(Instant now, Lease lease);
+    void ask_agent(Instant now);
+    std::string find_hang(Instant now);
     std::string find_stranger(Instant now);
     void ask_last_words();
 
@@ -74,7 +92,11 @@ class WaitingUnits {
     std::shared_ptr<Disks> disks_;
     Instant hangs_since_ = kNever;
     std::string message_;
-    failover::AsyncTask<std::string> ask_checks_;
+    std::string standby_target_;
+    bool was_waiting_ = true;
+    services::CheckState check_state_;
+    Instant check_state_at_;
+    failover::AsyncTask<std::optional<services::CheckState>> ask_checks_;
     Instant ask_checks_at_;
 };
 

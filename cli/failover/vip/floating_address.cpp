@@ -210,10 +210,10 @@ void FloatingAddress::drop() {
     }
 }
 
-void FloatingAddress::drop_of_other(const std::string& text) {
-    if (auto address = open(text); address && address->check()) {
-        address->held_on_ = ::if_nametoindex(address->interface_.c_str());
-        address->drop();
+void FloatingAddress::drop_of_other() {
+    if (check()) {
+        held_on_ = ::if_nametoindex(interface_.c_str());
+        drop();
     }
 }
 

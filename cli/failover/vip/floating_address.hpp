@@ -16,10 +16,6 @@ class FloatingAddress {
     // interface may come later. Refuses an address that this machine has for itself.
     static Result<FloatingAddress> open(const std::string& text);
 
-    // drop() for the address of another process on this machine, which was killed or stands still.
-    // `text` is as for open().
-    static void drop_of_other(const std::string& text);
-
     FloatingAddress(FloatingAddress&& other) noexcept;
     FloatingAddress& operator=(FloatingAddress&&) = delete;
     ~FloatingAddress();
@@ -38,8 +34,14 @@ class FloatingAddress {
     void end_idle_connections() const;
     // Removes it if this object has added it, and ends the connections to it.
     void drop();
+    // The same if another process on this machine has added it, and was killed or stands still.
+    void drop_of_other();
 
     [[nodiscard]] const std::string& address() const { return text_; }
+
+    [[nodiscard]] bool is_same(const FloatingAddress& other) const {
+        return bytes_ == other.bytes_ && interface_ == other.interface_;
+    }
 
   private:
     FloatingAddress() = default;

@@ -16,6 +16,9 @@ namespace {
 constexpr std::string_view kFailureTag = "memberd-failed-";  // and a number from 1
 constexpr std::string_view kTurnsTag = "memberd-turns";
 constexpr std::string_view kWaitsTag = "memberd-waits";
+constexpr std::string_view kUnfitTag = "memberd-unfit";
+constexpr std::string_view kStaleTag = "memberd-stale";
+constexpr std::string_view kOffTag = "memberd-off";
 constexpr std::string_view kStoreTag = "memberd-store-silent-since";
 constexpr std::size_t kFailuresMax = 8;
 constexpr std::size_t kReasonMax = 160;
@@ -84,6 +87,9 @@ TagList tags_of(const StatusTags& facts) {
     }
     add_names(kTurnsTag, facts.turns, tags);
     add_names(kWaitsTag, facts.waits, tags);
+    add_names(kUnfitTag, facts.unfit, tags);
+    add_names(kStaleTag, facts.stale, tags);
+    add_names(kOffTag, facts.off, tags);
     return tags;
 }
 
@@ -102,6 +108,12 @@ StatusTags status_tags_in(const std::map<std::string, std::string>& tags) {
             facts.turns = names_in(value);
         } else if (key == kWaitsTag) {
             facts.waits = names_in(value);
+        } else if (key == kUnfitTag) {
+            facts.unfit = names_in(value);
+        } else if (key == kStaleTag) {
+            facts.stale = names_in(value);
+        } else if (key == kOffTag) {
+            facts.off = names_in(value);
         }
     }
     return facts;

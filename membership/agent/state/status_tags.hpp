@@ -34,6 +34,10 @@ struct StatusTags {
     std::vector<std::string> waits = {};
     std::string store_silent_since =
         {};  // RFC 3339, UTC, in seconds. Empty: it answers, or isn't used
+    // Services for which a supervisor runs here, but wouldn't take over; see failover::Standing.
+    std::vector<std::string> unfit = {};
+    std::vector<std::string> stale = {};
+    std::vector<std::string> off = {};
 
     bool operator==(const StatusTags&) const = default;
 };

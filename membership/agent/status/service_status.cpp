@@ -8,6 +8,7 @@
 
 #include <fmt/format.h>
 
+#include "membership/agent/status/standby_status.hpp"
 #include "membership/client/port_checks.hpp"
 #include "membership/config/own_services.hpp"
 #include "membership/config/words.hpp"
@@ -351,6 +352,7 @@ ServiceStatuses service_statuses(const StatusSources& sources) {
             statuses[service].is_in_turns = true;
             statuses[service].waits.push_back(name);
         }
+        add_standbys(name, facts, statuses);
         for (const FailureTag& failure : facts.failures) {
             ServiceStatus& service_status = statuses[failure.service];
             service_status.failures.push_back({failure, name});
@@ -375,6 +377,9 @@ std::optional<Fault> find_outage(const std::string& service,
     }
     if (!service_status.drains.empty()) {
         return find_declared_outage(service, service_status, now);
+    }
+    if (auto waiting = find_standby_outage(service, service_status)) {
+        return waiting;
     }
     Fault fault = outage_of(service, service_status);
     const auto blame = [&fault](const auto& all) {
@@ -436,6 +441,7 @@ std::vector<Fault> find_weakness(const std::string& service, const ServiceStatus
     }
     const std::string next = "memberctl services " + shell_word(service);
     add_sick_instances(service, service_status, faults);
+    find_unfit_standbys(service, service_status, faults);
     for (const ServiceStatus::Failure& failure : service_status.failures) {
         // One that ends once without a word was perhaps stopped. And one that has failed here in
         // its turn runs elsewhere.

@@ -23,6 +23,8 @@ struct ServiceStatus {
     std::vector<std::string> drains;
     std::vector<std::string> starts;
     std::vector<std::string> waits;           // for their turn
+    std::vector<std::string> unfit;           // hot standbys whose standby check fails
+    std::vector<std::string> stale;           // They wait for a machine with newer data.
     std::map<std::string, std::string> lost;  // who has died with it, and when
     std::vector<std::string> declared;        // have a service file for it
     std::vector<std::string> absent;          // of these: not on the ring

@@ -64,6 +64,12 @@ void FakeMachine::boot_again() {
     must_boot_ = true;
 }
 
+void FakeMachine::power_off() {
+    ends_at_.clear();
+    agent.reset();
+    is_powered_off = true;
+}
+
 bool FakeMachine::serves() const {
     return ends_at_.contains(kCommand) && (!options_.is_hot || is_promoted_);
 }
@@ -87,11 +93,14 @@ void FakeMachine::step() {
     if (must_boot_ && !is_busy_) {
         must_boot_ = false;
         ++boot_;
-        is_paused = is_frozen = false;
+        is_paused = is_frozen = is_powered_off = false;
         can_be_killed = true;
         agent.emplace(name, now());
         agent->clock_begin = static_cast<std::uint64_t>(boot_) << 40U;
         start_again();
+    }
+    if (is_powered_off) {
+        return;
     }
     if (is_paused) {
         stood_still_ += kStep;
@@ -107,8 +116,10 @@ void FakeMachine::step() {
     for (const std::size_t hook : {kOnActive, kOnStandby}) {
         const auto running = ends_at_.find(hook);
         if (running != ends_at_.end() && town_.now >= running->second) {
-            is_promoted_ = hook == kOnActive;
-            end(hook, 0);
+            const bool fails = hook == kOnActive ? promotion_fails : demotion_fails;
+            is_promoted_ = fails ? is_promoted_ : hook == kOnActive;
+            is_switched_on = is_switched_on && (hook == kOnActive || fails);
+            end(hook, fails ? 1 << 8 : 0);
         }
     }
     if (is_frozen || is_busy_ || outcome_) {
@@ -129,7 +140,9 @@ void FakeMachine::work() {
     for (int round = 0; round < kRoundsMax; ++round) {
         hear();
         const std::string obstacle = has_interface ? "" : "no interface";
-        for (const Action& action : supervisor_->work(now(), {obstacle, lag, weakness, failure})) {
+        const Chance chance{obstacle,   lag,   weakness,          failure,
+                            is_healthy, unfit, is_failure_shared, is_withdrawn};
+        for (const Action& action : supervisor_->work(now(), chance)) {
             std::visit([this](const auto& one) { carry_out(one); }, action);
         }
         outcome_ = supervisor_->outcome();
@@ -226,7 +239,9 @@ void FakeMachine::carry_out(const action::Start& start) {
     }
     ends_at_[start.program] = start.program == kCommand    ? kNever
                               : start.program == kOnActive ? town_.now + promotion_takes
-                                                           : town_.now;
+                                                           : town_.now + demotion_takes;
+    is_switched_on = is_switched_on || start.program == kOnActive;
+    demotion_count += start.program == kOnStandby ? 1 : 0;
     reports_.push_back({WatchdogReport::Kind::Started, number, 0});
 }
 

@@ -60,6 +60,17 @@ class FakeMachine final {
     bool has_interface = true;        // for the address
     std::string weakness;             // as in Chance
     std::string failure;
+    bool is_healthy = true;
+    std::string unfit;
+    bool is_failure_shared = false;
+    bool is_withdrawn = false;
+    bool is_powered_off = false;  // Set by power_off(), until boot_again().
+    // What --on-active switches on outside the program, and only --on-standby switches off.
+    bool is_switched_on = false;
+    bool promotion_fails = false;
+    bool demotion_fails = false;
+    int demotion_count = 0;
+    Duration demotion_takes = Duration::zero();
     std::vector<std::string> said;  // to the user
     std::string shown_reason;       // to the cluster: why it is about to stop
     int forced_count = 0;           // how often the supervisor has killed without the guard
@@ -73,6 +84,10 @@ class FakeMachine final {
 
     // The whole machine was switched off, and on again.
     void boot_again();
+
+    void power_off();
+
+    [[nodiscard]] bool runs_program() const { return ends_at_.contains(kCommand); }
 
     void receives(Signal signal) { signals_.push_back(signal); }
 

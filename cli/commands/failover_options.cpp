@@ -1,0 +1,160 @@
+#include "cli/commands/failover_options.hpp"
+
+#include <algorithm>
+#include <filesystem>
+#include <unistd.h>
+#include <utility>
+
+#include "cli/checks/schedule.hpp"
+#include "cli/failover/units/wait_notes.hpp"
+#include "cli/failover/units/waiting_units.hpp"
+#include "cli/terminal/find_agent.hpp"
+#include "membership/os/os_clock.hpp"
+
+namespace memberd::ctl {
+namespace {
+
+constexpr Duration kNoLimit = std::chrono::hours(10'000);
+
+// A machine in maintenance gets no new jobs. Its agent leaves a file, because this must be known at
+// any time.
+std::string find_maintenance(const std::string& given_runtime_dir) {
+    const Result<std::string> folder = runtime_dir(given_runtime_dir);
+    const bool is_there = folder && ::access((*folder + "/maintenance").c_str(), F_OK) == 0;
+    return is_there ? "this machine is in maintenance" : "";
+}
+
+failover::SupervisorOptions supervisor_options(const Options& all,
+                                               const failover::LeaseMachineOptions& lease) {
+    const RunOptions& options = all.run;
+    const std::vector<checks::Check>& standby_checks = options.turns.standby_checks;
+    failover::SupervisorOptions result;
+    result.lease = lease;
+    result.is_hot = options.turns.is_hot;
+    result.runs_once = all.command == "lock";
+    result.wait = options.wait;
+    if (is_of_service_file(options)) {
+        result.stop_timeout = kNoLimit;  // The units' own files say how long it may take.
+    } else if (options.stop_timeout) {
+        // The watchdog ends the command then, and needs a moment for that.
+        result.stop_timeout = *options.stop_timeout + std::chrono::seconds(1);
+    }
+    result.service = options.offer.service;
+    result.failback = options.turns.failback;
+    result.standbys_run_all_checks =
+        !options.checks.empty() &&
+        std::all_of(options.checks.begin(), options.checks.end(), [&](const auto& check) {
+            return std::any_of(
+                standby_checks.begin(), standby_checks.end(),
+                [&check](const auto& other) { return has_same_target(check, other); });
+        });
+    return result;
+}
+
+// What a machine does with units while it waits, and when it runs them.
+void follow_units(const Options& options,
+                  const std::shared_ptr<units::Disks>& disks,
+                  failover::ExecutorOptions& turns) {
+    using Lease = units::WaitingUnits::Lease;
+    services::ServiceFile file;
+    file.offer = options.run.offer;
+    file.turns = options.run.turns;
+    const auto waiting =
+        std::make_shared<units::WaitingUnits>(file, options.name, options.runtime_dir, disks);
+    turns.find_obstacle = [waiting,
+                           next = turns.find_obstacle](const failover::Supervisor& supervisor) {
+        const Lease lease = supervisor.is_off()           ? Lease::Off
+                            : supervisor.runs_elsewhere() ? Lease::Elsewhere
+                                                          : Lease::Available;
+        failover::Chance chance = next(supervisor);
+        const std::string obstacle = waiting->find_obstacle(os_now(), lease);
+        chance.obstacle = obstacle.empty() ? chance.obstacle : obstacle;
+        chance.is_withdrawn = waiting->is_withdrawn();
+        return chance;
+    };
+    turns.find_check_state = [waiting](bool is_waiting) {
+        return waiting->find_check_state(os_now(), is_waiting);
+    };
+    turns.note_wait = [waiting, known = units::wait_note(service_file_name(options))](
+                          const std::string& reason) mutable {
+        units::WaitNote note = known;
+        note.reason = reason;
+        const std::string failure = waiting->find_failure(os_now());  // also notes restarts
+        note.failure = reason.empty() ? "" : failure;
+        note.log_line = note.failure.empty() ? "" : waiting->last_log_line();
+        if (note != known) {
+            known = std::move(note);
+            units::write_wait_note(known);
+        }
+    };
+    turns.take_message = [waiting, next = turns.take_message] {
+        const std::string message = waiting->take_message();
+        return message.empty() ? next() : message;
+    };
+}
+
+}  // namespace
+
+bool is_of_service_file(const RunOptions& options) {
+    return !options.turns.units.empty() || options.turns.is_address_only;
+}
+
+std::string service_file_name(const Options& options) {
+    return std::filesystem::path(options.name).stem();
+}
+
+failover::StandbyRules standby_rules(const RunOptions& options) {
+    using Takeover = failover::StandbyRules::Takeover;
+    const services::FailoverPolicy& turns = options.turns;
+    failover::StandbyRules rules;
+    const bool has_checked_address = turns.is_address_only && !turns.standby_checks.empty();
+    rules.takeover = has_checked_address  ? Takeover::Fit
+                     : !turns.is_hot      ? Takeover::Any
+                     : turns.is_stateless ? Takeover::InSyncOrFit
+                                          : Takeover::InSync;
+    Duration slowest = Duration::zero();
+    for (const checks::Check& check : options.checks) {
+        slowest = std::max(slowest, checks::detection_time(check));
+    }
+    rules.health_lag += slowest;
+    if (is_of_service_file(options)) {
+        rules.health_lag += units::WaitingUnits::kCheckStateAge;
+    }
+    return rules;
+}
+
+failover::ExecutorOptions executor_options(const Options& options,
+                                           const failover::LeaseMachineOptions& lease,
+                                           const failover::StoreAddress& store,
+                                           failover::Host& host,
+                                           const std::shared_ptr<units::Disks>& disks,
+                                           const failover::Say& say) {
+    failover::ExecutorOptions turns;
+    turns.rules = options.run.turns;
+    turns.supervisor = supervisor_options(options, lease);
+    if (!lease.store.allows_frequent_writes()) {
+        const std::string why =
+            " has no effect, because the lease store is " + std::string(lease.store.name);
+        if (lease.has_priority) {
+            say((turns.rules.failback ? "Except for --failback, --prefer" : "--prefer") + why);
+        }
+        if (turns.rules.takeover != Duration::zero()) {
+            say("--takeover" + why);
+        }
+    }
+    // A lock is acquired in maintenance too: no other machine may want to do that work.
+    turns.find_obstacle = [is_lock = lease.is_lock, given = options.runtime_dir](
+                              const failover::Supervisor& /*supervisor*/) {
+        return failover::Chance{is_lock ? "" : find_maintenance(given), std::nullopt};
+    };
+    turns.find_check_state = [&host](bool /*is_waiting*/) {
+        return host.presence().check_state(os_now());
+    };
+    turns.take_message = [&store] { return store.take_message ? store.take_message() : ""; };
+    if (is_of_service_file(options.run)) {
+        follow_units(options, disks, turns);
+    }
+    return turns;
+}
+
+}  // namespace memberd::ctl

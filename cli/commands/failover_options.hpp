@@ -1,0 +1,30 @@
+// Turns the options of `memberctl run --active` and `lock` into those of the supervisor, and
+// connects it to what it must observe: health checks, maintenance, and the units of a service file.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "cli/failover/store/store_address.hpp"
+#include "cli/failover/supervisor/executor.hpp"
+#include "cli/failover/units/disks.hpp"
+#include "cli/terminal/options.hpp"
+
+namespace memberd::ctl {
+
+// Whether this is memberd-unit@, which runs what a service file says.
+bool is_of_service_file(const RunOptions& options);
+// That file's name, without `.toml`.
+std::string service_file_name(const Options& options);
+
+failover::StandbyRules standby_rules(const RunOptions& options);
+
+// `store` and `host` must outlive the result.
+failover::ExecutorOptions executor_options(const Options& options,
+                                           const failover::LeaseMachineOptions& lease,
+                                           const failover::StoreAddress& store,
+                                           failover::Host& host,
+                                           const std::shared_ptr<units::Disks>& disks,
+                                           const failover::Say& say);
+
+}  // namespace memberd::ctl

@@ -1,0 +1,158 @@
+#include "cli/commands/switch_service.hpp"
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "cli/failover/lease_client/holders.hpp"
+#include "cli/failover/lease_client/switchover.hpp"
+#include "cli/failover/store_admin/run_store.hpp"
+#include "cli/terminal/session.hpp"
+#include "cli/terminal/text.hpp"
+#include "cli/terminal/user_name.hpp"
+#include "membership/lease/standbys.hpp"
+#include "membership/os/os_clock.hpp"
+
+namespace memberd::ctl {
+namespace {
+
+// A candidate that doesn't know `stop` takes a free lease within this time, also if it ranks last.
+// And a hot standby whose program runs renews its report.
+constexpr Duration kStaysStopped = std::chrono::seconds(3);
+constexpr Duration kStopsWithin = std::chrono::seconds(60);
+constexpr Duration kFindsHolderWithin = std::chrono::seconds(30);
+
+// One service in the lease store.
+struct Switch {
+    Session& session;
+    const std::string& name;
+    failover::StoreClient& store;
+    Holders holders;
+    Duration poll_interval;
+
+    Result<failover::Entries> read() {
+        return find_holders(store, holders, session.options().timeout);
+    }
+
+    [[nodiscard]] std::vector<std::string> holder_names() const {
+        std::vector<std::string> names;
+        for (const Document& holder : holders.list()) {
+            names.push_back(text_at(holder, "member"));
+        }
+        return names;
+    }
+};
+
+// Makes the change, unless the name is that of no service, and then calls `await`.
+int change_switch(Session& session,
+                  const failover::Transaction& change,
+                  const std::function<int(Switch&)>& await) {
+    const auto address = find_store(session).address;
+    if (!address) {
+        return session.fail(address.error());
+    }
+    const RunOptions& options = session.options().run;
+    const auto store = open_store(session, *address, options.lease_name);
+    auto entries = ask_store(*store, {}, session.options().timeout);
+    if (entries && !entries->contains(failover::keys::kService)) {
+        return session.refuse(
+            fmt::format("the lease store knows no service {}: only one with `active` can be "
+                        "switched off and on",
+                        options.offer.service));
+    }
+    entries = entries ? ask_store(*store, change, session.options().timeout) : entries;
+    if (!entries) {
+        return session.fail(entries.error());
+    }
+    const failover::StoreProperties properties = failover::properties_of(*address);
+    Switch service{session, options.offer.service, *store,
+                   Holders(witnessed_leases_of(session, options.lease_name), properties),
+                   std::min<Duration>(properties.poll_interval, std::chrono::seconds(1))};
+    return await(service);
+}
+
+// The hot standbys whose programs run: they have renewed their reports since the last call.
+std::vector<std::string> reporting_standbys(const failover::Entries& entries,
+                                            std::map<std::string, std::uint64_t>& revisions) {
+    const std::string prefix = failover::keys::kStandbyPrefix;
+    std::vector<std::string> names;
+    for (const auto& [key, entry] : entries) {
+        std::uint64_t& known = revisions.try_emplace(key, entry.revision).first->second;
+        if (std::exchange(known, entry.revision) != entry.revision && key.starts_with(prefix) &&
+            failover::fitness_in(entries, key.substr(prefix.size())) != failover::Fitness::Ended) {
+            names.push_back(failover::name_from_store(key.substr(prefix.size())));
+        }
+    }
+    return names;
+}
+
+int await_stop(Switch& service) {
+    const Instant begin = os_now();
+    std::map<std::string, std::uint64_t> revisions;
+    for (Instant ran_at = begin; os_now() < ran_at + kStaysStopped;
+         std::this_thread::sleep_for(service.poll_interval)) {
+        const auto entries = service.read();
+        if (!entries) {
+            return service.session.fail(entries.error());
+        }
+        if (const std::string stuck = stuck_text(service.name, *entries); !stuck.empty()) {
+            return service.session.refuse(stuck);
+        }
+        const std::vector<std::string> standbys = reporting_standbys(*entries, revisions);
+        const std::vector<std::string> running =
+            service.holders.list().empty() ? standbys : service.holder_names();
+        if (!running.empty() && os_now() >= begin + kStopsWithin) {
+            return service.session.refuse(fmt::format(
+                "{} is switched off, but still runs on {}. It may be slow to stop, or run under a "
+                "memberctl before 0.5, which must be stopped there",
+                service.name, enumeration(running)));
+        }
+        ran_at = running.empty() ? ran_at : os_now();
+    }
+    return service.session.print(
+        {{"service", service.name}, {"switched_off", true}},
+        fmt::format("{0} is switched off. `memberctl start {0}` switches it on.\n",
+                    printable(service.name)));
+}
+
+int await_start(Switch& service) {
+    for (const Instant end = os_now() + kFindsHolderWithin; os_now() < end;
+         std::this_thread::sleep_for(service.poll_interval)) {
+        if (const auto entries = service.read(); !entries) {
+            return service.session.fail(entries.error());
+        }
+        if (const std::vector<std::string> names = service.holder_names(); !names.empty()) {
+            return service.session.print(
+                {{"service", service.name}, {"switched_off", false}, {"holders", names}},
+                printable(fmt::format("{} is switched on, and starts on {}.", service.name,
+                                      enumeration(names))) +
+                    '\n');
+        }
+    }
+    return service.session.refuse(fmt::format(
+        "{0} is switched on, but no machine has acquired its lease yet. `memberctl services {0}` "
+        "may say why",
+        service.name));
+}
+
+}  // namespace
+
+int run_stop(Session& session) {
+    failover::Transaction change;
+    change.writes[failover::keys::kOff] = "by " + user_name();
+    return change_switch(session, change, await_stop);
+}
+
+int run_start(Session& session) {
+    failover::Transaction change;
+    change.removed = {failover::keys::kOff};
+    return change_switch(session, change, await_start);
+}
+
+}  // namespace memberd::ctl

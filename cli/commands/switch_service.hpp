@@ -1,0 +1,12 @@
+// `memberctl stop` and `memberctl start`: switch a failover service off and on in the whole
+// cluster.
+#pragma once
+
+namespace memberd::ctl {
+
+class Session;
+
+int run_stop(Session& session);
+int run_start(Session& session);
+
+}  // namespace memberd::ctl

@@ -1,0 +1,294 @@
+#include "membership/lease/standbys.hpp"
+
+#include <algorithm>
+#include <array>
+#include <sstream>
+#include <string_view>
+#include <utility>
+
+namespace memberd::failover {
+namespace {
+
+using Takeover = StandbyRules::Takeover;
+
+// By Fitness, and by HolderState.
+constexpr std::array<std::string_view, 5> kFitnessWords{"fit", "unfit", "failing", "active",
+                                                        "ended"};
+constexpr std::array<std::string_view, 3> kHolderWords{"changing", "healthy", "sick"};
+
+constexpr Duration kRepeatReport = std::chrono::seconds(1);
+constexpr Duration kBetweenReports = std::chrono::milliseconds(100);
+// The holder drops a standby that has been silent for this long.
+constexpr Duration kStandbySilence = kTakeoverDelay;
+// After this long without news from the store, the silence of a standby means nothing.
+constexpr Duration kObservationGap = std::chrono::seconds(2);
+// Without atomic conditions, a report could undo a concurrent write of the holder. Its writes come
+// in bursts, so a standby waits this long after the latest one.
+constexpr Duration kAfterBurst = std::chrono::seconds(2);
+// A holder that keeps no set doesn't say whether it is healthy. So a standby that stays unfit for
+// this long beside it must assume that it has fallen behind.
+constexpr Duration kBehindAfter = std::chrono::seconds(10);
+
+std::string word_of(Fitness fitness) {
+    return std::string(kFitnessWords.at(static_cast<std::size_t>(fitness)));
+}
+
+std::string set_key(const std::string& lease) {
+    return keys::kInSyncPrefix + lease_number(lease);
+}
+
+std::string set_text(const InSyncSet& set) {
+    return set.run + ' ' + std::string(kHolderWords.at(static_cast<std::size_t>(set.holder))) +
+           ' ' + text_of(set.members);
+}
+
+}  // namespace
+
+std::optional<Fitness> fitness_in(const Entries& entries, const std::string& member) {
+    const auto entry = entries.find(keys::kStandbyPrefix + member);
+    if (entry == entries.end()) {
+        return std::nullopt;
+    }
+    // A later version may add words, or know other ones.
+    const std::string& text = entry->second.value;
+    const auto* const word =
+        std::find(kFitnessWords.begin(), kFitnessWords.end(), text.substr(0, text.find(' ')));
+    return word == kFitnessWords.end() ? Fitness::Unfit
+                                       : static_cast<Fitness>(word - kFitnessWords.begin());
+}
+
+std::optional<InSyncSet> in_sync_set(const Entries& entries, const std::string& lease) {
+    const auto record = entries.find(lease);
+    const auto entry = entries.find(set_key(lease));
+    if (record == entries.end() || entry == entries.end()) {
+        return std::nullopt;
+    }
+    InSyncSet set;
+    std::string holder;
+    std::string members;
+    std::istringstream(entry->second.value) >> set.run >> holder >> members;
+    const auto* const word = std::find(kHolderWords.begin(), kHolderWords.end(), holder);
+    set.holder = word == kHolderWords.end() ? HolderState::Changing
+                                            : static_cast<HolderState>(word - kHolderWords.begin());
+    set.members = parse_witnesses(members);
+    // A free record names no run, so its transaction must have written the set too.
+    const LeaseRecord value = parse_record(record->second.value);
+    const bool is_current = value.state == "free"
+                                ? entry->second.revision == record->second.revision
+                                : value.run == set.run;
+    return is_current ? std::optional(set) : std::nullopt;
+}
+
+void keep_in_sync_set(const Entries& entries, const std::string& lease, Transaction& transaction) {
+    if (const auto set = in_sync_set(entries, lease)) {
+        transaction.writes[set_key(lease)] = set_text(*set);
+    }
+}
+
+Standbys::Standbys(StandbyRules rules,
+                   std::string member,
+                   std::string run,
+                   const StoreProperties& store)
+    : rules_(rules),
+      member_(std::move(member)),
+      run_(std::move(run)),
+      has_frequent_writes_(store.allows_frequent_writes()) {}
+
+void Standbys::on_entries(Instant now, const Entries& entries) {
+    if (rules_.takeover == Takeover::Any) {
+        return;
+    }
+    if (has_frequent_writes_ && now >= observed_at_ + kObservationGap) {
+        observing_since_ = now;
+    }
+    observed_at_ = now;
+    std::erase_if(reports_, [&entries](const auto& report) {
+        return !entries.contains(keys::kStandbyPrefix + report.first);
+    });
+    std::uint64_t newest = 0;
+    for (const auto& [key, entry] : entries) {
+        newest = std::max(newest, entry.revision);
+        if (!key.starts_with(keys::kStandbyPrefix)) {
+            continue;
+        }
+        const std::string member = key.substr(std::string_view(keys::kStandbyPrefix).size());
+        Report& report = reports_[member];
+        if (std::exchange(report.revision, entry.revision) != entry.revision) {
+            report.fitness = *fitness_in(entries, member);
+            report.heard_at = now;
+            report.unfit_since =
+                report.fitness == Fitness::Fit ? kNever : std::min(report.unfit_since, now);
+        }
+    }
+    changed_at_ = std::exchange(newest_revision_, newest) == newest ? changed_at_ : now;
+    note_holder_without_set(now, entries);
+}
+
+void Standbys::note_holder_without_set(Instant now, const Entries& entries) {
+    for (const auto& [key, entry] : entries) {
+        if (is_lease_key(key) && entry.revision > setless_revision_ &&
+            parse_record(entry.value).state == "held" && !in_sync_set(entries, key)) {
+            const bool is_renewal = std::exchange(setless_revision_, entry.revision) != 0;
+            has_fallen_behind_ = has_fallen_behind_ || (is_renewal && unfit_since_ != kNever &&
+                                                        now >= unfit_since_ + kBehindAfter);
+        }
+    }
+}
+
+void Standbys::on_candidates(Instant now, const std::vector<std::string>& candidates) {
+    if (has_frequent_writes_) {
+        return;
+    }
+    observed_at_ = now;
+    for (const std::string& candidate : candidates) {
+        if (const auto report = reports_.find(name_in_store(candidate)); report != reports_.end()) {
+            report->second.heard_at = now;
+            report->second.was_listed = true;
+        }
+    }
+}
+
+void Standbys::set_fitness(Instant now, std::optional<Fitness> fitness) {
+    fitness_ = rules_.takeover == Takeover::Any ? std::nullopt : fitness;
+    const bool is_unfit = fitness_ == Fitness::Unfit || fitness_ == Fitness::Failing;
+    unfit_since_ = is_unfit ? std::min(unfit_since_, now) : kNever;
+    has_fallen_behind_ = has_fallen_behind_ && !is_fit();
+}
+
+Instant Standbys::report_at(const Entries& entries) const {
+    if (!fitness_) {
+        return kNever;
+    }
+    const auto own = entries.find(keys::kStandbyPrefix + member_);
+    bool is_news = fitness_in(entries, member_).value_or(Fitness::Ended) != *fitness_;
+    for (const auto& [key, entry] : entries) {
+        // The holder adds a standby only for a report that is newer than the set.
+        const auto set =
+            is_lease_key(key) && is_fit() && !is_news ? in_sync_set(entries, key) : std::nullopt;
+        is_news = is_news || (set && !set->members.contains(member_) &&
+                              own->second.revision < entries.at(set_key(key)).revision);
+    }
+    if (!has_frequent_writes_) {
+        return is_news ? std::max(reported_at_, changed_at_) + kAfterBurst : kNever;
+    }
+    return is_news                      ? reported_at_ + kBetweenReports
+           : fitness_ == Fitness::Ended ? kNever
+                                        : reported_at_ + kRepeatReport;
+}
+
+void Standbys::add_report(Instant now, Transaction& transaction) {
+    if (fitness_) {
+        transaction.writes[keys::kStandbyPrefix + member_] = word_of(*fitness_);
+        reported_at_ = now;
+    }
+}
+
+bool Standbys::may_take(const Entries& entries, const std::string& lease) const {
+    if (rules_.takeover == Takeover::Any || (rules_.takeover != Takeover::InSync && is_fit())) {
+        return true;
+    }
+    if (rules_.takeover == Takeover::Fit) {
+        return false;
+    }
+    const auto set = in_sync_set(entries, lease);
+    return parse_record(value_in(entries, lease)).member == member_ ||
+           (set ? set->members.contains(member_) : !has_fallen_behind_);
+}
+
+// Beside a sick holder, a check such as "the replication link is up" says nothing about a standby.
+bool Standbys::may_replace(const Entries& entries, const std::string& lease) const {
+    if (rules_.takeover == Takeover::Any) {
+        return true;
+    }
+    const auto set = in_sync_set(entries, lease);
+    const bool is_excused = fitness_ == Fitness::Unfit && set && set->holder == HolderState::Sick;
+    return may_take(entries, lease) && (is_fit() || is_excused);
+}
+
+void Standbys::set_holder_state(Instant now, HolderState state) {
+    holder_state_ = state;
+    healthy_since_ = state == HolderState::Healthy ? std::min(healthy_since_, now) : kNever;
+}
+
+// Until the promotion has succeeded, the former holder and its standbys have all data. They must be
+// able to take over if it fails.
+void Standbys::add_to_acquisition(const Entries& entries,
+                                  const std::string& lease,
+                                  Transaction& to) const {
+    if (rules_.takeover == Takeover::Any) {
+        return;
+    }
+    to.writes[keys::kStandbyPrefix + member_] = word_of(Fitness::Active);
+    if (auto set = in_sync_set(entries, lease); set && rules_.takeover != Takeover::Fit) {
+        set->members.insert(parse_record(value_in(entries, lease)).member);
+        set->members.erase(member_);
+        to.writes[set_key(lease)] = set_text({run_, HolderState::Changing, set->members});
+    } else if (entries.contains(set_key(lease))) {
+        to.removed.push_back(set_key(lease));  // It may name this run, from an earlier term.
+    }
+}
+
+void Standbys::add_to_renewal(const Entries& entries,
+                              const std::string& lease,
+                              Transaction& to) const {
+    if (const auto set = updated(entries, lease)) {
+        to.writes[set_key(lease)] = set_text(*set);
+    }
+}
+
+bool Standbys::has_set_changed(const Entries& entries, const std::string& lease) const {
+    return updated(entries, lease).has_value();
+}
+
+// Without a witness that lists it, a standby that rarely writes gives no sign of life. It counts as
+// alive if it has reported in this term.
+bool Standbys::is_silent(const Report& report, std::uint64_t token, Instant since) const {
+    return observed_at_ >= since + kStandbySilence &&
+           (has_frequent_writes_ || report.was_listed || report.revision < token);
+}
+
+// The set that the holder must write. Nothing: the store has it.
+std::optional<InSyncSet> Standbys::updated(const Entries& entries, const std::string& lease) const {
+    if (holder_state_ == HolderState::Changing || rules_.takeover == Takeover::Any ||
+        rules_.takeover == Takeover::Fit) {
+        return std::nullopt;
+    }
+    const std::optional<InSyncSet> stored = in_sync_set(entries, lease);
+    const std::uint64_t token = parse_record(value_in(entries, lease)).token;
+    const bool knows_promotion = stored && stored->holder != HolderState::Changing;
+    InSyncSet set{run_, holder_state_, {}};
+    for (const auto& [member, report] : reports_) {
+        const bool is_gone = report.fitness == Fitness::Active ||
+                             report.fitness == Fitness::Ended ||
+                             is_silent(report, token, std::max(report.heard_at, observing_since_));
+        // The standby's check may fail only because the holder has, which the holder notices later.
+        const Instant unfit_since = std::max(report.unfit_since, healthy_since_);
+        const bool is_behind =
+            unfit_since != kNever && observed_at_ >= unfit_since + rules_.health_lag;
+        const bool stays = stored && stored->members.contains(member) && !is_gone && !is_behind;
+        const bool joins = knows_promotion && report.fitness == Fitness::Fit &&
+                           report.revision > entries.at(set_key(lease)).revision &&
+                           !is_silent(report, token, report.heard_at);
+        if (member != member_ && (stays || joins)) {
+            set.members.insert(member);
+        }
+    }
+    return set == stored ? std::nullopt : std::optional(set);
+}
+
+std::optional<Fitness> Standbys::successor(const Entries& entries,
+                                           const std::string& lease,
+                                           const std::string& member) const {
+    // A silent report is from before the machine went back to an older version.
+    const auto report = reports_.find(member);
+    if (report == reports_.end() || is_silent(report->second, 0, report->second.heard_at)) {
+        return Fitness::Unfit;
+    }
+    const Fitness fitness = report->second.fitness;
+    const auto set = in_sync_set(entries, lease);
+    const bool would_take = (set && set->members.contains(member)) ||
+                            (rules_.takeover != Takeover::InSync && fitness == Fitness::Fit);
+    return would_take ? std::optional(fitness) : std::nullopt;
+}
+
+}  // namespace memberd::failover

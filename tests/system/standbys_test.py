@@ -1,0 +1,207 @@
+#!/usr/bin/python3
+"""Which standby takes over, hooks, `memberctl stop`, and services that are only addresses.
+
+    standbys_test.py BIN [-k TEST]
+
+Each test has a service of its own, and all share two machines and one etcd. The tests with a letter run side by side. Needs root and the
+Debian packages systemd-container, etcd-server, etcd-client and iproute2.
+"""
+import concurrent.futures
+import functools
+import time
+
+from machines import NETWORK
+from unit_pair import UnitPair, main
+
+CHECK = '{{command = "test ! -e /srv/{}", every = "500ms", unhealthy_after = 1}}'
+ADDRESSES = [f"{NETWORK}.97/24", "fd77::97/64"]
+
+
+def hot(name, more=""):
+    return f'standby = "hot"\non_active = "touch /srv/{name}.on"\non_standby = "sleep 1; rm -f /srv/{name}.on"\n{more}\n'
+
+
+def checked(name, standby_file):
+    return hot(name, f'check = {CHECK.format(name + ".sick")}\nstandby_check = {CHECK.format(standby_file)}\nfailover_after = "3s"')
+
+
+SETTINGS = {
+    "unfit": checked("unfit", "unfit.lags"), "linked": checked("linked", "linked.lags"), "shared": checked("shared", "shared.sick"),
+    "hooked": hot("hooked"), "stale": hot("stale"), "stateless": hot("stateless", "stateless = true"), "hotoff": hot("hotoff"), "coldoff": "",
+}
+GATE = (f'service = "gate"\nactive = 1\nvip = ["{ADDRESSES[0]}@host0", "{ADDRESSES[1]}@outer"]\ncheck = {CHECK.format("gate.sick")}\n'
+        'failover_after = "2s"\n')
+
+
+class Standbys(UnitPair):
+    units = dict.fromkeys(SETTINGS, "")
+    settings = SETTINGS
+
+    def run(self, result=None):
+        """A test with a letter has been started by the first of them, and only its result is awaited here."""
+        name = self._testMethodName
+        if name.split("_")[1].isalpha():
+            setattr(self, name, lambda: self.side_by_side()[name].result())
+        return super().run(result)
+
+    @classmethod
+    @functools.cache
+    def side_by_side(cls):
+        names = [name for name in vars(cls) if name.startswith("test_") and name.split("_")[1].isalpha()]
+        with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+            return {name: pool.submit(getattr(cls(name), name)) for name in names}
+
+    def status(self, name):
+        status = self.elm.ask()
+        service = next((one for one in status["services"] if one["service"] == name), {"waits": []})
+        return service, [one for one in status["faults"] if one.get("service") == name]
+
+    def expect_fault(self, name, members, next_command):
+        self.expect(name, f"the status says {next_command}",
+                    lambda: any(one.get("members") == members and next_command in one["next"] for one in self.status(name)[1]))
+
+    def is_on(self, machine, name):
+        return (machine.root / f"srv/{name}.on").exists()
+
+    def expect_active(self, machine, name):
+        other = self.elm if machine is self.ash else self.ash
+        self.expect(name, f"only {machine.name} is switched on", lambda: self.is_on(machine, name) and not self.is_on(other, name))
+
+    def move(self, name, machine, *more):
+        return self.elm.run("memberctl", "move", name, "--to", machine.name, *more)[0]
+
+    def test_a_an_unfit_standby_is_named_and_takes_over_only_by_force(self):
+        (self.elm.root / "srv/unfit.lags").touch()
+        self.expect_fault("unfit", ["elm"], "memberctl checks unfit")
+        self.assertEqual(self.status("unfit")[0]["waits"], [])
+        self.assertEqual([check["result"] for check in self.elm.ask("checks", "unfit")[0]["checks"]], ["failed"])
+        self.assertEqual(self.move("unfit", self.elm), 1)
+        self.ash.must("systemctl", "stop", "unfit")
+        self.expect_fault("unfit", ["elm"], "memberctl move unfit --to elm --force")
+        self.assertFalse(self.is_on(self.elm, "unfit"))
+
+        self.assertEqual(self.move("unfit", self.elm, "--force"), 0)
+        self.expect_active(self.elm, "unfit")
+
+    def test_b_a_standby_check_that_fails_with_the_holder_prevents_no_takeover(self):
+        self.expect("linked", "elm is fit", lambda: self.elm.ask("checks", "linked")[0].get("standby", {}).get("unfit") == "")
+        time.sleep(4)
+        (self.ash.root / "srv/linked.sick").touch()
+        (self.elm.root / "srv/linked.lags").touch()
+        self.expect("linked", "it moves sooner than by default", lambda: self.is_on(self.elm, "linked"), patience=55)
+        (self.ash.root / "srv/linked.sick").unlink()
+
+    def test_c_a_check_that_fails_on_the_standby_too_moves_nothing(self):
+        (self.elm.root / "srv/shared.sick").touch()
+        self.expect("shared", "elm notices it", lambda: self.elm.ask("checks", "shared")[0].get("standby", {}).get("shared"))
+        time.sleep(2)
+        (self.ash.root / "srv/shared.sick").touch()
+        self.expect("shared", "it has failed for long enough", lambda: self.ash.ask("checks", "shared")[0]["failure"])
+        time.sleep(5)
+        self.assertEqual((self.is_on(self.ash, "shared"), self.is_on(self.elm, "shared")), (True, False))
+
+        (self.elm.root / "srv/shared.sick").unlink()
+        self.expect_active(self.elm, "shared")
+
+    def test_d_on_standby_runs_after_a_stop_and_after_a_kill(self):
+        self.ash.must("systemctl", "stop", "hooked")
+        self.expect("hooked", "elm is promoted", lambda: self.is_on(self.elm, "hooked"))
+        self.assertFalse(self.is_on(self.ash, "hooked"))
+
+        self.ash.must("systemctl", "start", "hooked")
+        self.expect("hooked", "ash is fit again", lambda: "ash" in self.status("hooked")[0]["waits"])
+        self.elm.must("systemctl", "kill", "--signal=KILL", "memberd-unit@hooked")
+        self.expect_active(self.ash, "hooked")
+
+    def miss_a_term(self, name):
+        self.ash.must("systemctl", "stop", name)
+        self.expect_on(self.elm, name)
+        self.elm.must("systemctl", "stop", name)
+        self.expect(name, "elm withdraws", lambda: self.show(self.elm, f"memberd-unit@{name}", "ActiveState") == "inactive")
+        self.ash.must("systemctl", "start", name)
+
+    def test_e_a_machine_that_missed_a_term_waits_for_the_last_holder(self):
+        self.miss_a_term("stale")
+        self.expect_fault("stale", ["ash"], "memberctl move stale --to ash --force")
+        self.assertEqual((self.move("stale", self.ash), self.is_on(self.ash, "stale")), (1, False))
+
+        self.elm.must("systemctl", "start", "stale")
+        self.expect_active(self.elm, "stale")
+
+    def test_f_a_stateless_one_does_not(self):
+        self.miss_a_term("stateless")
+        self.expect_active(self.ash, "stateless")
+
+    def test_g_addresses_without_a_unit_move_together_and_fail_back(self):
+        def expect_at(machine):
+            def found():
+                return [(one, address) for one in (self.ash, self.elm) for address in ADDRESSES if address in one.must("ip", "address")]
+            self.expect("gate", f"{machine.name} has all addresses", lambda: found() == [(machine, address) for address in ADDRESSES])
+
+        for machine, more in ((self.elm, "prefer = 2\n"), (self.ash, 'prefer = 1\nfailback = "3s"\n')):
+            machine.must("sh", "-ec", "ip link add outer up type veth peer name switch; ip link set switch up")
+            (machine.root / "etc/memberd/services/gate.toml").write_text(GATE + more)
+            machine.must("systemctl", "reload", "memberd")
+            expect_at(machine)
+
+        (self.ash.root / "srv/gate.sick").touch()
+        expect_at(self.elm)
+        self.expect_fault("gate", ["ash"], "memberctl checks gate")
+
+        for machine in (self.ash, self.elm):
+            (machine.root / "etc/memberd/services/gate.toml").unlink()
+            machine.must("systemctl", "reload", "memberd")
+        self.expect("gate", "it ends with its file", lambda: ADDRESSES[0] not in self.elm.must("ip", "address"))
+
+    def test_x1_two_files_for_one_unit_disturb_nothing(self):
+        rival = self.ash.root / "etc/memberd/services/a.toml"
+        rival.write_text('service = "a"\nunit = "coldoff"\nactive = 1\n')
+        self.addCleanup(self.ash.must, "systemctl", "reload", "memberd")
+        self.addCleanup(rival.unlink)
+        self.assertNotEqual(self.ash.run("systemctl", "reload", "memberd")[0], 0)
+        self.assertEqual(self.ash.run("memberctl", "units", "apply", "/etc/memberd/services")[0], 0)
+        self.expect("coldoff", "both are named", lambda: {one["source"] for one in self.ash.ask("checks") if one.get("problem")}
+                    == {"a.toml", "coldoff.toml"})
+        self.assertEqual(self.show(self.ash, "memberd-unit@a", "ActiveState"), "inactive")
+        self.expect_undisturbed("coldoff")
+
+    def test_x2_stop_switches_it_off_everywhere_until_start(self):
+        names = ("coldoff", "hotoff")
+
+        def running():
+            return [name for name in names for machine in (self.ash, self.elm) if self.show(machine, name, "ActiveState") != "inactive"]
+        self.assertEqual(self.elm.run("memberctl", "stop", "misspelt")[0], 1)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(lambda name: self.elm.must("memberctl", "stop", name), names))
+        self.expect("hotoff", "it runs nowhere", lambda: not running() and not self.is_on(self.ash, "hotoff"))
+        for name in names:
+            self.expect(name, "that is shown, and no fault", lambda name=name: self.status(name)[0].get("switched_off") and not self.status(name)[1])
+
+        self.ash.must("systemctl", "restart", *(f"memberd-unit@{name}" for name in names))  # It remembers nothing, as after a boot.
+        self.ash.must("systemctl", "start", *names)
+        self.expect("hotoff", "it stays off", lambda: not running())
+        for name in names:
+            self.assertEqual(len(self.elm.ask("start", name)["holders"]), 1)
+        self.expect("hotoff", "it runs again", lambda: sorted(running()) == ["coldoff", "hotoff", "hotoff"])
+
+    def test_x3_maintenance_moves_to_an_unfit_standby_only_by_force(self):
+        self.ash.must("systemctl", "stop", *(f"memberd-unit@{name}" for name in SETTINGS if name not in ("linked", "hooked")))
+        self.assertEqual(self.move("hooked", self.elm), 0)
+        self.assertEqual(self.move("linked", self.ash), 0)
+        self.expect("linked", "elm is unfit", lambda: "no candidate" in self.elm.run("memberctl", "services", "linked")[1])
+        self.addCleanup(self.ash.must, "memberctl", "maintenance", "off")
+        self.assertEqual(self.ash.run("memberctl", "maintenance", "on", "--wait", "2s")[0], 1)
+        self.expect_active(self.ash, "linked")
+        self.ash.must("memberctl", "maintenance", "on", "--force", "--wait", "60s")
+        self.expect_active(self.elm, "linked")
+
+    def test_x4_on_standby_runs_to_its_end_in_a_partition(self):
+        self.expect("hooked", "ash takes over", lambda: self.move("hooked", self.ash) == 0)
+        self.expect("hooked", "elm is fit again", lambda: "elm" in self.status("hooked")[0]["waits"])
+        time.sleep(2)
+        self.ash.must("ip", "link", "set", "host0", "down")
+        self.expect_active(self.elm, "hooked")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,328 @@
+// Which standby takes over, and the end of the active role: membership/lease/standbys.hpp, and the
+// supervisor's part in it.
+#include "membership/lease/standbys.hpp"
+
+#include <algorithm>
+#include <csignal>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <gtest/gtest.h>
+
+#include "tests/support/rounds.hpp"
+#include "tests/unit/support/failover_town.hpp"
+
+namespace memberd::failover {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::minutes;
+using std::chrono::seconds;
+
+SupervisorOptions replica_options(
+    StandbyRules::Takeover takeover = StandbyRules::Takeover::InSync) {
+    SupervisorOptions result;
+    result.is_hot = takeover != StandbyRules::Takeover::Fit;
+    result.lease.standbys.takeover = takeover;
+    return result;
+}
+
+// ash serves, and elm is its standby.
+struct ReplicaPair {
+    explicit ReplicaPair(const SupervisorOptions& options = replica_options(),
+                         const StoreProperties& store = kEtcdProperties)
+        : town(store),
+          ash(town.add("ash", options)),
+          elm((town.pass(seconds(3)), town.add("elm", options))) {
+        town.pass(seconds(12));
+        EXPECT_TRUE(ash.serves());
+    }
+
+    Town town;
+    FakeMachine& ash;
+    FakeMachine& elm;
+};
+
+TEST(Standbys, AnUnfitOneTakesOverOnlyByForce) {
+    ReplicaPair pair;
+    pair.elm.unfit = "its link is down";
+    pair.town.pass(milliseconds(200));
+    pair.town.store.write("move", "asked elm slot/000");
+    pair.town.pass(seconds(10));
+    ASSERT_TRUE(pair.ash.serves());
+
+    pair.ash.power_off();
+    pair.town.pass(seconds(30));
+    EXPECT_FALSE(pair.elm.serves());
+
+    pair.town.store.write("move", "asked elm slot/000 force");
+    pair.town.pass(seconds(2));
+    EXPECT_TRUE(pair.elm.serves());
+}
+
+TEST(Standbys, FitnessCountsAsOfTheHoldersLastHealthyMoment) {
+    for (const StoreProperties& store : {kEtcdProperties, kS3Properties}) {
+        ReplicaPair pair(replica_options(), store);
+        pair.elm.unfit = "its link is down";
+        pair.town.pass(seconds(2));  // The holder's own check is slower.
+        pair.ash.is_healthy = false;
+        pair.town.pass(seconds(30));
+        pair.ash.power_off();
+        pair.town.pass(seconds(10));
+        EXPECT_TRUE(pair.elm.serves()) << store.name;
+    }
+}
+
+TEST(Standbys, AFailingCheckMovesTheServiceUnlessItFailsOnTheStandbyToo) {
+    ReplicaPair pair;
+    pair.ash.is_healthy = false;
+    pair.elm.unfit = "the backend is down";
+    pair.elm.is_failure_shared = true;
+    pair.town.pass(seconds(2));
+    pair.ash.failure = "its check fails";
+    pair.town.pass(seconds(30));
+    ASSERT_EQ(pair.ash.demotion_count, 0);
+
+    pair.elm.is_failure_shared = false;  // Only the replication link is down.
+    pair.town.pass(seconds(3));
+    EXPECT_TRUE(pair.elm.serves());
+}
+
+TEST(Standbys, AMachineThatMissedATermWaitsForTheLastHolder) {
+    for (const StoreProperties& store : {kEtcdProperties, kS3Properties}) {
+        ReplicaPair pair(replica_options(), store);
+        pair.ash.power_off();
+        pair.town.pass(seconds(9));
+        ASSERT_TRUE(pair.elm.serves()) << store.name;
+        pair.elm.power_off();
+        pair.ash.boot_again();
+        pair.town.pass(minutes(5));
+        EXPECT_FALSE(pair.ash.serves()) << store.name;
+
+        pair.elm.boot_again();
+        pair.town.pass(seconds(20));
+        EXPECT_TRUE(pair.elm.serves()) << store.name;
+    }
+}
+
+TEST(Standbys, OneThatWasOffWhileTheHolderServedLeadsOnlyIfItIsStateless) {
+    for (const auto rule : {StandbyRules::Takeover::InSync, StandbyRules::Takeover::InSyncOrFit}) {
+        ReplicaPair pair(replica_options(rule));
+        pair.elm.power_off();
+        pair.town.pass(seconds(7));
+        pair.ash.receives({SIGTERM, false});
+        pair.town.pass(seconds(1));
+        pair.elm.boot_again();
+        pair.town.pass(seconds(20));
+        EXPECT_EQ(pair.elm.serves(), rule == StandbyRules::Takeover::InSyncOrFit);
+    }
+}
+
+TEST(Standbys, AnOutageOfTheStoreDropsNone) {
+    ReplicaPair pair;
+    pair.ash.is_cut_off = pair.elm.is_cut_off = true;
+    pair.town.pass(seconds(30));
+    pair.ash.is_cut_off = false;
+    pair.town.pass(seconds(3));
+    pair.ash.power_off();
+    pair.elm.is_cut_off = false;
+    pair.town.pass(seconds(10));
+    EXPECT_TRUE(pair.elm.serves());
+}
+
+TEST(Standbys, TheFormerHolderTakesOverAgainIfThePromotionFails) {
+    ReplicaPair pair;
+    pair.elm.promotion_fails = true;
+    pair.town.store.write("move", "asked elm slot/000");
+    pair.town.pass(seconds(3));
+    EXPECT_EQ(pair.elm.demotion_count, 1);
+    EXPECT_TRUE(pair.ash.serves());
+}
+
+// A supervisor without these rules reads and writes what 0.4.0 does.
+TEST(Standbys, ShareAServiceWithAVersionThatKeepsNoSet) {
+    SupervisorOptions released;
+    released.is_hot = true;
+    Town town;
+    FakeMachine& ash = town.add("ash", replica_options());
+    town.pass(seconds(3));
+    ash.receives({SIGTERM, false});
+    town.pass(seconds(1));
+    FakeMachine& older_ash = town.add("ash", released);
+    town.pass(seconds(3));
+    FakeMachine& empty = town.add("oak", replica_options());
+    empty.unfit = "its link is down";
+    FakeMachine& elm = town.add("elm", replica_options());
+    town.pass(seconds(15));
+
+    older_ash.receives({SIGTERM, false});
+    town.pass(seconds(1));
+    ASSERT_TRUE(elm.serves()) << "the set of ash's first term says nothing";
+
+    const FakeMachine& older = town.add("fir", released);
+    town.pass(seconds(3));
+    elm.failure = "its check fails";
+    elm.is_healthy = false;
+    town.pass(minutes(11));
+    EXPECT_TRUE(older.serves());
+}
+
+TEST(Standbys, AnAddressGoesOnlyWhereItsCheckPasses) {
+    SupervisorOptions options = replica_options(StandbyRules::Takeover::Fit);
+    options.standbys_run_all_checks = true;
+    ReplicaPair pair(options);
+    for (const auto& [sick, well] : {std::pair(&pair.ash, &pair.elm), {&pair.elm, &pair.ash}}) {
+        sick->failure = sick->unfit = "its check fails";
+        pair.town.pass(seconds(10));
+        ASSERT_TRUE(well->serves()) << "also twice in 10 minutes";
+        sick->failure = sick->unfit = "";
+    }
+    pair.elm.unfit = "its check fails";
+    pair.ash.power_off();
+    pair.town.pass(seconds(20));
+    EXPECT_FALSE(pair.elm.serves());
+}
+
+TEST(Demotion, FollowsEachEndOfTheActiveRoleBeforeAnotherMachineIsPromoted) {
+    for (const bool is_told : {false, true}) {
+        ReplicaPair pair;
+        pair.ash.demotion_takes = seconds(3);
+        is_told ? pair.ash.receives({SIGTERM, false}) : pair.ash.command_ends(SIGKILL);
+        pair.town.pass(seconds(2));
+        EXPECT_EQ(pair.ash.runs_program(), is_told);
+        EXPECT_FALSE(pair.elm.is_switched_on);
+        pair.town.pass(milliseconds(1500));
+        EXPECT_FALSE(pair.ash.is_switched_on);
+        EXPECT_TRUE(pair.elm.serves());
+        EXPECT_FALSE(pair.ash.runs_program()) << "the backoff begins with the release";
+        EXPECT_EQ(pair.ash.outcome().has_value(), is_told);
+    }
+}
+
+TEST(Demotion, RunsAgainIfTheEndOfTheLeaseHasKilledIt) {
+    ReplicaPair pair;
+    pair.ash.demotion_takes = seconds(3);
+    pair.ash.is_cut_off = pair.ash.is_alone = true;
+    pair.town.pass(seconds(9));
+    EXPECT_TRUE(pair.elm.serves());
+    EXPECT_FALSE(pair.ash.is_switched_on);
+    EXPECT_EQ(pair.ash.demotion_count, 2);
+}
+
+TEST(Demotion, RunsAfterAPowerCutAndGivesUpAfterFourFailures) {
+    for (const bool fails : {false, true}) {
+        ReplicaPair pair;
+        pair.ash.demotion_fails = fails;
+        pair.ash.power_off();
+        pair.town.pass(seconds(10));
+        pair.ash.boot_again();
+        pair.town.pass(seconds(20));
+        EXPECT_EQ(pair.ash.demotion_count, fails ? 4 : 1);
+        EXPECT_EQ(pair.elm.demotion_count, 0);
+        pair.elm.power_off();
+        pair.town.pass(seconds(10));
+        EXPECT_TRUE(pair.ash.serves());
+    }
+}
+
+TEST(SwitchedOff, NoProgramRunsEvenAfterABootUntilItIsSwitchedOn) {
+    for (const SupervisorOptions& options : {SupervisorOptions(), replica_options()}) {
+        ReplicaPair pair(options);
+        pair.town.store.write("off", "by root");
+        pair.town.pass(seconds(2));
+        EXPECT_FALSE(pair.ash.runs_program() || pair.elm.runs_program());
+        EXPECT_FALSE(pair.ash.is_switched_on);
+        pair.ash.boot_again();
+        pair.town.pass(seconds(20));
+        EXPECT_FALSE(pair.ash.runs_program() || pair.elm.runs_program() || pair.elm.outcome());
+
+        pair.town.store.entries.erase("off");
+        pair.town.pass(seconds(3));
+        EXPECT_TRUE(pair.ash.serves() || pair.elm.serves());
+    }
+}
+
+TEST(Failback, ComesWhenThePreferredMachineHasBeenFitForItsTime) {
+    SupervisorOptions options = replica_options();
+    options.lease.has_priority = true;
+    options.failback = seconds(20);
+    Town town;
+    FakeMachine& elm = town.add("elm", options);
+    elm.lag = 2;
+    town.pass(seconds(3));
+    FakeMachine& ash = town.add("ash", options);
+    ash.lag = 1;
+    town.pass(seconds(15));
+    ash.unfit = "its link is down";
+    town.pass(seconds(1));
+    ash.unfit = "";
+    town.pass(seconds(19));
+    ASSERT_TRUE(elm.serves());
+    town.pass(seconds(3));
+    ASSERT_TRUE(ash.serves());
+    town.pass(seconds(30));
+    ASSERT_TRUE(ash.serves());
+
+    ash.failure = "its check fails";
+    town.pass(minutes(5));
+    EXPECT_TRUE(elm.serves()) << "no failback for 10 minutes to where it has failed";
+    EXPECT_EQ(elm.demotion_count, 1);
+}
+
+// Standbys lag, checks fail on either side, and machines return in any order. Each second, a
+// healthy holder accepts a write. Returns the number of takeovers.
+int count_fresh_takeovers(std::uint64_t seed, const StoreProperties& store) {
+    // A standby's silence, or its report and the holder's health_lag, and the holder's write.
+    const int bound = store.allows_frequent_writes() ? 8 : 20;
+    Random random(seed);
+    Town town(store);
+    const std::vector<FakeMachine*> machines{&town.add("ash", replica_options()),
+                                             &town.add("elm", replica_options()),
+                                             &town.add("oak", replica_options())};
+    std::map<const FakeMachine*, int> missed;  // consecutive writes of one term
+    std::map<const FakeMachine*, bool> lags;
+    std::map<const FakeMachine*, bool> is_stale;
+    const FakeMachine* last = nullptr;
+    int takeovers = 0;
+    for (int second = 0; second < 300 && !testing::Test::HasFailure(); ++second) {
+        const auto found = std::find_if(machines.begin(), machines.end(),
+                                        [](const auto* machine) { return machine->serves(); });
+        const FakeMachine* const holder = found == machines.end() ? nullptr : *found;
+        if (holder != nullptr && std::exchange(last, holder) != holder) {
+            EXPECT_FALSE(is_stale[holder]) << holder->name << " leads in second " << second;
+            ++takeovers;
+            missed.clear();
+        }
+        const bool is_written = holder != nullptr && holder->is_healthy;
+        for (FakeMachine* const machine : machines) {
+            const bool replicates =
+                machine == holder || (machine->runs_program() && !lags[machine]);
+            missed[machine] = is_written && !replicates ? missed[machine] + 1 : 0;
+            is_stale[machine] =
+                !(is_written && replicates) && (is_stale[machine] || missed[machine] > bound);
+            machine->unfit = is_written && replicates ? "" : "its link is down";
+            lags[machine] = random.chance(lags[machine] ? 0.95 : 0.03);
+            machine->is_healthy = !random.chance(machine->is_healthy ? 0.01 : 0.8);
+            if (random.chance(machine->is_powered_off ? 0.06 : machine == holder ? 0.04 : 0.01)) {
+                machine->is_powered_off ? machine->boot_again() : machine->power_off();
+            }
+        }
+        town.pass(seconds(1));
+    }
+    return takeovers;
+}
+
+TEST(Standbys, NoStaleMachineLeadsWhateverFails) {
+    const std::uint64_t towns = test::number_from("MEMBERD_TURMOILS", test::rounds(8));
+    int takeovers = 0;
+    for (std::uint64_t seed = 1; seed <= towns; ++seed) {
+        SCOPED_TRACE("seed " + std::to_string(seed));
+        takeovers += count_fresh_takeovers(seed, seed % 4 == 0 ? kS3Properties : kEtcdProperties);
+    }
+    EXPECT_GT(takeovers, towns) << "hardly anything happened";
+}
+
+}  // namespace
+}  // namespace memberd::failover
