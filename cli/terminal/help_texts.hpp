@@ -52,9 +52,12 @@ Shows facts about this agent. Some of them need an explanation:
 An agent is ready once it has found another member, or if it has no seed but itself. It then stays
 ready, even in a network partition.
 
+{info}
+
 Examples
   memberctl info
   memberctl info --format json | jq .agreement
+  memberctl info --ready
 )";
 
 inline constexpr std::string_view kEvents =
