@@ -201,6 +201,9 @@ void Agent::serve_signals() {
     while (const auto signal = machine_.signals.next()) {
         if (*signal == SIGHUP) {
             reload_config();
+        } else if (*signal == SIGTERM && core_.config.lifeline) {
+            // systemd signals all processes of a unit at once, and a handoff needs the agent.
+            core_.log->info("ignoring SIGTERM: this agent leaves when its programs have ended");
         } else {
             member_.departure.take_signal(*signal);
         }

@@ -154,8 +154,11 @@ class Join(JoinCase):
 
     def test_sigterm_to_program_and_agent_at_once_is_a_leave(self):
         seed, program = self.seed(), self.program()
-        for process in self.agent(), program.pid:  # as systemd stops a unit
-            os.kill(process, signal.SIGTERM)
+        agent = self.agent()
+        os.kill(agent, signal.SIGTERM)  # as systemd stops a unit
+        self.assertRaises(subprocess.TimeoutExpired, program.wait, 1)
+        self.assertEqual((agents_in(self.folder), self.state(seed)), ([agent], "alive"), "a handoff would still need it")
+        program.terminate()
         self.assertEqual((program.wait(LIMIT_S), program.stderr.read()), (-signal.SIGTERM, ""))
         self.until(lambda: self.state(seed) == "left")
 
