@@ -86,15 +86,9 @@ void Departure::begin(Kind kind) {
         systemd_.notify("STOPPING=1");
     }
     if (kind == Kind::Leave) {
-        const std::vector<ServiceInstance> found = keepers();
-        if (found.empty() || core_.is_in_program) {
+        if (keepers().empty() || core_.is_in_program) {
             leave();
         } else {
-            for (const ServiceInstance& instance : found) {
-                if (instance.weight_milli > 0) {
-                    rings_before_.emplace(instance_name("", instance), instance.keys.ring);
-                }
-            }
             core_.log->info("waiting until local programs have finished the handoff of their keys");
             core_.gives_up_keys = true;
             keys_leave_by_ = core_.now + kHandoffMax;
@@ -129,9 +123,9 @@ std::vector<ServiceInstance> Departure::keepers() const {
 bool Departure::have_handed_over() const {
     const std::vector<ServiceInstance> all = keepers();
     return std::all_of(all.begin(), all.end(), [this](const ServiceInstance& instance) {
-        const auto before = rings_before_.find(instance_name("", instance));
+        const auto before = core_.rings_with_keys.find(instance_name("", instance));
         return handoff::decode({instance.keys}).is_idle() &&
-               (before == rings_before_.end() || before->second != instance.keys.ring);
+               (before == core_.rings_with_keys.end() || before->second != instance.keys.ring);
     });
 }
 

@@ -5,7 +5,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -68,9 +67,7 @@ class Departure {
     const ServiceNotifier& systemd_;
     std::vector<Requester> requesters_;
     Instant keys_leave_by_ = kNever;  // set while programs hand over their keys
-    // For each of them that had keys: which ring it had seen when that began.
-    std::map<std::string, std::uint32_t> rings_before_;
-    Instant timeout_at_ = kNever;  // when to stop waiting for the other members
+    Instant timeout_at_ = kNever;     // when to stop waiting for the other members
     Instant ends_ = kNever;
     std::optional<ExitCode> exit_code_;
     bool starts_again_ = false;

@@ -14,6 +14,19 @@ using tests::request;
 
 class DepartureTest : public ::testing::Test {
   protected:
+    // A local program reports the progress of its handoff.
+    void say(KeyReport keys, std::uint32_t weight_milli) {
+        ServiceInstance game;
+        game.service = "game";
+        game.weight_milli = weight_milli;
+        game.keys = keys;
+        rig.core.note_reported_ring(game);
+        ASSERT_TRUE(rig.core.engine.put_service(rig.core.now, game, rig.core.out));
+        departure.advance();
+    }
+
+    [[nodiscard]] MemberState state() const { return rig.core.engine.self().claim.state; }
+
     tests::CoreRig rig;
     ServiceNotifier systemd;
     Departure departure{rig.core, systemd};
@@ -37,31 +50,32 @@ TEST_F(DepartureTest, AnswersAndLingersOnceTheOthersKnow) {
 
 // Without the agent, programs could hand over nothing.
 TEST_F(DepartureTest, WaitsUntilProgramsHaveHandedOverTheirKeys) {
-    const auto say = [this](KeyReport keys) {
-        ServiceInstance game;
-        game.service = "game";
-        game.keys = keys;
-        ASSERT_TRUE(rig.core.engine.put_service(rig.core.now, game, rig.core.out));
-        departure.advance();
-    };
-    const auto state = [this] { return rig.core.engine.self().claim.state; };
-    say({.run = 7, .ring = 1, .step = 3});  // It is done with this ring.
+    say({.run = 7, .ring = 1, .step = 3}, 1000);  // It is done with this ring.
     departure.take_signal(SIGTERM);
     departure.advance();
     EXPECT_TRUE(rig.core.is_keyless());
     EXPECT_EQ(state(), MemberState::Alive);
 
-    say({.run = 7, .ring = 2, .step = 5});
+    say({.run = 7, .ring = 2, .step = 5}, 0);
     EXPECT_EQ(state(), MemberState::Alive);
-    say({.run = 7, .ring = 2, .step = 7});
+    say({.run = 7, .ring = 2, .step = 7}, 0);
+    EXPECT_EQ(state(), MemberState::Left);
+}
+
+// At a shutdown, the agent and the program get SIGTERM at the same time.
+TEST_F(DepartureTest, WaitsForAProgramThatHasJustBegunToStop) {
+    say({.run = 7, .ring = 1, .step = 3}, 1000);
+    say({.run = 7, .ring = 1, .step = 3}, 0);
+    departure.take_signal(SIGTERM);
+    departure.advance();
+    EXPECT_EQ(state(), MemberState::Alive);
+
+    say({.run = 7, .ring = 2, .step = 7}, 0);
     EXPECT_EQ(state(), MemberState::Left);
 }
 
 TEST_F(DepartureTest, DoesNotWaitForEverForAProgramThatKeepsItsKeys) {
-    ServiceInstance game;
-    game.service = "game";
-    game.keys = {.run = 7, .ring = 1, .step = 3};
-    ASSERT_TRUE(rig.core.engine.put_service(rig.core.now, game, rig.core.out));
+    say({.run = 7, .ring = 1, .step = 3}, 1000);
     departure.take_signal(SIGTERM);
     EXPECT_LE(departure.next_deadline(), rig.core.now + 6s);
     departure.take_signal(SIGTERM);  // Whoever is in a hurry doesn't wait for that.

@@ -8,6 +8,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -106,6 +107,11 @@ struct AgentCore {
 
     // It leaves as soon as its programs have handed over what they keep by key; see departure.hpp.
     bool gives_up_keys = false;
+
+    // For each local instance that takes part in handoffs: the last ring that it reported while it
+    // had a weight. An idle report on that ring predates its handoff.
+    std::map<std::string, std::uint32_t> rings_with_keys;
+    void note_reported_ring(const ServiceInstance& instance);
 
     [[nodiscard]] bool is_keyless() const { return now < keyless_until || gives_up_keys; }
 

@@ -144,10 +144,13 @@ void Offers::log(const ServiceInstance& instance) const {
 
 void Offers::offer(const ServiceChanges& changes) {
     for (const ServiceInstance& instance : changes) {
+        // After a leave, the engine refuses every change. That is no fault of the instance.
+        const bool has_left = core_.engine.self().claim.state == MemberState::Left;
         log(instance);
+        core_.note_reported_ring(instance);
         if (instance.state == ServiceState::Ended && instance.hold_ms == 0) {
             core_.engine.remove_service(core_.now, instance.service, instance.number, core_.out);
-        } else if (!put(instance)) {
+        } else if (!put(instance) && !has_left) {
             const std::string why = fmt::format(
                 "the services of a machine have at most {} bytes of names and tags together",
                 kMemberServicesBytesMax);
