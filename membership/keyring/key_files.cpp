@@ -347,7 +347,8 @@ Status share_key_files(const std::string& directory) {
 }
 
 Status write_key_file(const std::string& path, const std::string& text) {
-    FileDraft draft(path, 0600);
+    // Members that share the folder write the same file after the same event.
+    FileDraft draft(path, std::to_string(gettid()), 0600);
     Status written = draft.write(text);
     if (written && !share_with_group(draft.fd(), kKeyFileMode)) {
         return key_error("the owner of " + path + " can't be changed", errno);

@@ -21,10 +21,16 @@ const FileCalls& system_file_calls() {
     return calls;
 }
 
-// In /tmp, somebody else may have put a link there. So the draft is always a new file.
 FileDraft::FileDraft(std::string path, mode_t mode, const FileCalls& calls)
+    : FileDraft(std::move(path), "", mode, calls) {}
+
+// In /tmp, somebody else may have put a link there. So the draft is always a new file.
+FileDraft::FileDraft(std::string path,
+                     const std::string& writer,
+                     mode_t mode,
+                     const FileCalls& calls)
     : path_(std::move(path)),
-      draft_(path_ + ".new"),
+      draft_(path_ + (writer.empty() ? "" : '.' + writer) + ".new"),
       calls_(calls) {
     ::unlink(draft_.c_str());
     fd_ = calls_.open(draft_.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);

@@ -34,6 +34,11 @@ class FileDraft {
     explicit FileDraft(std::string path,
                        mode_t mode = 0644,
                        const FileCalls& calls = system_file_calls());
+    // For a file with several writers: `writer` becomes part of the draft's name.
+    FileDraft(std::string path,
+              const std::string& writer,
+              mode_t mode,
+              const FileCalls& calls = system_file_calls());
     FileDraft(const FileDraft&) = delete;
     FileDraft& operator=(const FileDraft&) = delete;
     // Removes the draft, unless it has taken its place.

@@ -84,7 +84,7 @@ class KeyRotationTest : public ::testing::Test {
     bool have_saved_rosters(const std::set<int>& agents) {
         return eventually(20s, [&] {
             return std::all_of(agents.begin(), agents.end(), [this](int i) {
-                return read_roster(folder(i)).value_or(Roster()).size() == 3;
+                return read_roster(folder(i)).value_or(Roster()).size() == 4;
             });
         });
     }
@@ -217,6 +217,29 @@ TEST_F(KeyRotationTest, AForgetOnOneMemberEndsTheWaitOnAllAlsoAfterTheirRestart)
     ASSERT_TRUE(cluster_[1].ask("forget", {{"name", "a3"}}).is_object());
 
     EXPECT_TRUE(have_one_new_key({0, 1, 2}));
+}
+
+TEST_F(KeyRotationTest, AMachineWithACopiedFolderWaitsForTheMachineThatItIsFrom) {
+    ASSERT_TRUE(cluster_[0].start());
+    ASSERT_TRUE(eventually(20s, [&] { return read_roster(folder(0)).has_value(); }));
+    EXPECT_EQ(cluster_[0].terminate(), 0);
+    std::filesystem::remove_all(folder(1));
+    std::filesystem::copy(folder(0), folder(1));
+    ASSERT_TRUE(cluster_[1].start());
+
+    ASSERT_EQ(cluster_[1].ask("keys_rotate")["next"]["missing"], Document::array({"a0"}));
+    ASSERT_TRUE(cluster_[0].start());
+
+    EXPECT_TRUE(have_one_new_key({0, 1}));
+}
+
+TEST_F(KeyRotationTest, AMemberDropsALeakedKeyThatAnotherHasRetiredInTheirCommonFolder) {
+    cluster_[1].more_arguments = {"--keys", folder(0)};
+    ASSERT_TRUE(cluster_[0].start() && cluster_[1].start());
+
+    ASSERT_TRUE(cluster_[0].ask("keys_rotate", {{"trusted", Document::array({"a0"})}}).is_object());
+
+    EXPECT_TRUE(have_one_new_key({0, 1}));
 }
 
 // The folder is one that 0.4.0 has saved while birch was missing.

@@ -11,6 +11,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "membership/keyring/rotation_files.hpp"
+
 namespace memberd {
 namespace {
 
@@ -121,6 +123,25 @@ TEST_F(KeyFiles, RootFollowsNoLinkOfAnotherUser) {
 
     EXPECT_FALSE(read_key_folder(folder_));
     EXPECT_FALSE(read_next_key(folder_));
+}
+
+TEST_F(KeyFiles, RootFollowsNoLinkOfAnotherUserToTheFilesOfARotation) {
+    if (geteuid() != 0) {
+        GTEST_SKIP() << "only root can make a link of another user";
+    }
+    ASSERT_TRUE(generate_key(folder_));
+    const std::string text = "retired 0123abcd\n";
+    std::ofstream(root_ + "/private") << text;
+    for (const char* name : {"/retired", "/roster"}) {
+        std::filesystem::create_symlink("../private", folder_ + name);
+        ASSERT_EQ(lchown((folder_ + name).c_str(), 65534, 65534), 0);
+    }
+
+    EXPECT_EQ(read_retirements(folder_), Retirements());
+    EXPECT_FALSE(read_roster(folder_));
+    EXPECT_TRUE(write_roster(folder_, {}));
+    EXPECT_TRUE(save_keyring(folder_, {}, {0, {}, {}, {0, {1}}}, std::nullopt));
+    EXPECT_EQ(std::filesystem::file_size(root_ + "/private"), text.size());
 }
 
 TEST_F(KeyFiles, AFifoBlocksNoReader) {

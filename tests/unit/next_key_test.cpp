@@ -3,7 +3,9 @@
 #include <chrono>
 #include <filesystem>
 #include <fstream>
+#include <iterator>
 #include <string>
+#include <thread>
 
 #include <gtest/gtest.h>
 
@@ -44,6 +46,26 @@ TEST(RosterFile, ReadsWhatItWroteAndTellsAnEmptyRosterFromNone) {
         ASSERT_TRUE(write_roster(folder, roster));
         EXPECT_EQ(read_roster(folder), roster);
     }
+    std::filesystem::remove_all(folder);
+}
+
+TEST(RosterFile, CanBeWrittenByTwoMembersAtOnce) {
+    std::string folder = "/tmp/memberd-roster-XXXXXX";
+    ASSERT_NE(mkdtemp(folder.data()), nullptr);
+    const Roster roster{{"fir", {}}};
+    const auto save_often = [&] {
+        for (int i = 0; i < 20; ++i) {
+            EXPECT_TRUE(write_roster(folder, roster));
+            EXPECT_EQ(read_roster(folder), roster);
+        }
+    };
+
+    std::thread other(save_often);
+    save_often();
+    other.join();
+
+    EXPECT_EQ(std::distance(std::filesystem::directory_iterator(folder), {}), 1)
+        << "no draft is left";
     std::filesystem::remove_all(folder);
 }
 

@@ -98,6 +98,17 @@ TEST_F(RotationRulesTest, AStoppedProgramIsAwaitedUnlessItReadsTheFolderOfAnAgen
     EXPECT_THAT(rules_.missing(keyring_), ElementsAre("own"));
 }
 
+TEST_F(RotationRulesTest, AProgramThatReadTheFolderOfAnAgentIsNotAwaitedAfterARestart) {
+    KeyHolder reader = key_holder("reader", kOld, {kOld});
+    reader.report->shares_folder = true;
+    tick({reader, key_holder("own", kOld, {kOld})});
+
+    rules_ = RotationRules("me", rules_.roster_to_save(keyring_));
+    tick({});
+
+    EXPECT_THAT(rules_.missing(keyring_), ElementsAre("own"));
+}
+
 TEST_F(RotationRulesTest, AForgottenMemberCountsAgainOnceItHasReturned) {
     rules_.forget("ash");
     EXPECT_EQ(rules_.report(keyring_).forgotten.size(), 1U);

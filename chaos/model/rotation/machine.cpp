@@ -185,8 +185,9 @@ void Machine::power_off() {
     power = Power::Off;
     list = {};
     has_joined = false;
-    rules = RotationRules(kNames[index],
-                          rules.is_informed() ? std::optional(rules.roster()) : std::nullopt);
+    rules = RotationRules(kNames[index], rules.is_informed()
+                                             ? std::optional(rules.roster_to_save(keyring))
+                                             : std::nullopt);
     old_rules = {};
 }
 

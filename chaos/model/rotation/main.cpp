@@ -29,6 +29,11 @@ Scenario coarse(Scenario scenario) {
     return scenario;
 }
 
+Scenario copied(Scenario scenario) {
+    scenario.are_folders_copied = true;
+    return scenario;
+}
+
 // The name, then the number of rotations, leaks and faults.
 std::vector<Case> cases() {
     return {
@@ -49,6 +54,7 @@ std::vector<Case> cases() {
         {coarse({"quick-stranger", 0, 1, 1, kAllFaults, 0, true}), true},
         {coarse({"quick-two-rotations", 2, 0, 0}), true},
         {coarse({"quick-mixed", 1, 0, 1, kLeave | kUpgrade, 1}), true},
+        {copied(coarse({"quick-copied-folder", 1, 0, 0})), true},
 
         {{"rotate", 1, 0, 1}},
         {{"leak", 0, 1, 1}},

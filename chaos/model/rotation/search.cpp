@@ -40,7 +40,8 @@ class Search {
     explicit Search(const Scenario& scenario) : scenario_(scenario) {}
 
     Outcome run() {
-        reach(first_world(), {"the cluster runs"});
+        reach(scenario_.are_folders_copied ? world_of_copies() : first_world(),
+              {"the cluster runs"});
         for (at_ = 0; at_ < visits_.size(); ++at_) {
             const World world = *visits_[at_].world;
             if (std::string violation = check(gossip_, scenario_, world); !violation.empty()) {
@@ -65,6 +66,21 @@ class Search {
         std::size_t parent;
         Event event;
     };
+
+    World world_of_copies() {
+        Machine birch(1);
+        birch.has_joined = true;
+        birch.tick();
+        World world;
+        for (std::size_t i = 0; i < kMachines; ++i) {
+            Machine copy(i);
+            copy.power = Power::Off;
+            copy.rules = RotationRules(kNames[i], birch.rules.roster_to_save(birch.keyring));
+            world.cluster[i] = gossip_.add(i == birch.index ? birch : copy);
+        }
+        world.excluded = bit(2);  // It is in no roster yet.
+        return world;
+    }
 
     World first_world() {
         World world;

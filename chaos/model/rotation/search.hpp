@@ -35,6 +35,8 @@ struct Scenario {
     // In a step, a member hears all members that it can reach, not only one.
     bool is_coarse = false;
     bool has_program = false;  // cedar is a program that has called join()
+    // birch has run alone, and the others start with copies of its folder. Only ash must stay.
+    bool are_folders_copied = false;
 };
 
 struct Outcome {

@@ -131,7 +131,7 @@ void KeyRotation::tick() {
     share(keyring);
     if (rules_.step(keyring) != keyring) {
         save(&RotationRules::step, std::nullopt, log_failure());
-    } else if (rules_.is_informed() && saved_roster_ != rules_.roster()) {
+    } else if (rules_.is_informed() && saved_roster_ != rules_.roster_to_save(keyring)) {
         save_roster();
     }
 }
@@ -149,18 +149,19 @@ void KeyRotation::save(Rule rule,
             }
             // The roster comes first: after a restart, it alone says which members need the old
             // key.
-            const Status saved =
-                rules.is_informed() ? write_roster(directory, rules.roster()) : Status();
             const Keyring before = usable->keyring();
+            const Status saved = rules.is_informed()
+                                     ? write_roster(directory, rules.roster_to_save(before))
+                                     : Status();
             return saved ? save_keyring(directory, before, rule(rules, before), new_key) : saved;
         },
         done);
 }
 
 void KeyRotation::save_roster() {
-    saved_roster_ = rules_.roster();
+    saved_roster_ = rules_.roster_to_save(keys_.keyring());
     keys_.write(
-        [roster = rules_.roster()](const auto& folder) { return write_roster(folder, roster); },
+        [roster = *saved_roster_](const auto& folder) { return write_roster(folder, roster); },
         [this, log = log_failure()](const Status& done) {
             if (!done) {
                 saved_roster_.reset();

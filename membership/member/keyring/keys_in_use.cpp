@@ -1,5 +1,6 @@
 #include "membership/member/keyring/keys_in_use.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include <fmt/format.h>
@@ -53,6 +54,12 @@ void describe_keys(Attributes& attributes, const UsableKeys& usable, KeyringRepo
     report.shares_folder = usable.is_kept;
     report.is_ready = report.is_ready || usable.is_kept;  // Its agent keeps the roster.
     attributes.keyring = std::move(report);
+}
+
+// Another member that shares the folder has retired a key that this member still accepts.
+bool is_behind_folder(const Keyring& own, const UsableKeys& folder) {
+    return std::any_of(folder.retired.keys.begin(), folder.retired.keys.end(),
+                       [&own](std::uint32_t id) { return own.accepts(id); });
 }
 
 }  // namespace
@@ -186,7 +193,8 @@ void KeysInUse::tick() {
         inbox->put([this, usable = load_usable_keys(directory)] {
             is_looking_ = false;
             note(usable);
-            if (usable && !usable->can_change) {
+            if (usable &&
+                (!usable->can_change || (!is_changing_ && is_behind_folder(keyring(), *usable)))) {
                 adopt(*usable);
             }
         });

@@ -380,6 +380,20 @@ std::vector<std::string> RotationRules::unready(const Keyring& keyring) const {
     return names;
 }
 
+// The file names this member too: an operator may copy the folder to a new machine, whose rotations
+// must then wait for this one. It leaves out the programs that read the folder of an agent, because
+// after a restart the member list no longer says which ones they are.
+Roster RotationRules::roster_to_save(const Keyring& keyring) const {
+    Roster saved = roster_;
+    for (const KeyHolder& member : listed_) {
+        if (member.report && member.report->shares_folder) {
+            saved.erase(member.name);
+        }
+    }
+    saved[self_] = RosterEntry{keyring.in_use, keyring.accepted, true, !keyring.next};
+    return saved;
+}
+
 const KeyHolder* RotationRules::find(const std::string& name) const {
     const auto found = std::lower_bound(
         listed_.begin(), listed_.end(), name,

@@ -57,7 +57,9 @@ class RotationRules {
     RotationRules(std::string self, std::optional<Roster> saved)
         : self_(std::move(self)),
           is_informed_(saved.has_value()),
-          roster_(std::move(saved).value_or(Roster())) {}
+          roster_(std::move(saved).value_or(Roster())) {
+        roster_.erase(self_);
+    }
 
     // --- Inputs ---
 
@@ -90,6 +92,8 @@ class RotationRules {
     [[nodiscard]] std::vector<std::string> missing(const Keyring& keyring) const;
     // It also waits for these, which use the new key, but aren't ready.
     [[nodiscard]] std::vector<std::string> unready(const Keyring& keyring) const;
+    // The content of the file `roster`.
+    [[nodiscard]] Roster roster_to_save(const Keyring& keyring) const;
     // Null if the member list doesn't have it.
     [[nodiscard]] const KeyHolder* find(const std::string& name) const;
 
