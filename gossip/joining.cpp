@@ -18,12 +18,6 @@ constexpr std::size_t kLeaveAudience = 8;
 constexpr int kLeaveTries = 10;
 // How long the outcome of a check stands: long enough for the newcomer's next try.
 constexpr Duration kVerdictStands = std::chrono::seconds(10);
-// A seed calls back at most this many newcomers in kCallbackKept. It admits further ones unchecked,
-// so that hundreds can start at once.
-constexpr std::size_t kCallbacksMax = 64;
-constexpr Duration kCallbackKept = std::chrono::seconds(5);
-// The operator is told if a callback takes longer.
-constexpr Duration kCallbackLate = std::chrono::milliseconds(2500);
 
 }  // namespace
 
@@ -45,6 +39,7 @@ void Joining::set_seeds(std::span<const Endpoint> seeds) {
     }
     next_seed_ = 0;
     last_seed_ = 0;
+    awaits_callback_since_ = kNever;  // The firewall may have been opened since the last try.
     join_delay_ = core_.timing.membership.join_retry_min;
     ask_seeds();
     if (!joined_ && !seeds_.empty() && !retry_is_set_) {
@@ -88,7 +83,7 @@ void Joining::send_join(const Endpoint& seed) {
     const Join join{core_.config.cluster,
                     {items.bytes, items.count},
                     kEdition,
-                    core_.request_count == 0 ? 1U : 0U};
+                    core_.request_count == 0 ? kCallbackToSender : 0};
     encoder.message(core_.envelope(), join, 1);
     encoder.raw(items.self);
     core_.request(seed);
@@ -99,8 +94,13 @@ void Joining::on_join(const Message& message, const Join& join, ReplyToken token
     Update newcomer;
     ListCursor<Update> cursor(message.updates);
     if (token == 0 || core_.is_leaving || !cursor.next(newcomer) ||
-        newcomer.name != message.envelope.name || newcomer.claim.state != MemberState::Alive ||
-        newcomer.profile.empty()) {
+        newcomer.claim.state != MemberState::Alive || newcomer.profile.empty()) {
+        return;
+    }
+    if (newcomer.name != message.envelope.name) {
+        if (join.wants_callback == kCallbackForSeed) {
+            call_back_for(core_.table.find(message.envelope.name), newcomer);
+        }
         return;
     }
     if (join.cluster != core_.config.cluster) {
@@ -166,48 +166,6 @@ bool Joining::admit(const Update& newcomer, ReplyToken token) {
     return true;
 }
 
-// The seed keeps no state that the join depends on: the newcomer joins again when the callback has
-// arrived, and then asks for none.
-bool Joining::calls_back(const Update& newcomer, ReplyToken token) {
-    const auto profile = decode_profile(newcomer.profile);
-    const Row holder = core_.table.find(newcomer.name);
-    if (!profile || (holder != kNoRow && core_.table.is_live(holder) &&
-                     core_.endpoint_of(holder) == profile->endpoint)) {
-        return false;  // A restart: the address has worked until now.
-    }
-    std::erase_if(callbacks_,
-                  [this](const Callback& old) { return old.at + kCallbackKept < core_.now; });
-    const auto known = std::find_if(callbacks_.begin(), callbacks_.end(), [&](const Callback& one) {
-        return one.instance == newcomer.claim.instance;
-    });
-    const bool is_first = known == callbacks_.end();
-    if (is_first && callbacks_.size() >= kCallbacksMax) {
-        return false;
-    }
-    const std::string reason = std::string(core_.name_of(core_.self)) + " can't connect to " +
-                               to_string(profile->endpoint) +
-                               ": let that port in through the firewall, or behind NAT, forward it "
-                               "and set advertise";
-    if (is_first) {
-        callbacks_.push_back({newcomer.claim.instance, core_.now});
-    } else if (core_.now >= known->at + kCallbackLate) {
-        core_.notice(NoticeKind::StrangerRefused, static_cast<std::uint8_t>(RefuseCode::Unreached),
-                     {}, 0, profile->name + " asked to join, but " + reason);
-    }
-    refuse(RefuseCode::Unreached, 0, reason, token);
-    // A connection from before the newcomer's start may be stuck.
-    core_.begin().message(core_.envelope(), Gossip{}, 0);
-    core_.request(profile->endpoint, is_first);
-    return true;
-}
-
-void Joining::on_request() {
-    if (core_.request_count == 1 && awaits_callback_since_ != kNever && !core_.is_leaving) {
-        next_seed_ = last_seed_;
-        ask_seeds();
-    }
-}
-
 void Joining::on_welcome(const Message& message,
                          const Welcome& welcome,
                          ReplyToken token,
@@ -240,16 +198,8 @@ void Joining::on_refuse(const Refuse& refuse, ReplyToken token) {
         next_seed_ = last_seed_;
         return;
     }
-    if (refuse.code == RefuseCode::Unreached) {
-        const bool is_first = awaits_callback_since_ == kNever;
-        awaits_callback_since_ = std::min(awaits_callback_since_, core_.now);
-        if (core_.request_count > 0 && is_first) {  // The callback was quicker than the refusal.
-            next_seed_ = last_seed_;
-            ask_seeds();
-        }
-        if (core_.request_count > 0 || core_.now < awaits_callback_since_ + kCallbackLate) {
-            return;
-        }
+    if (refuse.code == RefuseCode::Unreached && awaits_callback()) {
+        return;
     }
     if (refuse.code == RefuseCode::GenerationTooLow) {
         const std::uint64_t before = core_.table[core_.self].generation;

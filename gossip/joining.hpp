@@ -80,6 +80,10 @@ class Joining {
         Instant until;
     };
 
+    // Values of Join::wants_callback.
+    static constexpr std::uint64_t kCallbackToSender = 1;
+    static constexpr std::uint64_t kCallbackForSeed = 2;  // to the member in the update
+
     // A newcomer that this member has connected to.
     struct Callback {
         std::uint64_t instance = 0;
@@ -92,6 +96,11 @@ class Joining {
     bool admit(const Update& newcomer, ReplyToken token);
     // True if the newcomer must show first that this member can connect to it.
     bool calls_back(const Update& newcomer, ReplyToken token);
+    void ask_helpers_to_call_back(const Update& newcomer);
+    void call_back_for(Row seed, const Update& newcomer);
+    void send_callback(const Endpoint& newcomer, bool is_fresh);
+    // A seed has announced a callback. False if that is late, and the operator should be told.
+    bool awaits_callback();
     void check_holder(Row holder, const Update& newcomer);
     void send_check(NameCheck& check);
     void holder_answered(std::size_t index, const Envelope& sender);

@@ -199,6 +199,20 @@ TEST(Links, AMemberBehindNatJoinsOnlyWhenAPeerHasReachedIt) {
     expect_sound(cluster);
 }
 
+TEST(Links, ANewcomerJoinsAlthoughOnlyItsSeedCannotConnectToIt) {
+    Cluster cluster(serving_options(4));
+    cluster.run_for(5s);
+    const Member newcomer = cluster.reserve({});
+    cluster.filter(0, newcomer);
+
+    cluster.restart(newcomer);
+
+    EXPECT_TRUE(sees_all(cluster, 5s)) << cluster.explain();
+    cluster.run_for(30s);
+    EXPECT_TRUE(cluster.deaths().empty()) << cluster.explain();
+    expect_sound(cluster);
+}
+
 TEST(Links, AMemberThatNoPeerReachesAnyMoreReturnsOnceAndThenStaysOut) {
     Cluster cluster(serving_options(5));
     cluster.run_for(15s);

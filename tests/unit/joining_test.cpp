@@ -135,6 +135,21 @@ TEST_F(Joining, ReportsBothClustersIfItIsRefusedByAnotherCluster) {
     EXPECT_EQ(notice->code, 1);
 }
 
+// As with `memberctl join` before and after the firewall is opened.
+TEST_F(Joining, EachNewTryWaitsForItsCallbackBeforeItReportsARefusal) {
+    const Peer& seed = rig.add_stranger("seed");
+    const Refuse unreached{1, RefuseCode::Unreached, 0, "blue", "can't connect"};
+    for (int attempt = 0; attempt < 2; ++attempt) {
+        rig.forget_past();
+        join({seed.profile.endpoint});
+        rig.hear_refuse(unreached);
+        EXPECT_EQ(rig.noticed(NoticeKind::JoinRefused), nullptr);
+        rig.run_for(3s);
+        rig.hear_refuse(unreached);
+        EXPECT_NE(rig.noticed(NoticeKind::JoinRefused), nullptr);
+    }
+}
+
 // --- The side of the seed ---
 
 TEST_F(Joining, ANewcomerIsWelcomedAndShown) {

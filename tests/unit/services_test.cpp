@@ -186,9 +186,12 @@ TEST_F(Services, AreKnownAsSoonAsTheirMemberHasJoined) {
     ASSERT_TRUE(newcomer.engine.put_service(newcomer.now, web(), newcomer.out));
     newcomer.engine.join(newcomer.now, std::vector{endpoint_at(7000)}, newcomer.out);
     newcomer.collect();
-    ASSERT_EQ(newcomer.count<Join>(), 1U);
+    rig.hear(newcomer.all_sent<Join>().at(0)->bytes, 77);
+    newcomer.hear(rig.all_sent<Refuse>().at(0)->bytes);
+    newcomer.hear(rig.all_sent<Gossip>().at(0)->bytes, 78);  // the callback
+    ASSERT_EQ(newcomer.count<Join>(), 2U);
 
-    rig.hear(newcomer.all_sent<Join>().front()->bytes, 77);
+    rig.hear(newcomer.all_sent<Join>().back()->bytes, 77);
 
     EXPECT_EQ(rig.engine.services("new"), std::vector{web()});
 }

@@ -14,13 +14,19 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr Duration kJoinTimeout = 5s;
+constexpr Duration kJoinTimeoutMin = 5s;
 constexpr std::size_t kHostBytesMax = 255;  // the longest DNS name
 constexpr std::size_t kWrongAddressesMax = 256;
 
 template <typename Value>
 bool is_in(const std::vector<Value>& values, const Value& value) {
     return std::find(values.begin(), values.end(), value) != values.end();
+}
+
+// A first join opens a connection in each direction: twelve round trips, or 6 s at the greatest
+// distance that the profile wan allows.
+Duration join_timeout(const Timing& timing) {
+    return std::max(kJoinTimeoutMin, timing.silence_min * 3 / 2);
 }
 
 // Reads the addresses of a request. Returns an error that is one sentence.
@@ -60,7 +66,7 @@ void Bootstrap::serve_join(const Requester& requester, const local::Request& req
     }
     seeds_.add(core_.now, *asked);
     joins_.add({requester, JoinAttempt(*std::move(asked)), core_.engine.status(core_.now).alive},
-               core_.now + kJoinTimeout);
+               core_.now + join_timeout(core_.timing));
     contact();
 }
 
