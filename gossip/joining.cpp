@@ -427,7 +427,8 @@ void Joining::send_leave() {
         }
         Encoder encoder = core_.begin();
         encoder.message(core_.envelope(), Leave{leave_sequence_}, 1);
-        encoder.update(core_.update_of(core_.self, for_restart_));
+        // With the profile: the claim Left has replaced its last change in the queue.
+        encoder.update(core_.update_of(core_.self, true));
         core_.request(core_.endpoint_of(row));
     }
     core_.timers.set(core_.now + core_.timing.membership.leave_timeout / kLeaveTries,

@@ -21,6 +21,9 @@ import time
 import traceback
 import urllib.request
 
+import msgpack
+import zmq
+
 from support.agents import free_ports
 
 MEMBERD, MEMBERCTL, README_EXAMPLE = sys.argv[1:4]
@@ -177,6 +180,23 @@ def test_an_instance_is_missing_until_its_file_is_removed(town):
     (birch.files / "web.toml").unlink()
     birch.reload()
     ash.expect(0)
+
+
+def test_leaving_for_good_ends_the_declaration(town):
+    """memberctl also disables the unit, so system/store_test.py runs the command itself."""
+    ash, birch, cedar = town.machines("ash", "birch", "cedar")
+    birch.declare("db")
+    ash.expect(0, lambda status: runs("db", "birch")(status) and status["services"][0]["declared"] == ["birch"])
+    cedar.expect(0, lambda status: status["services"] and status["services"][0]["declared"] == ["birch"])
+    cedar.stop()
+    with zmq.Context() as context, context.socket(zmq.DEALER) as dealer:
+        dealer.linger = 0
+        dealer.connect(f"ipc://{birch.run}/control.sock")
+        dealer.send(msgpack.packb([1, 1, "leave", {"for_good": 1}]))
+        birch.agent.wait(PATIENCE_S)
+    cedar.start()  # It has missed that, and still has the declaration.
+    for machine in (ash, cedar):
+        machine.expect(0, lambda status: status["members"] == 2 and not status["services"])
 
 
 def test_the_store_has_no_spare_and_then_no_quorum(town):

@@ -141,6 +141,25 @@ class Setup(Store):
         self.birch.must("memberctl", "setup", "--store")
         self.assertEqual(before, self.birch.must("systemctl", "show", "--property=MainPID", "memberd-store"), "nothing was missing")
 
+    def expect_status(self, machine, code, *blamed, never_blamed=None):
+        seen = []
+
+        def is_there():
+            seen.append(machine.ask())
+            names = sorted({name for fault in seen[-1]["faults"] for name in fault["members"]})
+            self.assertNotIn(never_blamed, names, seen[-1])
+            return (seen[-1]["exit"], names) == (code, list(blamed))
+        until(120, lambda: f"exit code {code} for {blamed}: {seen[-1]}", is_there)
+
+    def test_1a_the_status_notices_a_lost_quorum_without_any_candidate(self):
+        self.expect_status(self.dogwood, 0)
+        for machine in (self.birch, self.cedar):
+            machine.must("systemctl", "stop", "memberd-store")
+        self.expect_status(self.dogwood, 2, "birch", "cedar", never_blamed="ash")
+        for machine in (self.birch, self.cedar):
+            machine.must("systemctl", "start", "--no-block", "memberd-store")
+        self.expect_status(self.dogwood, 0, never_blamed="ash")
+
     def test_2_a_job_runs_without_any_setting(self):
         self.start_job()
         self.runs_on(self.birch)
@@ -167,6 +186,17 @@ class Setup(Store):
         self.ash.must("memberctl", "setup", "--store")
         self.expect_works(self.ash, "birch", "cedar", "dogwood")
         self.assertEqual([each["role"] for each in self.state(self.ash)["machines"] if each["name"] == "ash"], ["has a copy"])
+
+    def test_4_a_shutdown_ends_no_declaration_but_leaving_for_good_does(self):
+        self.expect_status(self.birch, 0)
+        self.ash.must("systemctl", "stop", "memberd")
+        self.expect_status(self.birch, 1, "ash")
+        self.ash.must("systemctl", "start", "memberd")
+        self.expect_status(self.birch, 0)
+        self.ash.must("memberctl", "leave", "--for-good")
+        for machine in (self.birch, self.dogwood):
+            until(90, "ash has left", lambda machine=machine: machine.ask()["members"] == 3)
+            self.expect_status(machine, 0)
 
 
 class StoreWithSpare(Store):

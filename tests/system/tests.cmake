@@ -66,7 +66,7 @@ memberd_add_system_test(run-once-etcd 100 net/run_test.py ${memberctl} --etcd $<
 memberd_add_system_test(commands 80 system/commands_test.py ${memberd} ${memberctl})
 memberd_add_system_test(once 50 system/once_test.py ${memberd} ${memberctl})
 memberd_add_system_test(logins 50 net/run_test.py ${memberctl} --logins)
-memberd_add_system_test(store-setup 60 system/store_test.py ${programs} --only Setup)
+memberd_add_system_test(store-setup 110 system/store_test.py ${programs} --only Setup)
 memberd_add_system_test(store-restore 190 system/store_test.py ${programs} --only Restore)
 memberd_add_system_test(run-as-root 60 net/run_as_root_test.py ${memberctl})
 memberd_add_system_test(redis 60 system/redis_test.py ${memberctl})
