@@ -89,9 +89,10 @@ LocalFacts StatusAnnouncer::local_facts() const {
     if (core_.now < core_.keyless_until) {
         findings.push_back({finding::kRemoved});
     }
-    if (!parts_.saving.error().empty()) {
-        findings.push_back(
-            {finding::kDataDir, core_.config.data_dir.value_or(""), parts_.saving.error()});
+    if (const std::string& error =
+            parts_.saving.error().empty() ? save_error_ : parts_.saving.error();
+        !error.empty()) {
+        findings.push_back({finding::kDataDir, core_.config.data_dir.value_or(""), error});
     }
     if (!config_problem_.empty()) {
         findings.push_back({finding::kConfig, "", config_problem_});
@@ -199,7 +200,8 @@ void StatusAnnouncer::save() {
     if (std::optional<std::string> text = parts_.keeper.take_unsaved()) {
         const std::string path = declarations_path(*core_.config.data_dir);
         parts_.saving.disk().save(
-            path, [path, whole = *std::move(text)] { return replace_file(path, whole, 0640); });
+            path, [path, whole = *std::move(text)] { return replace_file(path, whole, 0640); },
+            [this](const Status& saved) { save_error_ = saved ? "" : saved.error().text; });
     }
 }
 

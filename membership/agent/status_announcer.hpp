@@ -70,6 +70,7 @@ class StatusAnnouncer {
     StatusTags told_;
     Instant count_at_;  // when the others may hear that something has failed once more
     std::string config_problem_;
+    std::string save_error_;           // why the declarations can't be saved; empty if they can
     std::uint64_t keys_compared_ = 0;  // the digest of the members at that time
     Instant look_at_disks_;            // kNever while a thread does
     std::vector<MemberFinding> on_disks_;

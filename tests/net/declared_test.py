@@ -199,6 +199,17 @@ def test_leaving_for_good_ends_the_declaration(town):
         machine.expect(0, lambda status: status["members"] == 2 and not status["services"])
 
 
+def test_declarations_that_cannot_be_saved_are_a_fault(town):
+    ash, birch = town.machines("ash", "birch")
+    obstacle = birch.folder / "data/declarations"
+    obstacle.mkdir()
+    ash.declare("db")
+    ash.expect(1, blames("birch", next=f"on birch: df {birch.folder}/data"))
+    obstacle.rmdir()
+    ash.expect(0)
+    assert '"db"' in obstacle.read_text()
+
+
 def test_the_store_has_no_spare_and_then_no_quorum(town):
     """Other programs stand for etcd. Only their end matters."""
     ash, birch, cedar = machines = town.machines("ash", "birch", "cedar")
