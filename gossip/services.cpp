@@ -102,18 +102,19 @@ void Services::renumber() {
     numbered_from_ = first;
     ServiceList list = *core_.table.services(core_.self);
     list.begin_run(first);
+    core_.table.set_services(core_.self, std::move(list));
+    tell_all();
+}
+
+// With new numbers: members that have the list from a welcome would not pass on the old ones.
+void Services::tell_all() {
+    ServiceList list = *core_.table.services(core_.self);
     for (NumberedInstance& again : std::vector<NumberedInstance>(list.entries())) {
         again.number = list.version() + 1;
         list.apply(again);
         tell(core_.self, again);
     }
     core_.table.set_services(core_.self, std::move(list));
-}
-
-void Services::tell_all() {
-    for (const NumberedInstance& entry : core_.table.services(core_.self)->entries()) {
-        tell(core_.self, entry);
-    }
 }
 
 void Services::remove(std::string_view service, std::uint32_t number) {
