@@ -67,6 +67,7 @@ std::string places_text(const Document& service) {
     add(texts_of(array_at(service, "starts")), " (starting)");
     add(texts_of(array_at(service, "drains")), " (draining)");
     add(unhealthy, " (unhealthy)");
+    add(texts_of(array_at(service, "unreachable")), " (unreachable)");
     const std::vector<std::string> waits = texts_of(array_at(service, "waits"));
     return text.empty() ? at(service, "switched_off") == true ? "switched off" : "nobody"
            : !is_served || waits.empty() ? text

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <limits>
 #include <map>
+#include <optional>
 #include <system_error>
 #include <utility>
 
@@ -33,6 +35,23 @@ StatusTags without_counts(StatusTags facts) {
         failure.last_at.clear();
     }
     return facts;
+}
+
+// The later end of this member's own maintenance and of its cordon. 0: there is no end.
+std::uint32_t end_of_maintenance(const AgentCore& core) {
+    const std::optional<Maintenance>& own = core.saved.overrides.maintenance;
+    if (own && own->ends == 0) {
+        return 0;
+    }
+    std::int64_t ends = own ? own->ends : 0;
+    for (const KnownOrder& known : core.saved.orders) {
+        const Order& order = known.order;
+        if (order.member == core.config.name && order.service.empty() && !order.is_over) {
+            ends = std::max<std::int64_t>(ends, order.ends);
+        }
+    }
+    return static_cast<std::uint32_t>(
+        std::clamp<std::int64_t>(ends, 0, std::numeric_limits<std::uint32_t>::max()));
 }
 
 // Waits for the disks. `unread_folder` is that of the service files, if it was missing at the
@@ -84,6 +103,7 @@ LocalFacts StatusAnnouncer::local_facts() const {
     local.programs = told_;
     local.supervised = parts_.requests.supervised();
     local.is_in_maintenance = core_.saved.overrides.maintenance || core_.is_ordered_out;
+    local.maintenance_ends = end_of_maintenance(core_);
     std::vector<MemberFinding>& findings = local.findings;
     findings = on_disks_;
     if (core_.now < core_.keyless_until) {

@@ -199,6 +199,20 @@ def test_leaving_for_good_ends_the_declaration(town):
         machine.expect(0, lambda status: status["members"] == 2 and not status["services"])
 
 
+def test_a_member_may_be_absent_until_its_maintenance_expires(town):
+    ash, birch, cedar, elm = machines = town.machines("ash", "birch", "cedar", "elm")
+    for machine in machines:
+        machine.declare("web")
+    ash.expect(0, runs("web", "ash", "birch", "cedar", "elm"))
+    assert elm.ctl("maintenance", "on").returncode == 0
+    assert birch.ctl("maintenance", "on", "--for", "20s").returncode == 0
+    assert ash.ctl("maintenance", "on", "--member", "cedar", "--for", "20s", "--force").returncode == 0
+    until(lambda: (ash.folder / "data/declarations").read_text().count('"maintenance":true') == 3, ash.status)
+    for machine in (birch, cedar, elm):
+        machine.stop()
+    ash.expect(1, lambda status: [fault["members"] for fault in status["faults"]] == [["birch"], ["cedar"]])
+
+
 def test_declarations_that_cannot_be_saved_are_a_fault(town):
     ash, birch = town.machines("ash", "birch")
     obstacle = birch.folder / "data/declarations"

@@ -482,6 +482,12 @@ TEST_F(StatusTest, ADeclaredServiceMayBeInTransitionForABoundedTime) {
     EXPECT_EQ(code(), 1);
     declare("oak", {2, {"api"}, {}, "", true});
     EXPECT_EQ(faults(), "All is well: 5 members, 4 services. In maintenance: oak (absent).\n");
+
+    const auto second = static_cast<std::uint32_t>(now.wall.nanoseconds / 1'000'000'000);
+    declare("oak", {3, {"api"}, {}, "", true, second + 1});
+    EXPECT_EQ(code(), 0);
+    declare("oak", {4, {"api"}, {}, "", true, second});
+    EXPECT_EQ(code(), 1) << "its maintenance has expired";
 }
 
 TEST_F(StatusTest, AMissingInstanceIsReportedOnce) {
@@ -512,6 +518,7 @@ TEST_F(StatusTest, AnUnreachableHolderThatRenewsItsLeaseIsNoOutage) {
     report("cedar", {{finding::kHolder, "db", "birch"}});
     EXPECT_EQ(code(), 1);
     EXPECT_EQ(status()["title"], "db is unreachable on birch, which still holds its lease.");
+    EXPECT_EQ(line("db"), "db    birch (unreachable)");
 }
 
 TEST_F(StatusTest, TwoHealthyInstancesOfThreeAreNotUnhealthy) {

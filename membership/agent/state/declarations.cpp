@@ -8,6 +8,7 @@
 #include "gossip/wire/messages.hpp"
 #include "gossip/wire/msgpack.hpp"
 #include "membership/local_protocol.hpp"
+#include "membership/member/services/service_request.hpp"
 
 namespace memberd {
 namespace {
@@ -44,6 +45,9 @@ Document to_document(const Declaration& declaration) {
     if (declaration.is_in_maintenance) {
         document["maintenance"] = true;
     }
+    if (declaration.maintenance_ends != 0) {
+        document["maintenance_ends"] = declaration.maintenance_ends;
+    }
     return document;
 }
 
@@ -53,9 +57,11 @@ Declaration declaration_in(const Document& document) {
     return {version != nullptr && version->is_number_unsigned()
                 ? std::min(version->get<std::uint64_t>(), kDeclarationVersionMax)
                 : 0,
-            declared_names(document, "services"), declared_names(document, "failover"),
+            declared_names(document, "services"),
+            declared_names(document, "failover"),
             wire::plain_text(text_at(document, "store"), kNameBytesMax),
-            maintenance != nullptr && *maintenance == true};
+            maintenance != nullptr && *maintenance == true,
+            number_in(document, "maintenance_ends")};
 }
 
 Document to_document(const MemberFinding& finding) {

@@ -14,6 +14,7 @@
 
 #include "membership/document.hpp"
 #include "membership/member/core/overrides.hpp"
+#include "membership/os/os_clock.hpp"
 
 namespace memberd {
 
@@ -33,11 +34,18 @@ struct Declaration {
     std::vector<std::string> failover = {};  // the same for files with `active`
     std::string store = {};                  // the id of the lease store that has a place here
     bool is_in_maintenance = false;          // so the member may be absent
+    std::uint32_t maintenance_ends = 0;      // Unix time in seconds; 0: when the operator ends it
 
     bool operator==(const Declaration&) const = default;
 
     [[nodiscard]] bool is_empty() const {
         return services.empty() && failover.empty() && store.empty();
+    }
+
+    // An absent member can't announce that its maintenance has expired.
+    [[nodiscard]] bool may_be_absent(WallTime now) const {
+        return is_in_maintenance &&
+               (maintenance_ends == 0 || now.nanoseconds / 1'000'000'000 < maintenance_ends);
     }
 };
 

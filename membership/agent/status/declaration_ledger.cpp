@@ -51,6 +51,7 @@ void DeclarationLedger::declare(Declaration own, WallTime now, bool is_new_run) 
         return;
     }
     own.is_in_maintenance = own.is_in_maintenance && !own.is_empty();
+    own.maintenance_ends = own.is_in_maintenance ? own.maintenance_ends : 0;
     own.version = before == nullptr ? 0 : before->version;
     // A new run needs a new version too: it must win against a `forget` of the run before.
     if (before == nullptr || own != *before || is_new_run) {

@@ -89,7 +89,7 @@ void find_absent_members(const StatusSources& sources, std::vector<Fault>& fault
     std::vector<std::string> names;
     for (const auto& [name, declaration] : *sources.expectations().declared) {
         const auto member = sources.members.find(name);
-        if (declaration.is_empty() || declaration.is_in_maintenance ||
+        if (declaration.is_empty() || declaration.may_be_absent(sources.now.wall) ||
             (member != sources.members.end() && member->second.state != MemberState::Left)) {
             continue;
         }

@@ -90,6 +90,7 @@ void StatusKeeper::declare(const LocalFacts& facts,
                       : before != nullptr ? *before
                                           : Declaration();
     own.is_in_maintenance = facts.is_in_maintenance;
+    own.maintenance_ends = facts.maintenance_ends;
     std::size_t room = kDeclaredBytesMax;
     const bool has_all_failover = keep_what_fits(own.failover, room);
     if (!keep_what_fits(own.services, room) || !has_all_failover) {

@@ -228,7 +228,7 @@ std::vector<std::string> notes_of(const StatusSources& sources, const ServiceSta
     }
     for (const auto& [name, declaration] : *sources.expectations().declared) {
         const auto member = sources.members.find(name);
-        if (declaration.is_in_maintenance &&
+        if (declaration.may_be_absent(sources.now.wall) &&
             (member == sources.members.end() || member->second.state == MemberState::Left)) {
             resting.push_back(name + " (absent)");
         }
@@ -296,6 +296,7 @@ Document to_document(const std::string& service, const ServiceStatus& service_st
                     {"starts", service_status.starts},
                     {"unhealthy", unhealthy},
                     {"partly_unhealthy", std::move(partly)},
+                    {"unreachable", service_status.unreachable_holders},
                     {"declared", service_status.declared},
                     {"switched_off", service_status.is_switched_off}};
 }

@@ -34,6 +34,7 @@ struct LocalFacts {
     // just seen renew the lease, or an empty text.
     std::map<std::string, std::string> supervised = {};
     std::vector<MemberFinding> findings = {};
+    std::uint32_t maintenance_ends = 0;  // as in Declaration
 };
 
 class StatusKeeper {
