@@ -17,7 +17,7 @@ using namespace std::chrono_literals;
 // After its end. Until then, the machine that has used it may ask again, and others hear why it
 // doesn't work any more.
 constexpr Duration kRememberedFor = 1h;
-constexpr std::size_t kNameBytesMax = 64;
+constexpr std::size_t kGuestNameBytesMax = 64;
 
 std::string time_text(const WallTime& time) {
     return rfc3339(time).substr(0, 16).replace(10, 1, " ") + " UTC";
@@ -26,7 +26,7 @@ std::string time_text(const WallTime& time) {
 // A guest may call itself whatever it likes, and all members read that.
 std::string harmless(std::string name) {
     std::erase_if(name, [](unsigned char c) { return std::isgraph(c) == 0; });
-    name.resize(std::min(name.size(), kNameBytesMax));
+    name.resize(std::min(name.size(), kGuestNameBytesMax));
     return name.empty() ? "a machine" : name;
 }
 
