@@ -190,9 +190,15 @@ bool Standbys::may_take(const Entries& entries, const std::string& lease) const 
     if (rules_.takeover == Takeover::Fit) {
         return false;
     }
-    const auto set = in_sync_set(entries, lease);
+    // All leases of a service are alike, and no standby can join the set of one that is vacant.
+    const auto names_member = [&](const auto& entry) {
+        const auto set =
+            is_lease_key(entry.first) ? in_sync_set(entries, entry.first) : std::nullopt;
+        return set && set->members.contains(member_);
+    };
     return parse_record(value_in(entries, lease)).member == member_ ||
-           (set ? set->members.contains(member_) : !has_fallen_behind_);
+           std::any_of(entries.begin(), entries.end(), names_member) ||
+           (!in_sync_set(entries, lease) && !has_fallen_behind_);
 }
 
 // Beside a sick holder, a check such as "the replication link is up" says nothing about a standby.

@@ -120,6 +120,27 @@ TEST(Standbys, OneThatWasOffWhileTheHolderServedLeadsOnlyIfItIsStateless) {
     }
 }
 
+TEST(Standbys, AFitStandbyOfOneHolderTakesTheVacantLeaseOfAnother) {
+    SupervisorOptions two = replica_options();
+    two.lease.count = 2;
+    Town town;
+    town.count = 2;
+    const FakeMachine& ash = town.add("ash", two);
+    FakeMachine& elm = town.add("elm", two);
+    town.pass(seconds(12));
+    ASSERT_TRUE(ash.serves() && elm.serves());
+
+    elm.power_off();
+    FakeMachine& oak = town.add("oak", two);
+    oak.unfit = "its link is down";
+    town.pass(seconds(20));
+    EXPECT_FALSE(oak.serves());
+
+    oak.unfit = "";
+    town.pass(seconds(5));
+    EXPECT_TRUE(oak.serves());
+}
+
 TEST(Standbys, AnOutageOfTheStoreDropsNone) {
     ReplicaPair pair;
     pair.ash.is_cut_off = pair.elm.is_cut_off = true;
