@@ -52,6 +52,7 @@ using failover::WatchdogReport;
 
 constexpr Duration kAskAgentEvery = std::chrono::seconds(1);
 constexpr std::chrono::seconds kDemotionLimit{30};
+constexpr Duration kLastLookAtUnits = std::chrono::seconds(1);
 // Longer than an election of the lease store's leader, with the retries that follow it.
 constexpr Duration kElectionTakes = std::chrono::seconds(15);
 
@@ -376,6 +377,16 @@ std::optional<RunOutcome> keep_out(LegacyLock& older,
     return outcome == LegacyLock::Outcome::Done ? RunOutcome{std::nullopt, kExitDone} : ended;
 }
 
+// `systemctl start` of a hot unit starts no new supervisor while the old one still runs on_standby.
+bool is_started_again(const services::FailoverPolicy& turns) {
+    if (!turns.is_hot || turns.units.empty()) {
+        return false;
+    }
+    const units::UnitState unit_state = units::look_at(turns.units, kLastLookAtUnits);
+    const std::vector<const units::Unit*> all = unit_state.all_own();
+    return std::any_of(all.begin(), all.end(), [](const auto* unit) { return !unit->has_ended(); });
+}
+
 // Runs the command while it is this machine's turn.
 RunOutcome run_exclusively(Session& session,
                            Host& host,
@@ -408,6 +419,10 @@ RunOutcome run_exclusively(Session& session,
     if (options.once && outcome.status) {
         host.presence().note_job_end(options.lease_name, *outcome.status == 0, *options.once);
         host.leave();
+    }
+    if (outcome.status == 0 && is_started_again(options.turns)) {
+        say("its unit was started again during the stop, so both restart");
+        return {std::nullopt, kExitOwnFailure};  // systemd restarts memberd-unit@ after a failure.
     }
     return outcome;
 }

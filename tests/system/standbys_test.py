@@ -28,6 +28,7 @@ def checked(name, standby_file):
 SETTINGS = {
     "unfit": checked("unfit", "unfit.lags"), "linked": checked("linked", "linked.lags"), "shared": checked("shared", "shared.sick"),
     "hooked": hot("hooked"), "stale": hot("stale"), "stateless": hot("stateless", "stateless = true"), "hotoff": hot("hotoff"), "coldoff": "",
+    "bounced": 'standby = "hot"\non_active = "true"\non_standby = "touch /srv/demoting; until test -e /srv/demoted; do sleep 0.2; done"\n',
 }
 GATE = (f'service = "gate"\nactive = 1\nvip = ["{ADDRESSES[0]}@host0", "{ADDRESSES[1]}@outer"]\ncheck = {CHECK.format("gate.sick")}\n'
         'failover_after = "2s"\n')
@@ -108,6 +109,7 @@ class Standbys(UnitPair):
         self.expect("hooked", "elm is promoted", lambda: self.is_on(self.elm, "hooked"))
         self.assertFalse(self.is_on(self.ash, "hooked"))
 
+        self.expect("hooked", "ash withdraws", lambda: self.show(self.ash, "memberd-unit@hooked", "ActiveState") == "inactive")
         self.ash.must("systemctl", "start", "hooked")
         self.expect("hooked", "ash is fit again", lambda: "ash" in self.status("hooked")[0]["waits"])
         self.elm.must("systemctl", "kill", "--signal=KILL", "memberd-unit@hooked")
@@ -152,6 +154,14 @@ class Standbys(UnitPair):
             (machine.root / "etc/memberd/services/gate.toml").unlink()
             machine.must("systemctl", "reload", "memberd")
         self.expect("gate", "it ends with its file", lambda: ADDRESSES[0] not in self.elm.must("ip", "address"))
+
+    def test_h_a_start_while_on_standby_runs_makes_it_a_standby_again(self):
+        self.ash.must("systemctl", "stop", "bounced")
+        self.expect("bounced", "on_standby runs", (self.ash.root / "srv/demoting").exists)
+        self.ash.must("systemctl", "start", "bounced")
+        (self.ash.root / "srv/demoted").touch()
+        self.expect_on(self.elm, "bounced")
+        self.expect_standby(self.ash, "bounced")
 
     def test_x1_two_files_for_one_unit_disturb_nothing(self):
         rival = self.ash.root / "etc/memberd/services/a.toml"
