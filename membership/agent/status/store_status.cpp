@@ -79,6 +79,11 @@ StoreStatus store_status(const Members& members,
         }
     }
     for (const auto& [name, member] : members) {
+        const auto declaration = declared.find(name);
+        if (!member.is_on_ring() && declaration != declared.end() &&
+            declaration->second.store.empty()) {
+            continue;  // It has left for good, or was forgotten: its last instance isn't missed.
+        }
         const auto offered = lost.find(name);
         const bool is_lost = !member.is_on_ring() && offered != lost.end();
         for (const ServiceInstance& instance : is_lost ? offered->second : member.services) {
