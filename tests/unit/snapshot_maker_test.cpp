@@ -61,7 +61,8 @@ class SnapshotMakerTest : public ::testing::Test {
 
     Machine machine;
     tests::CoreRig rig{{}, config_with({std::nullopt, {"ash.example", 80}})};
-    SnapshotMaker maker{rig.core, std::make_unique<FakeServers>(machine), nullptr};
+    StatusKeeper status{rig.core.config.name, "default", rig.core.now};
+    SnapshotMaker maker{rig.core, status, std::make_unique<FakeServers>(machine), nullptr};
 };
 
 TEST_F(SnapshotMakerTest, SaysWhatIsMissingUntilItWorks) {
