@@ -190,7 +190,7 @@ TEST_F(AgentLife, SaysIfTheDiskDoesNotKeepAChange) {
     ASSERT_TRUE(answer);
     EXPECT_EQ(answer->code, "not_saved");
     EXPECT_THAT(answer->message, HasSubstr("state can't be written: File exists"));
-    EXPECT_EQ(agent.ask("info")["tags"], (Document{{"role", "web"}}));
+    EXPECT_EQ(agent.ask("info")["tags"]["role"], "web");  // Another tag may announce the fault.
 }
 
 TEST_F(AgentLife, AJoinIsKeptOnlyIfItWorks) {

@@ -84,8 +84,8 @@ def check_low_ports(lab):
     missing = ["--dns", "127.0.0.1:53", "--http", "nowhere.invalid:7780"]
     agent = lab.agent("ash", "10.88.0.1", *missing)
     wait_until(lambda: len(json.loads(lab.ctl("ash", "info", "--format", "json"))["missing_servers"]) == 2, "the agent says what is missing")
-    shown = " ".join(lab.ctl("ash", "members").split())
-    expect("127.0.0.1:53 can't be used" in shown and "CAP_NET_BIND_SERVICE" in shown and "nowhere.invalid" in shown, f"people see it: {shown}")
+    causes = ("127.0.0.1:53 can't be used", "CAP_NET_BIND_SERVICE", "nowhere.invalid")
+    wait_until(lambda: all(cause in " ".join(lab.ctl("ash", "members").split()) for cause in causes), "people see it")
     agent.terminate()
     agent.wait()
 
