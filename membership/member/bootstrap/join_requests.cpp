@@ -94,6 +94,10 @@ void Bootstrap::serve_join_forget(const Requester& requester, const local::Reque
 // A join has ended when one of its addresses belongs to a live member, when all have refused, or
 // when the time is up.
 void Bootstrap::advance() {
+    // A seed refuses an address that it can't connect to. The machine may have a better one by now.
+    if (!reasons_.empty() && waits_for_seed()) {
+        address_.prepare_for(seeds_.addresses());
+    }
     const auto has_ended = [this](Join& join, bool is_late) {
         const std::vector<Endpoint> addresses = join.attempt.addresses(seeds_);
         join.has_worked = std::any_of(addresses.begin(), addresses.end(),
