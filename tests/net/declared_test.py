@@ -30,7 +30,7 @@ MEMBERD, MEMBERCTL, README_EXAMPLE = sys.argv[1:4]
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
 WITH_PARENT = ["setpriv", "--pdeathsig", "KILL"]
 PATIENCE_S = 90
-PORTS = free_ports(60)
+PORTS = free_ports(100)  # two for each machine of each test
 
 
 def until(is_true, explain):
