@@ -315,7 +315,7 @@ TEST_F(Flood, WhoIsDeadAndPingsIsAlwaysToldAndWhoAnswersByAFewAlone) {
 
 TEST_F(Flood, WhereFewLiveAllTellTheDeadThatAnswer) {
     hear_of_deaths(10, 45);
-    rig.run_for(1s);
+    rig.run_for(2s);  // A member whose ack was under way is told at once, and not again so soon.
     ASSERT_LE(rig.engine.status(rig.now).alive, 16U);
     rig.forget_past();
     for (int i = 10; i < 55; ++i) {
