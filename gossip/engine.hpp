@@ -53,7 +53,7 @@ struct EngineStatus {
     Duration held_for{};               // we were declared dead, and wait this long before we return
     bool is_alone = false;             // nobody answers us, so we show all others as dead
     bool is_kept_out = false;          // others hold us dead, and we don't return at once
-    bool joined = false;               // a seed has welcomed us, or somebody has joined us
+    bool joined = false;               // a seed has welcomed us, or a member has joined us
     bool is_poorly_reached = false;    // most members can't connect to us; see inbound_check.hpp
     bool waits_to_be_reached = false;  // we were removed, and stay out until a request arrives
 };

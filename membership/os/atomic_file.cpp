@@ -24,7 +24,7 @@ const FileCalls& system_file_calls() {
 FileDraft::FileDraft(std::string path, mode_t mode, const FileCalls& calls)
     : FileDraft(std::move(path), "", mode, calls) {}
 
-// In /tmp, somebody else may have put a link there. So the draft is always a new file.
+// In /tmp, another user may have put a link there. So the draft is always a new file.
 FileDraft::FileDraft(std::string path,
                      const std::string& writer,
                      mode_t mode,
