@@ -95,7 +95,7 @@ void Agent::run_once(Instant planned) {
     keys_.log_refusals();
     member_.advance();
     requests_.advance();
-    announcer_.follow_files();
+    announcer_.advance();
     if (core_.now >= next_tick_) {
         tick();
     }

@@ -134,6 +134,7 @@ LocalFacts StatusAnnouncer::local_facts() const {
 
 void StatusAnnouncer::tick() {
     files_told_ = parts_.services.declared();
+    error_told_ = parts_.saving.error();
     StatusTags now = facts();
     const bool is_count = without_counts(now) == without_counts(told_);
     if (now != told_ && (!is_count || core_.now >= count_at_)) {

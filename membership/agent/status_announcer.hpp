@@ -45,9 +45,9 @@ class StatusAnnouncer {
     void tick();
 
     // Call this in each turn. A member that stops right after a reload must have announced its
-    // files.
-    void follow_files() {
-        if (parts_.services.declared() != files_told_) {
+    // files, and the status must show a failed save as soon as a command has reported it.
+    void advance() {
+        if (parts_.services.declared() != files_told_ || parts_.saving.error() != error_told_) {
             tick();
         }
     }
@@ -67,6 +67,7 @@ class StatusAnnouncer {
     const Parts parts_;
     std::shared_ptr<Inbox> inbox_;          // shared with the thread that looks at the disks
     const Document* files_told_ = nullptr;  // only compared
+    std::string error_told_;                // of the state file
     StatusTags told_;
     Instant count_at_;  // when the others may hear that something has failed once more
     std::string config_problem_;
