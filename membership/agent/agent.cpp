@@ -116,6 +116,7 @@ void Agent::recover_from_pause(Duration gap) {
     watch_.note_pause();
     core_.log->warn("this agent did not run for {:.1f} s: suspended, or short of CPU time",
                     seconds(gap));
+    keys_.observe_members();  // The member list is about to drop those that left before the pause.
     PauseBacklog kept(*machine_.transport);
     machine_.transport->forget_all();
     core_.engine.resumed(core_.now, gap, core_.out);

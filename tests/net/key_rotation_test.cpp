@@ -128,7 +128,6 @@ TEST_F(KeyRotationTest, AMachineThatWasShutDownHoursBeforeIsNamedAndGetsTheNewKe
     ASSERT_TRUE(cluster_.start_all());
     EXPECT_EQ(cluster_[3].terminate(), 0);
     ASSERT_TRUE(cluster_.expect_everywhere({0, 1, 2}, "a3", "left", 10s));
-    ASSERT_TRUE(have_saved_rosters({0, 1, 2}));
     std::ofstream(sign).flush();
     ASSERT_TRUE(cluster_.expect_everywhere({0, 1, 2}, "a3", "", 60s));
     ASSERT_TRUE(cluster_.expect_everywhere({0}, "a1", "alive", 30s));

@@ -243,6 +243,10 @@ void JoinedSource::pass(Duration timeout) {
     const Moment now = os_moment();
     running.transport->advance(now.at);
     if (now.at - running.due > notable_pause(member.core.timing)) {
+        if (running.keys) {
+            // The member list is about to drop those that left before the pause.
+            running.keys->observe_members();
+        }
         member.recover_from_pause(now, now.at - running.due,
                                   [&running] { running.transport->forget_all(); });
     }
