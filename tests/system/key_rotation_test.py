@@ -88,6 +88,7 @@ def main():
         until(30, "three have another key", lambda: len({keys_of(each)[0] for each in (ash, birch, cedar)} - {second}) == 1)
         until(30, "the old one is dropped", lambda: all(len(keys_of(each)[1]) == 1 for each in (ash, birch, cedar)))
         until(60, "dogwood is out", lambda: sees(ash, "ash", "birch", "cedar"))
+        until(60, "dogwood has noticed that", lambda: sees(dogwood, "dogwood"))
 
         # It was ours after all. An invitation replaces its keys.
         print(dogwood.must("sh", "-c", ash.must("memberctl", "invite").strip()))
