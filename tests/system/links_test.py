@@ -139,12 +139,16 @@ def few_reach_a_member(lab):
     """The first of twelve members is cut off from seven. It observes only some of them, and only some of them observe it."""
     first, near, far = lab.names[0], lab.names[:5], lab.names[5:]
     expect(all(first in lab.owners(name) for name in lab.names), "it owns keys at first")
+    for name in (first, far[0]):
+        lab.clusters[name].serve("pair", 8001)
     lab.cut(first, far)
     wait_until(lambda: lab.picked(first) == set(near), "its programs avoid all seven, though they are more than half")
     wait_until(lambda: all(first not in lab.picked(name) for name in far), "programs on all seven avoid it")
     wait_until(lambda: lab.clusters[first].problem.kind == "unreached", "its programs are told", 60)
     wait_until(lambda: all(first not in lab.owners(name) for name in lab.names), "it gives up its keys", 60)
     expect(set(lab.owners(far[0])) == set(lab.names[1:]), "all others keep theirs")
+    pair = lab.clusters[near[1]].service("pair")
+    expect({pair.owner(key).member for key in KEYS} == {first, far[0]}, "half of a service's instances never give up their keys")
     expect(first in lab.picked(near[1]), "it still gets requests from those that reach it")
 
 

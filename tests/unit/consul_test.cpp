@@ -55,6 +55,15 @@ TEST(ConsulDocuments, OnlyReadyInstancesPass) {
     EXPECT_EQ(checks_in_state(snapshot, prod(), {"any"}).size(), 7U);
 }
 
+TEST(ConsulDocuments, OnlyAQueryForPassingInstancesMarksTheServiceAsUsed) {
+    const Snapshot snapshot = snapshot_of({sample_member("a", {sample_instance(1)})});
+
+    EXPECT_EQ(service_health(snapshot, prod(), {"web", {}, false, ""}).size(), 1U);
+    EXPECT_TRUE(snapshot.service_uses->take().empty());
+    EXPECT_EQ(service_health(snapshot, prod(), {"WEB", {}, true, ""}).size(), 1U);
+    EXPECT_EQ(snapshot.service_uses->take(), ServiceUses::Names{"web"});
+}
+
 TEST(ConsulDocuments, MaintenanceIsACheckOfItsOwn) {
     ServiceInstance instance = sample_instance(1, Draining);
     instance.reason = "deploy";

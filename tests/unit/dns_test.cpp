@@ -119,6 +119,19 @@ TEST(Dns, NearNamesHaveOnlyInstancesOfTheOwnZone) {
     EXPECT_TRUE(contains(near("web.near.prod", dns_type::kA).bytes, {0, 4, 192, 0, 2, 2}));
 }
 
+TEST(Dns, AQueryMarksItsServiceAsUsed) {
+    MemberInfo ash = member_at("ash", "192.0.2.1:7747");
+    serve(ash, "web", 80);
+    serve(ash, "db", 5432);
+    ServiceUses uses;
+    const DnsZone zone("prod", View(1, 7, "", Members{{"ash", ash}}), &uses);
+
+    ask(zone, query_for("WEB.service.prod", dns_type::kA));
+    ask(zone, query_for("unknown.service.prod", dns_type::kA));
+
+    EXPECT_EQ(uses.take(), ServiceUses::Names{"web"});
+}
+
 TEST(Dns, GivesTheAddressesOfReadyInstancesOnly) {
     MemberInfo ash = member_at("ash", "192.0.2.1:7747");
     MemberInfo birch = member_at("birch", "192.0.2.2:7747");

@@ -78,6 +78,14 @@ TEST(EventStream, TellsWhereAServiceIsReady) {
     EXPECT_THAT(show({}), HasSubstr(R"("ready":[]})"));
 }
 
+TEST(EventStream, AClientOfAServiceMarksItAsUsed) {
+    const Snapshot snapshot = snapshot_after(7, 5);
+
+    static_cast<void>(EventStream().ready("web", snapshot));
+
+    EXPECT_EQ(snapshot.service_uses->take(), ServiceUses::Names{"web"});
+}
+
 TEST(EventStream, ANameCanNotPassForAnAddress) {
     Snapshot snapshot;
     snapshot.view = std::make_shared<const View>(sample_view({}));
