@@ -232,7 +232,7 @@ FAILOVER = (
            ("membership/lease/lease_candidate.cpp",
             "return options_.fences && value.member != options_.member ? silent : kNever;",
             "return silent;")),
-    mutant("stuck-is-said-late", "others know of a dead disk before somebody loses patience and kills memberctl",
+    mutant("stuck-is-said-late", "candidates know of a dead disk before an operator or systemd kills the supervisor",
            ("cli/failover/supervisor/supervisor_stopping.cpp",
             "if (part_ == Part::Stopping && disk_waits_", "if (part_ == Part::Claiming && disk_waits_")),
     mutant("stuck-is-freed-early", "a later run frees the lease only when the processes have ended",

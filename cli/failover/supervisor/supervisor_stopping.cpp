@@ -103,8 +103,8 @@ void Supervisor::force(Instant now) {
 // Nobody else may run the command as long as one of these may still write.
 void Supervisor::hear_of_survivors(Instant now, const Survivors& left) {
     if (part_ == Part::Stopping && disk_waits_.are_endless(now, left.waits)) {
-        // It can't end in peace. Whoever loses patience kills this process too, and then nobody
-        // could tell the others that something is left.
+        // The command can't end in order. An operator or systemd may kill this supervisor soon,
+        // so it must record the surviving processes now, while it still can.
         say("the command waits for a dead disk, so everything is killed");
         kill(now, "it waits for a dead disk");
     }
