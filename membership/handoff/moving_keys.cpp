@@ -55,7 +55,8 @@ void MovingKeys::on_ring_changed(const RingEpoch& before,
         const ReplicaSet new_set = after.replicas(last);
         MovingRange range =
             known != nullptr ? *known : MovingRange{{}, false, includes_self(old_set)};
-        const bool must_evict = range.has || range.is_outgoing || range.must_refetch;
+        // Keys that never arrived need it too: a `take` that failed may have stored some of them.
+        const bool must_evict = known != nullptr || range.has;
         range.first = first;
         range.last = last;
         range.is_outgoing = !includes_self(new_set);

@@ -47,7 +47,7 @@ void Handoff::renew_limit(Time now, const AgentLink& link) {
 }
 
 // The callback's keys may move on before it returns, so its result won't count. It may still change
-// the program's memory: each of its keys needs `take` if it stays, and `forget` if it leaves.
+// the program's memory: each of its keys that stays needs `take`.
 void Handoff::abandon_work() {
     stuck_ = Stuck::Fetchable;
     for (const std::size_t i : work_ranges_) {

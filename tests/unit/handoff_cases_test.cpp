@@ -267,6 +267,27 @@ TEST_F(HandoffCases, WhatAStuckFetchHasStoredIsEvictedAfterItReturns) {
     }
 }
 
+TEST_F(HandoffCases, WhatAFailedFetchHasStoredIsEvictedIfTheKeysMoveOn) {
+    for (const char machine : {'a', 'b', 'c'}) {
+        add(machine, {.has_take = true});
+    }
+    run("abc");
+    remove('c');
+    run("b");
+    const Keys stored = advance('a').value().keys;  // This callback fails.
+
+    add('c', {.has_take = true});
+    ASSERT_FALSE(advance('a'));
+    run("bc");
+    const std::vector<Work> works = run("a");
+
+    ASSERT_EQ(works.size(), 1U);
+    EXPECT_EQ(works[0].kind, Work::Kind::Forget);
+    for (int i = 0; i < 100; ++i) {
+        EXPECT_EQ(works[0].keys.contains(std::to_string(i)), stored.contains(std::to_string(i)));
+    }
+}
+
 TEST_F(HandoffCases, TheOnlyInstanceFlushesWhenItsAgentDiesButOnlyWithinItsLimit) {
     add('a');
     run("a");

@@ -127,7 +127,8 @@ class MovingKeys:
         for last in sorted(bounds - {-1}):
             known, old_set, new_set = self.find(last), before.replicas(last), after.replicas(last)
             one = dataclasses.replace(known, first=first, last=last) if known else MovingRange(first, last, has=(name, session) in old_set)
-            must_evict, one.is_outgoing = one.has or one.is_outgoing or one.must_refetch, (name, session) not in new_set
+            # Keys that never arrived need it too: a take() that failed may have stored some of them.
+            must_evict, one.is_outgoing = known is not None or one.has, (name, session) not in new_set
             if must_evict if one.is_outgoing else known or new_set != old_set:
                 ranges.append(one)
             first = last + 1
