@@ -25,14 +25,16 @@ namespace {
 constexpr std::string_view kUsage =
     "handoff_model [--quick]    check the invariants; the exit code is 1 if one fails\n"
     "handoff_model --traces     print calls and their results, for the replay in Python\n"
-    "handoff_model PROGRAM RUNNING EVENTS [ordered | delayed] [odd] [unreduced]\n"
+    "handoff_model PROGRAM RUNNING EVENTS [ordered | delayed] [coarse] [odd] [unreduced]\n"
     "              [sample | mixed | released]\n"
     "  PROGRAM   write-behind, write-through, transfer, replicas or replicas-give\n"
     "  RUNNING   how many instances run at first: 1 to 3\n"
     "  EVENTS    how many, or which: 'kill-agent(a)' 'stop(b)' 'start(b)'. The others are crash,\n"
-    "            stall, freeze, hang-callback, stop-agent, isolate and slow-request\n"
+    "            stall, freeze, hang-callback, stop-agent, isolate and slow-request.\n"
+    "            Both, as in 3 'crash(a)': so many events, of which these are the first\n"
     "  ordered   the processes take their steps in one fixed order, not in all\n"
     "  delayed   a process may see the news of one peer before that of the other\n"
+    "  coarse    events and repairs come only while all processes wait\n"
     "  odd       the instance on c has other `copies` and another `limit`\n"
     "  unreduced tell states apart that have the same future\n"
     "  sample    5000 random schedules\n"
@@ -307,6 +309,17 @@ bool has_word(const Words& words, const char* word) {
     return std::count(words.begin(), words.end(), word) != 0;
 }
 
+Words all_events() {
+    Words events;
+    for (Action event{Act::Start}; event.is_event();
+         event.act = static_cast<Act>(static_cast<int>(event.act) + 1)) {
+        for (event.machine = 0; event.machine < kMachines; ++event.machine) {
+            events.push_back(event.text());
+        }
+    }
+    return events;
+}
+
 std::optional<Setup> setup_of(const Words& words) {
     const auto is_digit = [](const std::string& word, char most) {
         return word.size() == 1 && word[0] >= '1' && word[0] <= most;
@@ -320,21 +333,16 @@ std::optional<Setup> setup_of(const Words& words) {
                 .delays_each_report = has_word(words, "delayed"),
                 .has_odd_one = has_word(words, "odd"),
                 .is_ordered = has_word(words, "ordered"),
+                .is_coarse = has_word(words, "coarse"),
                 .is_reduced = !has_word(words, "unreduced")};
-    Words events;
-    for (Action event{Act::Start}; event.is_event();
-         event.act = static_cast<Act>(static_cast<int>(event.act) + 1)) {
-        for (event.machine = 0; event.machine < kMachines; ++event.machine) {
-            events.push_back(event.text());
-        }
-    }
+    const Words events = all_events();
     const bool has_count = is_digit(words[2], '9');
     for (std::size_t i = has_count ? 3 : 2; i < words.size(); ++i) {
-        if (!has_count && has_word(events, words[i].c_str())) {
+        if (has_word(events, words[i].c_str())) {
             setup.script.push_back(words[i]);
-        } else if (!has_word(
-                       {"ordered", "delayed", "odd", "sample", "mixed", "released", "unreduced"},
-                       words[i].c_str())) {
+        } else if (!has_word({"ordered", "delayed", "coarse", "odd", "sample", "mixed", "released",
+                              "unreduced"},
+                             words[i].c_str())) {
             return std::nullopt;
         }
     }
@@ -387,6 +395,12 @@ Words full_searches() {
                     {"write-behind 3 2 ordered", "transfer 3 2 ordered", "replicas 3 2 ordered",
                      "write-behind 1 3 ordered", "replicas 2 start(c) crash(a) start(a) delayed",
                      "write-behind 2 2 ordered mixed", "replicas 2 2 ordered mixed"});
+    // One search for each first event, because all together need more than 10 GB.
+    for (const std::string program : {"write-behind", "transfer", "replicas"}) {
+        for (const std::string& event : all_events()) {
+            searches.push_back(program + " 3 3 " + event + " ordered coarse");
+        }
+    }
     return searches;
 }
 

@@ -171,7 +171,8 @@ std::vector<Model::Successor> Model::successors(const World& world) {
             add(action);
         }
     }
-    if (next.empty() && world.request_ticks < kRequestMax) {
+    const bool is_any_step_due = !next.empty();
+    if (!is_any_step_due && world.request_ticks < kRequestMax) {
         w_ = world;
         for (const Action action : possible_steps) {  // They change only what canonical() drops.
             perform(action);
@@ -180,8 +181,10 @@ std::vector<Model::Successor> Model::successors(const World& world) {
     }
     w_ = world;
     for (const Action action : faults_and_repairs()) {
-        w_ = world;
-        add(action);
+        if (!setup_.is_coarse || !is_any_step_due || action.act == Act::HangCallback) {
+            w_ = world;
+            add(action);
+        }
     }
     w_ = world;
     return next;
@@ -246,9 +249,9 @@ std::vector<Action> Model::faults_and_repairs() {
 }
 
 bool Model::is_allowed(Action event) const {
-    const auto& script = setup_.script;
+    const std::size_t count = setup_.events - w_.events_left;
     return w_.events_left > 0 &&
-           (script.empty() || script[script.size() - w_.events_left] == event.text());
+           (count >= setup_.script.size() || setup_.script[count] == event.text());
 }
 
 void Model::perform(Action action) {
@@ -389,10 +392,13 @@ void Model::hear(std::size_t i, Mask news) {
 void Model::advance(std::size_t i) {
     Machine& m = w_.machines[i];
     const bool was_absent = process(i).outputs.is_stuck_and_absent;
+    const Mask had = process(i).has;
     m.state = processes.step(input(i, is_overdue(i) ? Call::WorkOverdue : Call::Advance));
     const ProcessState& p = process(i);
     if (p.outputs.is_stuck_and_absent && !was_absent) {
         check_stuck_loss(i);
+    } else if (is_overdue(i) && !has_database() && (had & ~p.has) != 0) {
+        check_eviction(i);  // A stuck instance evicts without `forget`.
     }
     require(w_.requester != i + 1 || !has_bit(p.work_keys, 0), "a callback gets a held key");
     for (std::size_t peer = 0; peer < kMachines; ++peer) {

@@ -34,8 +34,10 @@ struct Setup {
     bool tracks_events = false;
     // The processes take their steps in one fixed order. Events still come at any point.
     bool is_ordered = false;
+    // Events and repairs come only while all processes wait, but a callback may still hang.
+    bool is_coarse = false;
     bool is_reduced = true;  // see Model::canonical()
-    // If not empty, only these events come, in this order: each as Action::text() has it.
+    // The first events, in this order: each as Action::text() has it.
     std::vector<std::string> script = {};
 };
 
