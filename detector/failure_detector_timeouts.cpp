@@ -16,6 +16,10 @@ constexpr int kHandshakeRoundTrips = 6;
 // The transport closes a connection that has carried no answer for so long.
 constexpr Duration kHandshakeMax = std::chrono::seconds(3);
 
+Duration handshake_at(Duration distance, const Timing& timing) {
+    return std::min(distance * kHandshakeRoundTrips + timing.probe_timeout_min, kHandshakeMax);
+}
+
 }  // namespace
 
 // The limit L. Where all answers are slow, one that takes as long is no bad sign.
@@ -33,8 +37,7 @@ Duration FailureDetector::timeout(const Peer& peer) const {
 // The distance is a peer's fastest round trip, because loss inflates the mean, and a lossy member
 // must not earn more time. The first sample alone says nothing: it includes a handshake.
 Duration FailureDetector::handshake_with(const Peer& peer) const {
-    const Duration distance = peer.round_trips.count() > 1 ? peer.fastest : Duration::zero();
-    return std::min(distance * kHandshakeRoundTrips + timing_.probe_timeout_min, kHandshakeMax);
+    return handshake_at(peer.round_trips.count() > 1 ? peer.fastest : Duration::zero(), timing_);
 }
 
 Duration FailureDetector::slowest_handshake() const {
@@ -68,7 +71,10 @@ Duration FailureDetector::link_patience(MemberId member) const {
     }
     const Duration usual = required_silence(Duration::zero(), timing_.silence_max,
                                             timing_.phi_threshold, peer->round_trips);
-    return std::max(opening_time(*peer) * (peer->is_connected ? 2 : 4), usual);
+    // Here a single round trip counts as the distance: too much patience delays no death.
+    const Duration distance = peer->round_trips.count() > 0 ? peer->fastest : Duration::zero();
+    const Duration opening = std::max(opening_time(*peer), handshake_at(distance, timing_));
+    return std::max(opening * (peer->is_connected ? 2 : 4), usual);
 }
 
 }  // namespace memberd

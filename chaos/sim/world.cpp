@@ -404,6 +404,9 @@ void World::note_changes(ProcessId id, Process& process) {
             history_.returns += is_return ? 1U : 0U;
         }
     }
+    for (const Notice& notice : process.agent->core.out.notices) {
+        history_.links_called_broken += notice.kind == NoticeKind::LinkBroken ? 1U : 0U;
+    }
 }
 
 void World::note_death(ProcessId observer, const Change& change, bool first_hand) {
