@@ -28,8 +28,16 @@ if(NOT PROJECT_IS_TOP_LEVEL)
   target_compile_options(memberd_client PRIVATE -w)
   target_compile_definitions(memberd_client PRIVATE MEMBERD_DOCUMENT_DECLARED)  # See document.hpp.
   set_target_properties(memberd_client PROPERTIES SYSTEM ON CXX_CLANG_TIDY "" UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 32)
-  if(MEMBERD_WEAK_CLIENT)  # See memberdConfig.cmake.
-    add_custom_command(TARGET memberd_client POST_BUILD COMMAND ${CMAKE_OBJCOPY} --weaken $<TARGET_FILE:memberd_client> VERBATIM)
+  # See memberdConfig.cmake. Only definitions may be weak: the linker leaves a weak reference null rather than search a library for it.
+  # So the objects become one first, which leaves no references between them.
+  if(MEMBERD_WEAK_CLIENT)
+    set(archive $<TARGET_FILE:memberd_client>)
+    add_custom_command(TARGET memberd_client POST_BUILD VERBATIM
+                       COMMAND ${CMAKE_LINKER} -r --whole-archive ${archive} -o client.o
+                       COMMAND ${CMAKE_NM} --defined-only --extern-only --format=just-symbols client.o > client.symbols
+                       COMMAND ${CMAKE_OBJCOPY} --weaken-symbols=client.symbols client.o
+                       COMMAND ${CMAKE_COMMAND} -E rm ${archive}
+                       COMMAND ${CMAKE_AR} rcs ${archive} client.o)
   endif()
   if(NOT MEMBERD_MEMBER)
     return()
