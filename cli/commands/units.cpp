@@ -159,7 +159,8 @@ int run_units_end(Session& session) {
     // systemd says how `units wait` has ended. After a SIGTERM, it has told the others itself.
     const bool was_killed = variable("EXIT_CODE") == "killed" && variable("EXIT_STATUS") != "TERM";
     if (file && is_over && was_killed) {
-        Session killed(options_for(session, *file), session.console());
+        const Options options = options_for(session, *file);
+        Session killed(options, session.console());
         free_lease_of_killed(killed);
     }
     const std::string result = variable("SERVICE_RESULT");

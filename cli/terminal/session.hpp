@@ -24,6 +24,7 @@ class Session {
   public:
     // `options` and `console` must outlive the session.
     Session(const Options& options, Console& console);
+    Session(Options&& options, Console& console) = delete;
 
     [[nodiscard]] const Options& options() const { return options_; }
 

@@ -3,6 +3,7 @@ in memory. `enter_own_world()` comes first: mounts, network and processes end wi
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import subprocess
@@ -13,6 +14,7 @@ import time
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
 NETWORK = "10.77.48"
 BRIDGE = "store-test"
+CRASH = re.compile(r"memberd\S*\.service: .* code=(killed|dumped), status=\d+/(SEGV|BUS|ILL|FPE)|ERROR: AddressSanitizer")
 
 # Where the kernel shows control groups. `unified` and `systemd` exist where the old ones are in use too.
 GROUPS = [folder for folder in ("/sys/fs/cgroup", "/sys/fs/cgroup/unified", "/sys/fs/cgroup/systemd") if os.path.exists(folder + "/cgroup.procs")]
@@ -113,12 +115,17 @@ class Machines:
         return self.all
 
     def __exit__(self, failure=None, *_):
+        """Also fails if a program of memberd has crashed: systemd restarts it, so a test may not notice."""
+        crashes = []
         for machine in self.all:
-            if failure and machine.init:
-                print(f"--- {machine.name}", machine.run("journalctl", "--no-pager", "--lines=60", "--unit=memberd*")[1], sep="\n", flush=True)
+            log = machine.run("journalctl", "--no-pager", "--unit=memberd*")[1].splitlines() if machine.init else []
+            crashes += filter(CRASH.search, log)
+            if failure and log:
+                print(f"--- {machine.name}", *log[-60:], sep="\n", flush=True)
         for machine in self.all:
             machine.power_off()
         remove_folder(self.folder)
+        assert not crashes, "\n".join(crashes)
 
 
 class BareMachine:

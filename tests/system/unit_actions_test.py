@@ -18,13 +18,13 @@ OLD_VIP, NEW_VIP = f"{NETWORK}.98/24", f"{NETWORK}.99/24"
 
 class UnitActions(UnitPair):
     units = {
-        "stopped": "", "masked": "", "exiting": "", "changed": "",
+        "stopped": "", "masked": "", "exiting": "", "changed": "", "orphan": "",
         "reloaded": "ExecReload=/bin/sh -c 'sleep 2; touch /srv/%N'\n",
         "failing": "ExecStart=\nExecStart=/bin/sh -c 'test -e /srv/healthy && exec sleep infinity'\nRestart=on-failure\nRestartSec=1s\n",
         "process": SLOW_STOP,
         "tunnel": "Type=oneshot\nRemainAfterExit=yes\nExecStart=\nExecStart=/bin/true\n" + SLOW_STOP,
     }
-    settings = {"changed": f'vip = "{OLD_VIP}@host0"\n'}
+    settings = {"changed": f'vip = "{OLD_VIP}@host0"\n', "orphan": f'vip = "{NETWORK}.97/24@host0"\n'}
 
     def move(self, name, machine):
         return self.elm.run("memberctl", "move", name, "--to", machine.name)
@@ -93,6 +93,12 @@ class UnitActions(UnitPair):
         self.ash.must("kill", "-KILL", self.show(self.ash, "failing", "MainPID"))
         self.expect_on(self.elm, "failing")
         self.assertGreaterEqual(len(self.starts(self.ash, "failing")), 6, "the first start and 5 restarts: memberd may cancel the sixth")
+
+    def test_6a_the_lease_of_a_killed_supervisor_is_released(self):
+        self.ash.must("systemctl", "kill", "--signal", "KILL", "memberd-unit@orphan")
+        self.expect("orphan", "ash releases the lease", lambda: "Others may take over" in self.ash.log("memberd-unit@orphan"))
+        self.assertNotIn(f"{NETWORK}.97", self.ash.must("ip", "-4", "address"))
+        self.expect_on(self.elm, "orphan")
 
     def test_7_a_lost_lease_kills_a_process_but_lets_a_tunnel_stop(self):
         names = ("process", "tunnel")
