@@ -23,6 +23,8 @@ from support.agents import free_ports, start_agent
 
 HERE = pathlib.Path(__file__).resolve().parent
 os.environ["PYTHONPATH"] = str(HERE.parents[1] / "membership/python")
+# exit() destroys no local Cluster, so nothing joins its threads.
+os.environ["TSAN_OPTIONS"] = os.environ.get("TSAN_OPTIONS", "") + ":report_thread_leaks=0"
 sys.path.insert(0, os.environ["PYTHONPATH"])
 import memberd  # noqa: E402
 import memberd.aio  # noqa: E402

@@ -80,8 +80,7 @@ void fork_often() {
     for (int number = 0; number < 12; ++number) {
         const pid_t child = ::fork();
         if (child == 0) {
-            ::alarm(30);      // A child that hangs must not keep the test waiting.
-            asking.detach();  // There is no such thread in this process.
+            ::alarm(30);  // A child that hangs must not keep the test waiting.
             be_child(cluster, me, number);
             { const memberd::Cluster ends = std::move(cluster); }
             std::_Exit(0);
