@@ -88,9 +88,9 @@ void partition_half(Trial& trial) {
         across += side(death.observer) != side(death.victim) ? 1U : 0U;
     }
     trial.expect(across == trial->deaths().size(), "a member was declared dead on its own side");
-    trial.expect(
-        across == 2 * half * (trial->size() - half) || length < detection_limit(trial->options()),
-        "one half has not declared all members of the other dead");
+    trial.expect(across == std::size_t{2} * half * (trial->size() - half) ||
+                     length < detection_limit(trial->options()),
+                 "one half has not declared all members of the other dead");
     trial->heal();
     const Instant healed = trial->now();
     trial.expect_whole("whole_again_s", length <= 60s ? 5s : 30s);
@@ -186,7 +186,7 @@ void cut_pairs(Trial& trial, const IsCut& is_cut) {
 void partition_ring(Trial& trial) {
     const std::size_t n = trial->size();
     cut_pairs(trial, [n](Member from, Member to) {
-        const std::size_t apart = (from * 5 / n + 5 - to * 5 / n) % 5;
+        const std::size_t apart = (std::size_t{5} * from / n + 5 - std::size_t{5} * to / n) % 5;
         return apart == 2 || apart == 3;
     });
 }

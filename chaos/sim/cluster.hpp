@@ -35,7 +35,7 @@ enum class StartMode : std::uint8_t {
 };
 
 // Ordered for the reader, not by size: there is only one of these for each cluster.
-struct ClusterOptions {  // NOLINT(clang-analyzer-optin.performance.Padding)
+struct ClusterOptions {
     std::size_t n = 3;
     std::vector<Member> absent;  // sorted; these of the n keep their number but never start
     std::uint64_t seed = 1;

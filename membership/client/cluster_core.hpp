@@ -54,7 +54,7 @@ struct FollowedService {
 //
 // fork() copies no threads. So a child begins anew when it first asks for something. Instances and
 // functions to call stay those of its parent.
-struct ClusterCore {  // NOLINT(clang-analyzer-optin.performance.Padding): there are only a few
+struct ClusterCore {
     // Looks at the table after each change. `mine` names the instances of this process. `returns`
     // is another number than before if others may have had their keys meanwhile.
     using Look = std::function<void(

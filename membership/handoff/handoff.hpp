@@ -71,7 +71,7 @@ struct Work {
         Forget,
     };
 
-    Kind kind;
+    Kind kind = Kind::Give;
     Keys keys;
 };
 

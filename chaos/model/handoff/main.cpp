@@ -398,7 +398,7 @@ Words full_searches() {
     // One search for each first event, because all together need more than 10 GB.
     for (const std::string program : {"write-behind", "transfer", "replicas"}) {
         for (const std::string& event : all_events()) {
-            searches.push_back(program + " 3 3 " + event + " ordered coarse");
+            searches.push_back((program + " 3 3 ordered coarse ").append(event));
         }
     }
     return searches;
