@@ -116,7 +116,9 @@ class Join(JoinCase):
 
         programs[0].kill()
         programs[1].stdin.close()
-        self.assertEqual((programs[1].wait(LIMIT_S), programs[1].stderr.read()), (0, ""))
+        self.assertEqual(programs[1].wait(LIMIT_S), 0)
+        warnings = [line for line in programs[1].stderr if "loop was busy" not in line]  # An overloaded machine causes that one.
+        self.assertEqual(warnings, [])
         self.until(lambda: len(seed.service("cache").instances()) == 1)
         self.assertEqual((self.agent(), self.state(seed)), (agent, "alive"))
 

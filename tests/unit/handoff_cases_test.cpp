@@ -342,9 +342,9 @@ TEST(HandoffState, AReportOfRelease040IsNotTakenForAnExtendedOne) {
 }
 
 TEST(HandoffState, PinsCoverAnyNumberOfKeysAndFitIntoATag) {
-    std::vector<std::uint64_t> hashes;
-    for (int i = 0; i < 500; ++i) {
-        hashes.push_back(ring_key_hash(std::to_string(i)));
+    std::vector<std::uint64_t> hashes(500);
+    for (std::size_t i = 0; i < hashes.size(); ++i) {
+        hashes[i] = ring_key_hash(std::to_string(i));
     }
     const Pins pins = pins_for(hashes);
 
