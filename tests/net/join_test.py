@@ -74,6 +74,11 @@ def test_another_test_has_another_cluster(memberd_cluster):
 """
 
 
+def warnings_of(program):
+    """All but the one that an overloaded machine causes."""
+    return [line for line in program.stderr if "loop was busy" not in line]
+
+
 class Join(JoinCase):
     def program(self, after="", before="", wait=True):
         seeds = [self.seed_address] if hasattr(self, "seed_address") else []
@@ -116,9 +121,7 @@ class Join(JoinCase):
 
         programs[0].kill()
         programs[1].stdin.close()
-        self.assertEqual(programs[1].wait(LIMIT_S), 0)
-        warnings = [line for line in programs[1].stderr if "loop was busy" not in line]  # An overloaded machine causes that one.
-        self.assertEqual(warnings, [])
+        self.assertEqual((programs[1].wait(LIMIT_S), warnings_of(programs[1])), (0, []))
         self.until(lambda: len(seed.service("cache").instances()) == 1)
         self.assertEqual((self.agent(), self.state(seed)), (agent, "alive"))
 
@@ -161,7 +164,7 @@ class Join(JoinCase):
         self.assertRaises(subprocess.TimeoutExpired, program.wait, 1)
         self.assertEqual((agents_in(self.folder), self.state(seed)), ([agent], "alive"), "a handoff would still need it")
         program.terminate()
-        self.assertEqual((program.wait(LIMIT_S), program.stderr.read()), (-signal.SIGTERM, ""))
+        self.assertEqual((program.wait(LIMIT_S), warnings_of(program)), (-signal.SIGTERM, []))
         self.until(lambda: self.state(seed) == "left")
 
     def test_a_program_waits_for_an_agent_that_is_leaving_and_may_have_other_options(self):
