@@ -128,7 +128,7 @@ class InstanceLoad {
 inline constexpr std::string_view kIsStarting = "it is starting";
 
 // What is known about an instance. It never changes; news makes a new one.
-struct InstanceInfo {  // Older programs need this order.
+struct InstanceInfo {  // Older programs need this order of the fields.
     std::string name;  // "ash/web/1": member, service, number
     std::string member;
     std::string service;

@@ -34,7 +34,7 @@ inline constexpr std::string_view kCauseLosesPackets = "loses many packets";
 // It says so itself: it reaches others, but none of them reaches it. So they take it for dead.
 inline constexpr std::string_view kCauseUnreached = "isn't reached by others";
 
-struct MemberInfo {  // NOLINT(*Padding): older programs need this order.
+struct MemberInfo {  // Older programs need this order of the fields.
     std::string name;
     std::string id;       // 16 hex digits; changes when the member's agent restarts
     std::string address;  // "host:port"

@@ -27,7 +27,6 @@ namespace memberd::failover {
 
 class Town;
 
-// NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding): a test has only a few of them
 class FakeMachine final {
   public:
     FakeMachine(Town& town, const SupervisorOptions& options);
