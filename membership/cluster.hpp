@@ -276,7 +276,7 @@ class Cluster {
     Cluster(Cluster&&) noexcept = default;
     Cluster& operator=(Cluster&&) = delete;
     // Waits for functions given to on_moved() that are running.
-    ~Cluster();
+    ~Cluster();  // NOLINT(bugprone-exception-escape)
 
     // Registers this process as an instance of a service. If it keeps something by key, use shard()
     // or keep() instead, which hand it off. Returns when the agent has done so.

@@ -88,7 +88,7 @@ class Registrar {
     Registrar(std::function<int()> open, std::function<void()> wake, std::function<bool()> work);
     Registrar(const Registrar&) = delete;
     Registrar& operator=(const Registrar&) = delete;
-    ~Registrar();
+    ~Registrar();  // NOLINT(bugprone-exception-escape)
 
     // Waits until the agent has registered the instance, at most for `patience`.
     Result<std::shared_ptr<Place>> serve(const std::shared_ptr<Place>& place,

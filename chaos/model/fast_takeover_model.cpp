@@ -210,6 +210,7 @@ State first_state() {
 
 // Calls add(state, text) for all that can happen next.
 template <class Add>
+// NOLINTNEXTLINE(readability-function-size): one block for each step
 void next(const State& state, const Add& add) {
     State after = state;
     after.now += std::chrono::seconds(1);

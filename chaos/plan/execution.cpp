@@ -196,7 +196,7 @@ Outcome outcome_of(const JobResult& result) {
     const nlohmann::json json = nlohmann::json::parse(result.output, nullptr, false);
     Outcome outcome;
     if (!result.failed() && !json.is_discarded()) {
-        if (json.at(0) != "") {
+        if (!json.at(0).get<std::string>().empty()) {
             outcome.failure = {json.at(0), json.at(1), Duration(json.at(2).get<std::int64_t>())};
         }
         outcome.trace_hash = json.at(3);

@@ -49,7 +49,7 @@ void AccuracyChecker::set_health(Instant now, const std::vector<ProcessHealth>& 
         }
         const bool is_alone = all[a].reach <= 1 && healthy > 1;
         Faults& faults = faults_[a];
-        faults.is_cut_off = all[a].reach * 4 < healthy * 3;
+        faults.is_cut_off = std::size_t{all[a].reach} * 4 < healthy * 3;
         if (all[a].is_unsteady) {
             faults.mended.push_back(now);
         }

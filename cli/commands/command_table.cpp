@@ -62,6 +62,7 @@ std::string_view command_for(std::string_view guess) {
     return found == kGuesses.end() ? std::string_view() : found->second;
 }
 
+// NOLINTNEXTLINE(readability-function-size): one long table
 std::vector<CommandRow> command_table(Options& options, RawValues& raw) {
     std::string* const name = &options.name;
     std::string* const service = &options.service;

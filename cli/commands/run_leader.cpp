@@ -330,6 +330,7 @@ int run_move(Session& session) {
         return session.refuse(move.error().text);
     }
     const std::string from = failover::name_from_store(move->from);
+    const std::string& to = session.options().run.to;
     Arrival arrival(session, name);
     const Instant begin = os_now();
     const Result<bool> is_accepted = begin_move(*store, *move, kAcceptLimit, timeout);
@@ -354,13 +355,12 @@ int run_move(Session& session) {
     }
     if (!*is_done) {
         const auto now = ask_store(*store, {}, timeout);
-        const std::string stuck = now ? stuck_text(name, *now) : "";
+        if (const std::string stuck = now ? stuck_text(name, *now) : ""; !stuck.empty()) {
+            return session.refuse(stuck);
+        }
         const std::string reason = reason_of_holder(session, from);
-        return session.refuse(
-            stuck.empty()
-                ? fmt::format("{} has not stopped on {} yet{}. When it has, {} gets it", name, from,
-                              reason.empty() ? "" : ": " + reason, session.options().run.to)
-                : stuck);
+        return session.refuse(fmt::format("{} has not stopped on {} yet{}. When it has, {} gets it",
+                                          name, from, reason.empty() ? "" : ": " + reason, to));
     }
     const double took = seconds(os_now() - begin);
     const Status arrived =
@@ -368,7 +368,6 @@ int run_move(Session& session) {
     if (!arrived) {
         return session.refuse(arrived.error().text);
     }
-    const std::string& to = session.options().run.to;
     return session.print(
         {{"from", from}, {"to", to}, {"seconds", took}},
         fmt::format("{} moved from {} to {} in {:.1f} s.\n", name, from, to, took));

@@ -2,7 +2,7 @@
 
 namespace memberd {
 
-void Reload::begin(std::function<void(const Result<AgentConfig>&)> apply) {
+void Reload::begin(const std::function<void(const Result<AgentConfig>&)>& apply) {
     if (!worker_) {
         worker_ = std::make_unique<Worker>(1);
     }

@@ -22,7 +22,7 @@ class Reload {
           inbox_(std::move(inbox)) {}
 
     // Calls `apply` in the agent's loop when the configuration has been read.
-    void begin(std::function<void(const Result<AgentConfig>&)> apply);
+    void begin(const std::function<void(const Result<AgentConfig>&)>& apply);
 
   private:
     ReloadFunction read_;

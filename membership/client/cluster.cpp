@@ -347,7 +347,7 @@ Cluster::Cluster(const std::string& runtime_dir, std::chrono::milliseconds patie
 
 Cluster::Cluster(std::shared_ptr<ClusterCore> core) : core_(std::move(core)) {}
 
-Cluster::~Cluster() {
+Cluster::~Cluster() {  // NOLINT(bugprone-exception-escape)
     if (core_ != nullptr) {
         core_->stop();
     }

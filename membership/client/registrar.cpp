@@ -99,7 +99,7 @@ Registrar::Registrar(std::function<int()> open,
       stream_(requests_->stream),
       connected_at_(Clock::now()) {}
 
-Registrar::~Registrar() {
+Registrar::~Registrar() {  // NOLINT(bugprone-exception-escape)
     end();
 }
 
@@ -191,7 +191,7 @@ Status Registrar::change(Place& place,
                          std::optional<std::chrono::seconds> limit,
                          const std::string& reason,
                          Milliseconds patience) {
-    if (const Status own = check_owner(place); !own) {
+    if (Status own = check_owner(place); !own) {
         return own;
     }
     std::unique_lock lock(mutex_);
@@ -221,16 +221,16 @@ Status Registrar::set_tags(Place& place,
 Status Registrar::change_offer(Place& place,
                                const std::function<void(Offer&)>& change,
                                Milliseconds patience) {
-    if (const Status own = check_owner(place); !own) {
+    if (Status own = check_owner(place); !own) {
         return own;
     }
     std::unique_lock lock(mutex_);
     if (place.has_ended) {
         return Status();
     }
-    const Offer before = place;
+    const Offer before = static_cast<const Offer&>(place);
     change(place);
-    const Status told = tell(place, lock, patience);
+    Status told = tell(place, lock, patience);
     if (!told) {  // Else the instance would stay unregistered.
         place.tags = before.tags;
         place.weight_milli = before.weight_milli;
@@ -246,7 +246,7 @@ void Registrar::offer_keys(Place& place,
                            std::optional<std::uint32_t> weight_milli) {
     {
         const std::lock_guard lock(mutex_);
-        const Offer before = place;
+        const Offer before = static_cast<const Offer&>(place);
         place.keys = keys.value_or(place.keys);
         place.weight_milli = weight_milli.value_or(place.weight_milli);
         if (before == static_cast<const Offer&>(place)) {

@@ -12,6 +12,7 @@ namespace memberd::handoff {
 namespace {
 
 // A program on an agent that predates handoff sees no session ids, and so has other fingerprints.
+// NOLINTNEXTLINE(performance-unnecessary-value-param): the loop changes the copy
 bool is_token_of(ReplicaSet replicas, std::uint32_t token) {
     if (replicas.size() > 1 ? sequence_in(token, fingerprint_of(replicas)).has_value()
                             : token == fingerprint_of(replicas)) {

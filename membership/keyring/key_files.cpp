@@ -260,7 +260,7 @@ Result<KeyFolder> read_key_folder(const std::string& directory) {
     }
     KeyFolder files;
     for (const std::string& name : names) {
-        const std::string path = directory + '/' + name;
+        const std::string path = fmt::format("{}/{}", directory, name);
         if (access(path.c_str(), F_OK) != 0) {
             continue;
         }

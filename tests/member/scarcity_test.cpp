@@ -34,7 +34,7 @@ int connect_to(std::uint16_t port) {
     address.sin_port = htons(port);
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    ::connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address);
+    static_cast<void>(::connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address));
     return fd;
 }
 
@@ -94,7 +94,8 @@ TEST_F(ScarcityTest, WithoutAFreeDescriptorAMemberStays) {
     address.sin_port = htons(port);
     address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     for (const int fd : strangers) {
-        ::connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address);
+        static_cast<void>(
+            ::connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address));
     }
 
     const double used = cpu_seconds();

@@ -320,7 +320,7 @@ struct Answerer {
           cluster(join(options)) {
         address.sin_family = AF_INET;
         address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-        ::bind(socket, reinterpret_cast<sockaddr*>(&address), size);
+        static_cast<void>(::bind(socket, reinterpret_cast<sockaddr*>(&address), size));
         ::getsockname(socket, reinterpret_cast<sockaddr*>(&address), &size);
         ::listen(socket, 1);
         static_cast<void>(cluster.serve("hello", ntohs(address.sin_port)));

@@ -199,6 +199,7 @@ TEST(AgentLoop, AThousandLocalProgramsTakeNoDescriptorFromTheMembers) {
     for (int i = 0; i < 1000; ++i) {
         clients.emplace_back(i % 2 == 0 ? local::events_path(cluster[0].runtime_dir())
                                         : local::control_path(cluster[0].runtime_dir()));
+        // NOLINTNEXTLINE(concurrency-mt-unsafe)
         ASSERT_TRUE(clients.back().is_connected()) << i << ": " << std::strerror(errno);
     }
 

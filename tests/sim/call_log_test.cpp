@@ -29,7 +29,7 @@ class CallLogOfAPlan : public ::testing::Test {
         plan.operations.push_back(kill);
     }
 
-    std::vector<std::string> lines(LogChoice choice) const {
+    [[nodiscard]] std::vector<std::string> lines(LogChoice choice) const {
         const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::tmpfile(), &std::fclose);
         choice.file = file.get();
         EXPECT_FALSE(run_plan(plan, choice).failure);

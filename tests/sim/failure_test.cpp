@@ -96,7 +96,7 @@ TEST(MassFailure, OfAThirdOfTheClusterIsFoundAndNoSurvivorIsDead) {
 TEST(MassFailure, OfHalfTheClusterIsKnownToAllAsSoonAsOneDeath) {
     constexpr Member kVictims = 50;
     for (const bool has_power : {true, false}) {
-        Cluster cluster(options_of(2 * kVictims));
+        Cluster cluster(options_of(std::size_t{2} * kVictims));
         cluster.run_for(15s);
         for (Member member = 0; member < kVictims; ++member) {
             has_power ? cluster.kill(member) : cluster.power_off(member);

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include "cli/terminal/help.hpp"
@@ -224,8 +225,9 @@ TEST(CtlOptions, UnderstandsTheWordsOfOtherTools) {
                                             {"owner", "ring lookup"},
                                             {"lookup", "ring lookup"},
                                             {"force-leave", "forget"}}) {
-        EXPECT_EQ(refused({guess, "x"}),
-                  "memberctl: there is no command '" + guess + "': use memberctl " + command + ".");
+        EXPECT_EQ(
+            refused({guess, "x"}),
+            fmt::format("memberctl: there is no command '{}': use memberctl {}.", guess, command));
         EXPECT_EQ(parse_command_line({"help", guess}).text, help_of(command));
     }
     for (const char* command : {"ring", "keys"}) {

@@ -43,7 +43,7 @@ TEST(Endpoints, IfAllAreAvoidedAllAreAsked) {
 TEST(Endpoints, WhoBelongsToAnotherStoreIsNamed) {
     Endpoints endpoints({"a", "b", "c"}, 0);
     const auto ask = [&](const std::string& store) {
-        const std::string other = endpoints.answered(store);
+        std::string other = endpoints.answered(store);
         endpoints.use_next();
         return other;
     };

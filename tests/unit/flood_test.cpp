@@ -308,7 +308,7 @@ TEST_F(Flood, WhoIsDeadAndPingsIsAlwaysToldAndWhoAnswersByAFewAlone) {
     rig.forget_past();
     for (int i = 10; i < 50; ++i) {
         const std::string name = "p" + std::to_string(i);
-        rig.hear_ping(rig.peer(name), 1, static_cast<ReplyToken>(800 + i));
+        rig.hear_ping(rig.peer(name), 1, 800 + static_cast<ReplyToken>(i));
         EXPECT_EQ(rig.said_of(name).size(), 1U) << name;
     }
 }

@@ -63,7 +63,7 @@ TEST(EndlessMessages, EncryptedConnectionsEndIfTheProgramTakesNothing) {
     }
 
     std::size_t untaken = 0;
-    while (untaken < 2 * MessageWatch::kUntakenBytesMax &&
+    while (untaken < std::size_t{2} * MessageWatch::kUntakenBytesMax &&
            watch.accept({bytes, message.size()}) == message.size()) {
         untaken += message.size();
     }

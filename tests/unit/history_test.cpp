@@ -14,7 +14,7 @@ namespace memberd {
 namespace {
 
 class HistoryTest : public ::testing::Test {
-  protected:
+  public:
     HistoryTest() {
         std::string name = "/tmp/memberd-history-XXXXXX";
         EXPECT_NE(::mkdtemp(name.data()), nullptr);

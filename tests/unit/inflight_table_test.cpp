@@ -18,7 +18,7 @@ namespace memberd {
 namespace {
 
 class SharedRequestCounts : public ::testing::Test {
-  protected:
+  public:
     ~SharedRequestCounts() override { std::filesystem::remove(path_); }
 
     std::shared_ptr<MachineRequests> machine(const std::string& agent = "/nowhere/agent") {

@@ -21,8 +21,9 @@ class InvitationsTest : public ::testing::Test {
   protected:
     InvitationsTest() : profile_(rig_.core, rig_.core.config.attributes) {
         profile_.set_keys(7, {7}, true);
-        invitations_.emplace(rig_.core, profile_,
-                             [this](std::vector<PublicKey> guests) { admitted_ = guests; });
+        invitations_.emplace(rig_.core, profile_, [this](std::vector<PublicKey> guests) {
+            admitted_ = std::move(guests);
+        });
     }
 
     PublicKey invite() {

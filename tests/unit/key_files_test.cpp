@@ -22,7 +22,7 @@ using ::testing::HasSubstr;
 using ::testing::Not;
 
 class KeyFiles : public ::testing::Test {
-  protected:
+  public:
     KeyFiles() {
         std::string pattern = "/tmp/memberd-keys-XXXXXX";
         root_ = mkdtemp(pattern.data());

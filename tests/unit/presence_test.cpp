@@ -86,7 +86,8 @@ TEST(Presence, KeepsTheFailureInItsReportUntilTheCheckPasses) {
     };
     const auto reports_failure = [&](int at_s) {
         presence.work(begin + seconds(at_s));
-        return nlohmann::json::parse(presence.agent_link().report()).at("failure") != "";
+        const nlohmann::json report = nlohmann::json::parse(presence.agent_link().report());
+        return !report.at("failure").get<std::string>().empty();
     };
     check(0, true);
 

@@ -153,7 +153,7 @@ TEST(Released, StateFilesOpenWhole) {
 
 // Opens a copy, because the programs write there too and want to be alone.
 class ReleasedFolder : public testing::TestWithParam<const char*> {
-  protected:
+  public:
     ReleasedFolder() {
         std::string name = "/tmp/memberd-released-XXXXXX";
         EXPECT_NE(::mkdtemp(name.data()), nullptr);

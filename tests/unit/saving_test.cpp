@@ -14,7 +14,7 @@ namespace {
 using namespace std::chrono_literals;
 
 class SavingTest : public ::testing::Test {
-  protected:
+  public:
     SavingTest() : directory(std::filesystem::temp_directory_path() / "memberd-saving-XXXXXX") {
         std::string name = directory.string();
         directory = mkdtemp(name.data());

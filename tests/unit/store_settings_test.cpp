@@ -145,7 +145,7 @@ TEST(StoreDiscovery, ANewStoreCountsEvenIfTheClockIsWrong) {
 }
 
 class StoreCertificates : public ::testing::Test {
-  protected:
+  public:
     StoreCertificates() {
         std::string pattern = "/tmp/memberd-store-XXXXXX";
         folder_ = mkdtemp(pattern.data());

@@ -455,6 +455,6 @@ int run(const Words& words) {
 }  // namespace
 }  // namespace memberd::handoff::model
 
-int main(int argc, char** argv) {
+int main(int argc, char** argv) {  // NOLINT(bugprone-exception-escape)
     return memberd::handoff::model::run({argv + 1, argv + argc});
 }

@@ -144,7 +144,8 @@ std::string own_machine() {
     constexpr std::string_view kOfMany = "03000200-0400-0500-0006-000700080009";
     for (const char* const path : kFirmware) {
         if (::access(path, F_OK) == 0) {
-            const std::string id = first_line_of(path).c_str();  // It may end with a zero.
+            // NOLINTNEXTLINE(readability-redundant-string-cstr): it may end with a zero
+            const std::string id = first_line_of(path).c_str();
             const bool is_made_up =
                 id == kOfMany || std::set<char>(id.begin(), id.end()).size() <= 2;
             const std::string known = is_made_up ? network_cards() : id;

@@ -141,6 +141,29 @@ Status systemctl(std::vector<std::string> arguments) {
     return {};
 }
 
+// Returns the first failure.
+Status enable_supervisors(const std::vector<std::string>& names) {
+    std::vector<std::string> missing;
+    for (const std::string& name : names) {
+        const std::string unit = fmt::format("memberd-unit@{}.service", name);
+        if (run_to_end({"systemctl", "is-enabled", "--quiet", unit}, kLimit).exit_code != 0) {
+            missing.push_back(unit);
+        }
+    }
+    // All at once, because systemd reads all its files each time. But if one is masked, it leaves
+    // out the others too.
+    std::vector<std::string> all{"enable", "--now", "--no-block"};
+    all.insert(all.end(), missing.begin(), missing.end());
+    Status result;
+    if (!missing.empty() && !systemctl(all)) {
+        for (const std::string& unit : missing) {
+            const Status enabled = systemctl({"enable", "--now", "--no-block", unit});
+            result = result ? enabled : result;
+        }
+    }
+    return result;
+}
+
 }  // namespace
 
 std::string permission_of(const std::string& name) {
@@ -264,22 +287,7 @@ Status apply(const std::string& files, const std::string& folder) {
     if (has_changed) {
         keep(systemctl({"daemon-reload"}));
     }
-    std::vector<std::string> missing;
-    for (const std::string& name : wanted.names) {
-        const std::string unit = fmt::format("memberd-unit@{}.service", name);
-        if (run_to_end({"systemctl", "is-enabled", "--quiet", unit}, kLimit).exit_code != 0) {
-            missing.push_back(unit);
-        }
-    }
-    // All at once, because systemd reads all its files each time. But if one is masked, it leaves
-    // out the others too.
-    std::vector<std::string> all{"enable", "--now", "--no-block"};
-    all.insert(all.end(), missing.begin(), missing.end());
-    if (!missing.empty() && !systemctl(all)) {
-        for (const std::string& unit : missing) {
-            keep(systemctl({"enable", "--now", "--no-block", unit}));
-        }
-    }
+    keep(enable_supervisors(wanted.names));
     for (const std::string& problem : wanted.problems) {
         keep(Error{ErrorCode::BadInput, problem});
     }

@@ -59,6 +59,18 @@ std::string find_control_group(const std::string& root,
     return "";
 }
 
+// Else the next holder would mount the disk while a process here can still write to it.
+void kill_mount_users(const UnitState& state) {
+    for (const Unit* const unit : state.all()) {
+        const std::string mount = unit->has_ended() ? "" : mount_of(unit->id);
+        for (const pid_t user : mount_users(mount)) {
+            if (user != ::getpid()) {
+                ::kill(user, SIGKILL);
+            }
+        }
+    }
+}
+
 }  // namespace
 
 Runner::Runner(UnitNames names,
@@ -333,15 +345,7 @@ bool Runner::kill(Instant now) {
         return false;
     }
     if (has_rest()) {
-        for (const Unit* const unit : systemd_->unit_state().all()) {
-            // Whoever has the disk next mounts it while somebody here could still write.
-            const std::string mount = unit->has_ended() ? "" : mount_of(unit->id);
-            for (const pid_t user : mount_users(mount)) {
-                if (user != ::getpid()) {
-                    ::kill(user, SIGKILL);
-                }
-            }
-        }
+        kill_mount_users(systemd_->unit_state());
         if (now >= order_at_) {
             stop_all(now);
         }

@@ -86,7 +86,7 @@ int open_arp_socket(const std::vector<std::uint8_t>& address) {
     if (result >= 0 &&
         ::setsockopt(result, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter) == 0) {
         // If it fails, nobody is told of other machines.
-        ::bind(result, reinterpret_cast<const sockaddr*>(&all), sizeof all);
+        static_cast<void>(::bind(result, reinterpret_cast<const sockaddr*>(&all), sizeof all));
     }
     return result;
 }

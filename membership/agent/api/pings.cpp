@@ -75,7 +75,7 @@ void Pings::answer(const Ping& ping, const Document& round_trip_ms, double way_m
     if (way_ms > 0) {
         document["from_rtt_ms"] = way_ms;
     }
-    core_.replies.reply(ping.requester, std::move(document));
+    core_.replies.reply(ping.requester, document);
 }
 
 }  // namespace memberd

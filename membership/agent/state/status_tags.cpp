@@ -27,7 +27,7 @@ constexpr std::array<std::string_view, 3> kKinds{"turn", "own", "gone"};  // by 
 // Takes the text up to `end` away, and that too. Takes all if there is no `end`.
 std::string take_until(std::string_view& text, char end) {
     const std::size_t size = std::min(text.find(end), text.size());
-    const std::string result(text.substr(0, size));
+    std::string result(text.substr(0, size));
     text.remove_prefix(std::min(size + 1, text.size()));
     return result;
 }

@@ -32,7 +32,7 @@ class Relays {
     // A member that only restarts is back by then.
     static constexpr Duration kFirstWait = std::chrono::seconds(3);
 
-    struct Item {
+    struct Item {  // NOLINT(bugprone-exception-escape): moving a Document doesn't throw
         Document document;
         bool is_urgent = false;  // Only this agent knows it, so it doesn't wait.
     };

@@ -109,7 +109,7 @@ class JoinedSource::Lines final : public spdlog::sinks::base_sink<std::mutex> {
 
 JoinedSource::JoinedSource(OnLog on_log) : on_log_(std::move(on_log)) {}
 
-JoinedSource::~JoinedSource() {
+JoinedSource::~JoinedSource() {  // NOLINT(bugprone-exception-escape)
     end();
     if (program_end_ >= 0) {
         ::close(program_end_);

@@ -43,7 +43,7 @@ class JoinedSource final : public Source {
                                                         std::vector<std::uint16_t> other_ports,
                                                         OnLog on_log,
                                                         bool is_driven);
-    ~JoinedSource() override;
+    ~JoinedSource() override;  // NOLINT(bugprone-exception-escape)
 
     // True once a seed has let the member in, or if it has none. Any thread may ask.
     [[nodiscard]] bool is_in() const { return is_in_; }

@@ -254,6 +254,7 @@ Document LocalServices::change(Instant now,
     return reply_to(*registered);
 }
 
+// NOLINTNEXTLINE(readability-function-size): one block for each reason to refuse
 Document LocalServices::serve(Instant now,
                               int fd,
                               const Document& request,

@@ -13,6 +13,7 @@ constexpr std::size_t kProgramAddressesMax = 8;
 
 bool has_valid_check(const Document& request) {
     const Document* const value = value_of(request, "check");
+    // NOLINTNEXTLINE(readability-container-size-empty): a Document with a string is never empty()
     if (value == nullptr || value->is_null() || *value == "") {
         return true;
     }

@@ -86,8 +86,8 @@ std::string in_one_line(std::string text) {
     return text;
 }
 
-Document with_plain_texts(const Document* given, Document otherwise) {
-    Document plain = given == nullptr ? std::move(otherwise) : *given;
+Document with_plain_texts(const Document* given, const Document& otherwise) {
+    Document plain = given == nullptr ? otherwise : *given;
     for (Document& text : plain) {
         text = in_one_line(text.get<std::string>());
     }

@@ -52,7 +52,7 @@ Function* next(const char* name) {
 
 Control* control() {
     static Control* const mapped = []() -> Control* {
-        const char* const path = std::getenv("MEMBERD_REFUSALS");
+        const char* const path = std::getenv("MEMBERD_REFUSALS");  // NOLINT(concurrency-mt-unsafe)
         const int file =
             path == nullptr ? -1 : next<int(const char*, int, ...)>("open")(path, O_RDWR);
         void* const memory = file < 0 ? MAP_FAILED

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 extern "C" int fsync(int file) {
-    const char* const sign = std::getenv("MEMBERD_DISK_HANGS");
+    const char* const sign = std::getenv("MEMBERD_DISK_HANGS");  // NOLINT(concurrency-mt-unsafe)
     while (sign != nullptr && ::access(sign, F_OK) == 0) {
         ::usleep(10'000);
     }

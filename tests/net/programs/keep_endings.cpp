@@ -223,7 +223,7 @@ void serve_and_end(const std::string& way) {
         me.set_weight(0);
         wait_until([&] { return calls > 0; });
     } else if (way.starts_with("base-stop")) {
-        memberd::Registration base = me;
+        memberd::Registration base = me;  // NOLINT(cppcoreguidelines-slicing): as programs may do
         way == "base-stop" ? base.stop() : base.stop(5s);
         say("stopped");
     } else if (way == "exit") {
@@ -246,7 +246,7 @@ void serve_and_end(const std::string& way) {
 
 }  // namespace
 
-int main(int /*count*/, char** arguments) {
+int main(int /*count*/, char** arguments) {  // NOLINT(bugprone-exception-escape)
     const std::string way = arguments[1];
     if (way == "discard") {
         discard_handle();

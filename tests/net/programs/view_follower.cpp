@@ -5,7 +5,7 @@
 
 #include "membership/client.hpp"
 
-int main(int count, char** arguments) {
+int main(int count, char** arguments) {  // NOLINT(bugprone-exception-escape)
     if (count != 2) {
         return 2;
     }

@@ -42,7 +42,7 @@ Bytes bytes_of(std::string_view text) {
     return {reinterpret_cast<const std::uint8_t*>(text.data()), text.size()};
 }
 
-TransportNode::TransportNode(TransportConfig config) {
+TransportNode::TransportNode(const TransportConfig& config) {
     auto context = ZmqContext::create();
     if (!context) {
         throw std::runtime_error(context.error().text);

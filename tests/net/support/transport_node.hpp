@@ -27,7 +27,7 @@ Bytes bytes_of(std::string_view text);
 
 class TransportNode {
   public:
-    explicit TransportNode(TransportConfig config);
+    explicit TransportNode(const TransportConfig& config);
 
     static TransportConfig on(const Endpoint& bind) {
         TransportConfig config;

@@ -26,7 +26,7 @@ SavedState begun(SavedState saved) {
 
 }  // namespace
 
-CoreRig::CoreRig(SavedState saved, AgentConfig config)
+CoreRig::CoreRig(SavedState saved, const AgentConfig& config)
     : core({named(config), engine_config(config), begun(std::move(saved)),
             profile_of("me", kOwnPort, 1), Entropy{1, 1, 1},
             std::make_shared<spdlog::logger>("test",

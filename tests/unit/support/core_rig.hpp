@@ -14,7 +14,7 @@ namespace memberd::tests {
 class CoreRig {
   public:
     // The member "me" at port 1000.
-    explicit CoreRig(SavedState saved = {}, AgentConfig config = {});
+    explicit CoreRig(SavedState saved = {}, const AgentConfig& config = {});
 
     // Adds a member, as if it had always been there.
     void add_member(std::string_view name,
