@@ -2,7 +2,7 @@
 #
 #   label system   CI runs these on a release build, several at once and beside compilers. They need only root and Debian's
 #                  packages (cli/packaging/packages.sh). One that can't run has failed.
-#   label slow     `tests/run --all` adds these. They take long, need a quiet machine, or use other registries.
+#   label slow     `tests/run --all` adds these, on the same build. They take long, need a quiet machine, or use other registries.
 set(memberd $<TARGET_FILE:memberd>)
 set(memberctl $<TARGET_FILE:memberctl>)
 set(programs $<TARGET_FILE_DIR:memberctl>)
@@ -80,15 +80,29 @@ memberd_add_system_test(web 120 system/web_test.py ${memberd})
 memberd_add_system_test(haproxy 60 system/haproxy_test.py ${memberd} ${memberctl} ${haproxy_servers})
 memberd_add_system_test(rolling-reboot 60 system/rolling_reboot_test.py ${memberctl} ${memberd} ${haproxy_servers})
 
-# The packages. Two runs of cpack would share files in the build folder.
-if(CMAKE_BUILD_TYPE MATCHES "Rel")
-  memberd_add_system_test(packages 200 system/package_test.py ${CMAKE_BINARY_DIR})
-  memberd_add_system_test(hardening 10 system/hardening_test.py ${CMAKE_BINARY_DIR})
-  memberd_add_system_test(wheel 30 system/wheel_test.py ${programs})
-  memberd_add_slow_script(wheel-debians 1800 system/wheel_test.py ${programs} --debians ${CMAKE_BINARY_DIR}/system/wheel)
-  set_tests_properties(system:packages system:hardening PROPERTIES RESOURCE_LOCK cpack)
+# The other tests need a release build: they make packages of it, or would take hours without optimisation.
+if(NOT CMAKE_BUILD_TYPE MATCHES "Rel")
+  return()
 endif()
 
+# The packages. Two runs of cpack would share files in the build folder.
+memberd_add_system_test(packages 200 system/package_test.py ${CMAKE_BINARY_DIR})
+memberd_add_system_test(hardening 10 system/hardening_test.py ${CMAKE_BINARY_DIR})
+memberd_add_system_test(wheel 30 system/wheel_test.py ${programs})
+set_tests_properties(system:packages system:hardening PROPERTIES RESOURCE_LOCK cpack)
+
+# What the build preset `slow` builds.
+add_custom_target(slow_test_programs)
+add_dependencies(slow_test_programs system_test_programs member_tests turmoil_tests kv_store failing_calls
+                 failover_model fast_takeover_model handoff_model rotation_model)
+
+# The random lease tests of unit_tests. With optimisation, all of that program would take long to compile.
+memberd_add_program(turmoil_tests EXCLUDE_FROM_ALL unit/lease_turmoil_test.cpp unit/once_test.cpp unit/fast_takeover_test.cpp
+                    unit/support/failover_town.cpp)
+target_link_libraries(turmoil_tests PRIVATE GTest::gtest GTest::gmock GTest::gtest_main)
+memberd_compile_for_speed(turmoil_tests)
+
+memberd_add_slow_script(wheel-debians 1800 system/wheel_test.py ${programs} --debians ${CMAKE_BINARY_DIR}/system/wheel)
 # Patroni beside a lease store that gets full: this takes much CPU time and memory.
 memberd_add_slow_script(store-disks 1800 system/store_test.py ${programs} --only Disks)
 # A benchmark, which needs a quiet machine.
@@ -102,13 +116,9 @@ memberd_add_slow_test(kv-hand-over 600 ${kv} --members 5 --faults 9 --keys 500 -
 memberd_add_slow_script(chat-unfenced 300 system/chat_test.py ${memberd} --break fencing --faults partition)
 memberd_add_slow_script(chat-write-behind 300 system/chat_test.py ${memberd} --break write-through --faults kill)
 memberd_add_slow_test(keep 300 ${CMAKE_COMMAND} -E env KEEP_FAULTS=50 KEEP_KEYS=5000 $<TARGET_FILE:member_tests> --gtest_filter=Keep.*)
-if(NOT MEMBERD_SANITIZE STREQUAL "thread")
-  memberd_add_slow_test(scarcity-whole 300 ${scarcity})
-endif()
-if(NOT MEMBERD_SANITIZE)  # With sanitizers, so many agents take too much memory.
-  memberd_add_slow_script(crowd 300 system/crowd_test.py ${programs} 200)
-  set_tests_properties(system:crowd PROPERTIES RUN_SERIAL ON)
-endif()
+memberd_add_slow_test(scarcity-whole 300 ${scarcity})
+memberd_add_slow_script(crowd 300 system/crowd_test.py ${programs} 200)
+set_tests_properties(system:crowd PROPERTIES RUN_SERIAL ON)
 
 # The complete models. The last one has a million faults, 10,000 due times of a job, and four hours with short pauses.
 foreach(store etcd bucket)
@@ -118,7 +128,7 @@ endforeach()
 memberd_add_slow_test(handoff-model 3600 handoff_model)
 memberd_add_slow_test(rotation-model 3600 rotation_model)
 memberd_add_slow_test(fast-takeover-model 3600 fast_takeover_model)
-memberd_add_slow_test(failover-turmoil 3600 unit_tests --gtest_filter=LeaseTurmoil.*:Once.*:FastTakeover.*)
+memberd_add_slow_test(failover-turmoil 3600 turmoil_tests --gtest_filter=LeaseTurmoil.*:Once.*:FastTakeover.*)
 set_tests_properties(system:failover-turmoil PROPERTIES ENVIRONMENT "MEMBERD_TURMOILS=5500;MEMBERD_DUE_TIMES=10000;MEMBERD_HOURS=4")
 
 # These build memberd again: released versions, for another system, or as a part of another project.
