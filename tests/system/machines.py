@@ -124,6 +124,7 @@ class Machines:
                 print(f"--- {machine.name}", *log[-60:], sep="\n", flush=True)
         for machine in self.all:
             machine.power_off()
+        must("ip", "link", "delete", BRIDGE)
         remove_folder(self.folder)
         assert not crashes, "\n".join(crashes)
 
