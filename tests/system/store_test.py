@@ -216,13 +216,17 @@ class StoreWithSpare(Store):
 class Disks(StoreWithSpare):
     def test_1_patroni_is_a_neighbour(self):
         binaries = sorted((SYSTEM / "usr/lib/postgresql").glob("*/bin"))[-1]
-        settings = re.search("```yaml\n(.*?)```", GUIDE, re.DOTALL)[1].replace("10.0.0.", "10.77.48.")
+        settings = re.search("```yaml\n(.*?)```", GUIDE, re.DOTALL)[1]
+        for number, voter in enumerate((self.birch, self.cedar, self.dogwood), 1):
+            settings = settings.replace(f"10.0.0.{number}", voter.address)
         for machine in (self.birch, self.cedar):
             text = PATRONI.format(name=machine.name, address=machine.address, binaries=binaries.relative_to(SYSTEM)) + settings
             (machine.root / "etc/patroni/config.yml").write_text(text)
             machine.must("usermod", "-aG", "memberd", "postgres")
             machine.must("systemctl", "enable", "--now", "patroni")
         self.expect_database()
+        for machine in (self.birch, self.cedar):
+            self.assertNotIn("learner", machine.log("patroni"))
 
     def expect_database(self):
         def is_copied():
