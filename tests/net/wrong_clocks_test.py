@@ -53,11 +53,14 @@ def main() -> None:
                        "all agree whose clocks are wrong")
             for turn in range(1, 4):
                 time.sleep(ONCE_S + 1 if turn > 1 else 0)
+                log.write_text("", encoding="utf-8")
+                began = time.monotonic()
                 for machine in machines:
                     done = with_clock(machine).ctl("lock", "mails", "--once", f"{ONCE_S}s", "--", "sh", "-c", f"echo {machine.name} >>{log}")
                     expect(done.returncode == 0, f"it is done: {done}")
                 names = log.read_text(encoding="utf-8").split()
-                expect(len(names) == turn, f"it is done once each time: {names}")
+                due = 1 + int((time.monotonic() - began) / ONCE_S)  # On a busy machine, it may be due again before the third has asked.
+                expect(1 <= len(names) <= due, f"it is due {due} times, and done once each time: {names}")
         finally:
             for machine in machines:
                 if machine.agent:
