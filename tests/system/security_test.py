@@ -72,7 +72,8 @@ class Security(LoneAgent):
 
     def test_another_user_cannot_read_the_keyring(self):
         self.keys.chmod(0o755)
-        files = list(self.keys.iterdir())
+        until(60, "the agent has written its roster", (self.keys / "roster").exists)
+        files = [file for file in self.keys.iterdir() if file.suffix != ".new"]  # The agent is about to rename these.
         self.assertGreater(len(files), 2)
         self.assertEqual({call_as(OTHER_USER, file.read_bytes) for file in files}, {PermissionError})
 
