@@ -3,6 +3,7 @@
 #   label system   CI runs these on a release build, several at once and beside compilers. They need only root and Debian's
 #                  packages (cli/packaging/packages.sh). One that can't run has failed.
 #   label slow     `tests/run --all` adds these, on the same build. They take long, need a quiet machine, or use other registries.
+#   label model    `tests/run --all` adds these too, with the lowest priority. They only compute, so load can't change their results.
 set(memberd $<TARGET_FILE:memberd>)
 set(memberctl $<TARGET_FILE:memberctl>)
 set(programs $<TARGET_FILE_DIR:memberctl>)
@@ -25,6 +26,11 @@ endfunction()
 
 function(memberd_add_slow_script name timeout script)
   memberd_add_slow_test(${name} ${timeout} ${MEMBERD_PYTHON} ${here}/${script} ${ARGN})
+endfunction()
+
+function(memberd_add_model name)
+  add_test(NAME system:${name} COMMAND ${ARGN})
+  set_tests_properties(system:${name} PROPERTIES LABELS model TIMEOUT 14400)
 endfunction()
 
 # Machines with systemd.
@@ -122,13 +128,13 @@ set_tests_properties(system:crowd PROPERTIES RUN_SERIAL ON)
 
 # The complete models. The last one has a million faults, 10,000 due times of a job, and four hours with short pauses.
 foreach(store etcd bucket)
-  memberd_add_slow_test(failover-model-${store} 3600 failover_model ${store})
-  memberd_add_slow_test(failover-rules-${store} 3600 failover_model ${store} --rules)
+  memberd_add_model(failover-model-${store} failover_model ${store})
+  memberd_add_model(failover-rules-${store} failover_model ${store} --rules)
 endforeach()
-memberd_add_slow_test(handoff-model 3600 handoff_model)
-memberd_add_slow_test(rotation-model 3600 rotation_model)
-memberd_add_slow_test(fast-takeover-model 3600 fast_takeover_model)
-memberd_add_slow_test(failover-turmoil 3600 turmoil_tests --gtest_filter=LeaseTurmoil.*:Once.*:FastTakeover.*)
+memberd_add_model(handoff-model handoff_model)
+memberd_add_model(rotation-model rotation_model)
+memberd_add_model(fast-takeover-model fast_takeover_model)
+memberd_add_model(failover-turmoil turmoil_tests --gtest_filter=LeaseTurmoil.*:Once.*:FastTakeover.*)
 set_tests_properties(system:failover-turmoil PROPERTIES ENVIRONMENT "MEMBERD_TURMOILS=5500;MEMBERD_DUE_TIMES=10000;MEMBERD_HOURS=4")
 
 # These build memberd again: released versions, for another system, or as a part of another project.
@@ -153,4 +159,6 @@ memberd_add_slow_script(consul 3600 system/consul_test.py ${memberd})
 memberd_add_slow_script(consul-api 3600 system/consul_api_test.py ${memberd} ${CMAKE_BINARY_DIR}/consul-api)
 
 set_tests_properties(system:readme system:debian13 system:image system:store-v3.5.16 system:store-v3.6.17 system:bucket-servers
-                     system:kubernetes PROPERTIES RUN_SERIAL ON)
+                     system:kubernetes system:consul-api PROPERTIES RUN_SERIAL ON)
+# These compile for minutes. Four at once would starve the tests beside them.
+set_tests_properties(system:arm64 system:cmake-project system:upgrade system:old-waiter PROPERTIES PROCESSORS 2)
