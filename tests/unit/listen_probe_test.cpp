@@ -252,27 +252,14 @@ TEST_F(ListenProbeTest, TheSearchInManyFilesIsSpreadOverPassesAndFindsTheSocketO
 }
 
 TEST_F(ListenProbeTest, OthersMayWorkForAProgramThatGoesOn) {
+    if (::getuid() != 0) {
+        GTEST_SKIP() << "only root can start a program as another user";
+    }
+    const IdleProgram program(kUnprivilegedUser);
     const OwnedFd listener = listener_at("127.0.0.1");
-    const pid_t program = fork();
-    if (program == 0) {
-        prctl(PR_SET_PDEATHSIG, SIGKILL);
-        ::close(listener.get());
-        static_cast<void>(::setuid(65534));
-        while (true) {
-            pause();
-        }
-    }
-    // Until it has closed the socket, the child has it too.
-    while (sockets_of(program) == sockets_of(::getpid())) {
-        ::usleep(1'000);
-    }
-    if (::getuid() == 0) {
-        offer(port_of(listener), program);
-        EXPECT_EQ(after(0s).state, ServiceState::Unhealthy) << "this may be a stranger";
-        EXPECT_EQ(after(1s).state, ServiceState::Ready);
-    }
-    kill(program, SIGKILL);
-    waitpid(program, nullptr, 0);
+    offer(port_of(listener), program.pid);
+    EXPECT_EQ(after(0s).state, ServiceState::Unhealthy) << "this may be a stranger";
+    EXPECT_EQ(after(1s).state, ServiceState::Ready);
 }
 
 TEST_F(ListenProbeTest, AProgramOnLocalhostIsReadyBehindAProxyOfItsUserOrOfRoot) {
