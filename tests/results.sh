@@ -33,6 +33,15 @@ check_reports_and_skips() {
     [[ ${#names[@]} == 0 || $may_skip == yes ]] || fail "here, a skipped test is a failure. $logs/LastTest.log has the reasons."
 }
 
+# Fails if a failed test has printed the marker of net/support/safety.py: a race would probably pass the repeat. A test that has passed
+# may print it, because some break a program on purpose. ctest truncates output in its reports, but not in LastTest.log.
+check_safety() {
+    local logs=build/$1/Testing/Temporary names
+    mapfile -t names < <(awk '/^[0-9]+\/[0-9]+ Test: / { name = $3 } /SAFETY VIOLATION: / { print name }' "$logs/LastTest.log" |
+        grep -xFf <(cut -d: -f2- "$logs/LastTestsFailed.log") | sort -u)
+    ((${#names[@]} == 0)) || fail "a safety check failed in ${names[*]}, which no repeat can excuse. $logs/LastTest.log has the output."
+}
+
 # judge_results PRESET EXIT_CODE_OF_CTEST
 #
 # Tests with real agents need a machine that isn't overloaded. What fails twice, the second time alone, is a fault.
@@ -41,6 +50,7 @@ judge_results() {
     [[ $2 == 0 || -s $list ]] || fail "ctest ended with exit code $2 before it had run all tests."
     check_reports_and_skips "$1"
     [[ $2 != 0 ]] || return 0
+    check_safety "$1"
     say "repeating the failed tests, one at a time"
     mapfile -t failed < <(cut -d: -f2- "$list")
     if ! contained "${around[@]}" ctest --preset "$1" --rerun-failed -j 1; then

@@ -13,6 +13,7 @@ import time
 
 sys.argv.append("--fake")
 from support.run_case import LIMIT_S, MEMBERCTL, SOURCES, StoreCase, run_tests, wait_until  # noqa: E402
+from support.safety import expect_safe  # noqa: E402
 
 MANUAL = SOURCES / "docs/LOCKS.md"
 # Stands for each program that the manual's lines run.
@@ -121,7 +122,9 @@ class Jobs(StoreCase):
         process = int(wait_until(begun.read_text, "its process"))
         holder.kill()
         begin = time.monotonic()
-        self.assertEqual(self.run_to_end("lock", "killed", "--", "sh", "-c", f"! kill -0 {process}")[0], 0, "the old command has ended")
+        code, _, error = self.run_to_end("lock", "killed", "--", "sh", "-c", f"! kill -0 {process}")
+        expect_safe(code != 1, "the old command has ended before the next one starts")
+        self.assertEqual(code, 0, error)
         self.assertLess(time.monotonic() - begin, 3, "nobody waits until the slot is silent")
 
     def lease(self, name):

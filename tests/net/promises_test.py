@@ -13,6 +13,7 @@ import time
 import msgpack
 import zmq
 from support.agents import expect, free_ports, start_agent
+from support.safety import expect_safe
 
 LASTS_S = 5.5
 
@@ -50,20 +51,26 @@ def wait_until(at):
     time.sleep(max(0, at - time.monotonic()))
 
 
+def expect_refusal(answer, since, sentence):
+    """A busy machine can delay a question until the witness may grant the takeover, so only an earlier grant is unsafe."""
+    expect_safe(not answer["yes"] or time.monotonic() >= since + LASTS_S, sentence)
+    expect(not answer["yes"], sentence)
+
+
 def check_keeps_its_promise(ash, elm, oak):
     asked_at = time.monotonic()
     answer = ash.ask("promise", elm)
     took_s = time.monotonic() - asked_at
     expect(answer["yes"] and answer["id"] and answer["member"] == "elm", f"elm promises: {answer}")
     expect(took_s < 0.5, f"it takes no time: {took_s:.3f} s")
-    expect(not oak.ask("take", elm)["yes"], "elm lets nobody take the slot")
+    expect_refusal(oak.ask("take", elm), asked_at, "elm lets nobody take the slot")
     expect(oak.ask("take", elm, "slot/001")["yes"], "it promised nothing about another one")
     elm.send("promises")
     kept = elm.receive()[1]
     expect([(one["service"], one["slot"], one["holder"]) for one in kept] == [("db", "slot/000", "ash")], f"elm knows for whom: {kept}")
     expect(ash.ask("take", ash)["waiting"] == ["ash"] and oak.ask("take", ash)["waiting"] == ["ash", "oak"], "an agent names those that wait")
     wait_until(asked_at + LASTS_S - 0.3)
-    expect(not oak.ask("take", elm)["yes"], "it still keeps its promise")
+    expect_refusal(oak.ask("take", elm), asked_at, "it still keeps its promise")
     wait_until(asked_at + took_s + LASTS_S + 0.1)
     expect(oak.ask("take", elm)["yes"], "the promise has ended")
     return answer["id"]
@@ -76,9 +83,10 @@ def check_restart(ash, elm, own_id):
     elm.process = elm.begin()
     ready_at = time.monotonic()
     answer = elm.ask("take", elm)
-    expect(not answer["yes"] and answer["id"] == own_id, f"after a restart, elm is careful: {answer}")
+    expect_refusal(answer, started_at, f"after a restart, elm is careful: {answer}")
+    expect(answer["id"] == own_id, f"elm keeps its id: {answer}")
     wait_until(started_at + LASTS_S - 0.3)
-    expect(not ash.ask("take", elm)["yes"], "it is still careful")
+    expect_refusal(ash.ask("take", elm), started_at, "it is still careful")
     wait_until(ready_at + LASTS_S + 0.1)
     expect(ash.ask("take", elm)["yes"], "now it knows that nobody relies on it")
 
@@ -112,7 +120,7 @@ def check_stands_still(ash, elm, oak):
     elm.send("promises")
     kept = elm.receive()[1]
     expect("slot/002" in [one["slot"] for one in kept], f"elm has heard the question, and keeps its promise: {kept}")
-    expect(not oak.ask("take", elm, "slot/002")["yes"], "it lets nobody take the slot")
+    expect_refusal(oak.ask("take", elm, "slot/002"), begin, "it lets nobody take the slot")
 
 
 def main():

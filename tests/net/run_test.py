@@ -14,6 +14,7 @@ import sys
 import time
 
 from support.run_case import GRANDCHILD, LIMIT_S, MEMBERCTL, Case, FakeAgent, StoreCase, free_port, run_tests, wait_until
+from support.safety import expect_safe
 
 
 def only_with(option):
@@ -23,6 +24,10 @@ def only_with(option):
 
 TAKES_LONG = only_with("--etcd")
 NEEDS_FAKE = only_with("--fake")
+
+
+def expect_rising(*tokens):
+    expect_safe(list(tokens) == sorted(set(tokens)), f"each holder has a higher fencing token: {tokens}")
 
 
 class Run(Case):
@@ -188,16 +193,19 @@ class Exclusive(ManyCase):
         for process in [self.lock("report", "sh", "-c", script) for _ in range(4)]:
             self.assertEqual(process.wait(LIMIT_S), 0)
         lines = [line.split() for line in self.path("log").read_text().splitlines()]
-        self.assertEqual([line[0] for line in lines], ["in", "out"] * 4)
+        expect_safe([line[0] for line in lines] == ["in", "out"] * 4, f"one holder at a time: {lines}")
         tokens = [int(line[1]) for line in lines if line[0] == "in"]
-        self.assertEqual(tokens, sorted(set(tokens)))
+        expect_rising(*tokens)
         waits_ms = [(int(after[2]) - int(before[1])) / 1e6 for before, after in zip(lines[1::2], lines[2::2])]
         print("from the end of one to the start of the next, in ms:", waits_ms)
 
     def test_only_one_does_a_job_and_the_others_end_in_silence(self):
         self.free_slot("nightly")
         job = ["lock", "nightly", "--once", "10m", "--", "sh", "-c", f"echo done >>{self.path('log')}; sleep 0.5; exit 3"]
-        self.assertEqual(sorted(process.wait(LIMIT_S) for process in [self.start(*job) for _ in range(4)]), [0, 0, 0, 3])
+        may_expire_at = time.monotonic() + 4  # A job whose lease has expired is rightly repeated.
+        codes = sorted(process.wait(LIMIT_S) for process in [self.start(*job) for _ in range(4)])
+        expect_safe(codes.count(3) <= 1 or time.monotonic() > may_expire_at, f"one candidate runs the job: {codes}")
+        self.assertEqual(codes, [0, 0, 0, 3])
         self.assertEqual(self.run_to_end(*job), (0, "", ""))
         self.assertEqual(self.path("log").read_text(), "done\n")
         self.assertEqual([process.stderr.read() for process in self.started[:4]], [""] * 4)
@@ -213,7 +221,7 @@ class Exclusive(ManyCase):
             first.terminate()
             tokens.append(int(wait_until(lambda: log.exists() and log.read_text(), "the next one runs")))
             first = following
-        self.assertEqual(tokens, sorted(set(tokens)))
+        expect_rising(*tokens)
 
     def test_nobody_runs_with_another_number(self):
         self.free_slot("number")
@@ -394,7 +402,7 @@ class Exclusive(ManyCase):
             self.assertTrue(first.is_held())
         self.assertFalse(first.is_held())
         with self.lease("job") as second:
-            self.assertGreater(second.token, first.token)
+            expect_rising(first.token, second.token)
 
     def test_a_lease_for_a_job_that_another_one_has_done_is_not_held(self):
         import memberd  # pylint: disable=import-outside-toplevel
@@ -412,7 +420,7 @@ class Exclusive(ManyCase):
         token = int(program.stdout.readline())
         program.kill()
         with self.lease("program") as next_one:
-            self.assertGreater(next_one.token, token)
+            expect_rising(token, next_one.token)
 
     def test_a_program_is_told_when_it_loses_its_lease(self):
         self.free_slot("lost")
@@ -451,7 +459,7 @@ class Exclusive(ManyCase):
         token = int(first.stdout.readline())
         second = self.start_holder("cpp")
         self.assertEqual(first.communicate("x", timeout=LIMIT_S)[0], "held\n")
-        self.assertGreater(int(second.stdout.readline()), token)
+        expect_rising(token, int(second.stdout.readline()))
         self.etcd.delete("memberd/failover/cpp/")
         self.assertEqual(second.stdout.readline(), "another candidate holds the lease\n")
         self.assertEqual(second.communicate("x", timeout=LIMIT_S)[0], "lost\n")

@@ -21,6 +21,7 @@ import unittest
 import unittest.mock
 
 from support.agents import free_ports, start_agent
+from support.safety import expect_safe
 
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(SOURCES / "membership/python"))
@@ -462,6 +463,7 @@ class Asyncio(Case):
                 await rooms.read("no row")
 
         self.run_with_shard(requests, load=lambda key: next(iter([self.db.load(key)] if key == "a" else [])))
+        expect_safe(set(range(20)) <= set(self.db.lines("a")), f"each acknowledged change is saved: {self.db.rows}")
         self.assertEqual(self.db.lines("a"), ["one", *range(20)])
 
     def test_write_behind_saves_when_due_and_at_the_end_of_the_loop(self):

@@ -42,6 +42,7 @@ from machines import SOURCES, enter_own_world, must, until
 sys.path[:0] = [str(SOURCES / "membership/python"), str(SOURCES / "tests/net")]
 import memberd  # noqa: E402
 from support.keep_client import KEYS, PROGRAM, call, settle, step_all  # noqa: E402
+from support.safety import expect_safe  # noqa: E402
 
 PORT = 8000
 ROOM_COUNT = 6  # two of each process
@@ -267,14 +268,22 @@ class Trial:
             acknowledged = [one for one in sent if one.status // 100 == 2]
             if lost := [one.text for one in acknowledged if one.text not in places]:
                 raise Loss(f"after {what}, {room} has lost {len(lost)} of {len(acknowledged)} acknowledged messages: {lost[:5]}")
-            assert len(places) == len(texts), f"after {what}, {room} has a message twice"
+            expect_safe(len(places) == len(texts), f"after {what}, {room} has no message twice")
             refused = [one.text for one in sent if one.status == 503 and one.text in places]
-            assert not refused, f"after {what}, {room} has messages that were refused with 503: {refused[:5]}"
+            expect_safe(not refused, f"after {what}, {room} has no message that was refused with 503: {refused[:5]}")
             latest = 0.0
             for one in sorted(acknowledged, key=lambda one: places[one.text]):
-                assert one.answered_at >= latest, f"after {what}, {one.text} in {room} stands behind a message that was sent after its answer"
+                expect_safe(one.answered_at >= latest, f"after {what}, {one.text} in {room} precedes all messages that were sent after its answer")
                 latest = max(latest, one.sent_at)
         print(f"{what}: nothing is lost. Answers by status (0: none): {dict(collections.Counter(one.status for one in messages))}", flush=True)
+
+    def check_database(self):
+        """Only this proves a loss: after a false suspicion, read() may answer from a cache that is out of date."""
+        self.restart_all()
+        try:
+            self.check("a restart of all")
+        except Loss as loss:
+            expect_safe(False, f"no acknowledged message is lost, but {loss}", Loss)
 
 
 def run(options, folder):
@@ -293,9 +302,13 @@ def run(options, folder):
         {"update": trial.update, "kill": trial.kill, "freeze": trial.freeze, "partition": trial.partition}[fault]()
         trial.await_owners(hosts)
         trial.await_service(hosts)
-        trial.check(fault)
-    trial.restart_all()
-    trial.check("a restart of all")
+        try:
+            trial.check(fault)
+        except Loss as loss:
+            print(loss, flush=True)
+            trial.check_database()
+            raise
+    trial.check_database()
 
 
 def main():

@@ -23,6 +23,7 @@ from machines import GROUPS, enter_own_world, must, run, until, uptime
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
 from support.agents import start_agent  # noqa: E402
 from support.etcd import RealEtcd  # noqa: E402
+from support.safety import expect_safe  # noqa: E402
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 PORTS = {"ash": 7747, "elm": 7757}
@@ -142,7 +143,7 @@ class Commands(unittest.TestCase):
         (self.folder / "ash.healthy").unlink()
         time.sleep(59)
         self.assertGreater(self.expect_starts("ash", "elm").at, failing_since + 59.9)
-        self.assertFalse(self.is_running(first))
+        expect_safe(not self.is_running(first), "the command has ended on ash before it starts on elm")
 
         time.sleep(5)
         self.assertEqual(self.state("alone"), ["unhealthy"])
@@ -159,7 +160,7 @@ class Commands(unittest.TestCase):
 
         self.set_link("elm", "up")
         self.expect_starts("ash", "elm")
-        self.assertFalse(self.is_running(first))
+        expect_safe(not self.is_running(first), "the command has ended on ash before it starts on elm")
 
         self.set_link("ash", "up")
         self.expect_standby("ash")

@@ -25,6 +25,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
 from support.agents import expect, free_ports, start_agent  # noqa: E402
 from support.etcd import RealEtcd  # noqa: E402
 from support.machine import wait_until  # noqa: E402
+from support.safety import expect_safe  # noqa: E402
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 JOBS, TIMES = int(sys.argv[3]) if len(sys.argv) > 3 else 8, 5
@@ -94,9 +95,10 @@ def check(machines, log, counts):
     # On a busy machine, the holder may be too slow to renew its lease. Then it counts as dead.
     died = [name for name in begun if results[name] is None or re.search("is killed|it stops here", results[name][0])]
     what = f"{log.name}: begun by {begun}, ended by {ended}, died {died}: {results}"
+    expect_safe(all(before == ["begin", name] for before, (word, name) in zip(lines, lines[1:]) if word == "end"), f"never two at once: {what}")
+    expect_safe(len(begun) <= 1 + len(died), f"never twice: {what}")
     expect(all(name in died or result is None or result[1] == 0 for name, result in results.items()), f"the others end with 0: {what}")
-    expect(all(before == ["begin", name] for before, (word, name) in zip(lines, lines[1:]) if word == "end"), f"never two at once: {what}")
-    expect(len(begun) <= 1 + len(died) and (died or len(ended) == 1), f"never twice: {what}")
+    expect(died or len(ended) == 1, f"done once: {what}")
     expect(set(ended) - set(died) or (ended and len(begun) == len(died)), f"never missing: {what}")
     counts["died in the middle, and repeated" if len(begun) > 1 else "done once"] += 1
 

@@ -17,6 +17,9 @@ import unittest
 
 from machines import SOURCES, Machines, enter_own_world, until
 
+sys.path.insert(0, str(SOURCES / "tests/net"))
+from support.safety import expect_safe  # noqa: E402
+
 SKIPPED = 77
 HERE = pathlib.Path(__file__).resolve().parent
 UNIT, PROGRAM = "redis-server.service", "redis-server"
@@ -89,7 +92,7 @@ class Turns(unittest.TestCase):
         self.two_before = self.watch.two
 
     def tearDown(self):
-        self.assertEqual(self.watch.two, self.two_before, "two ran at once")
+        expect_safe(self.watch.two == self.two_before, "two machines never run the program at once")
         print(f"{self.id().rsplit('.', 1)[1]}: nobody ran for {self.watch.gap():.1f} s", file=sys.stderr)
 
     @staticmethod

@@ -2,7 +2,9 @@
 """tests/results.sh judges the real ctest on a project with one test, which is a shell script."""
 import json
 import pathlib
+import shlex
 import subprocess
+import sys
 import tempfile
 import unittest
 
@@ -13,6 +15,8 @@ say() { :; }; fail() { echo "$*"; exit 1; }; contained() { "$@"; }; around=()
 source "$0"; may_skip=$1; trap summarise_results EXIT
 forget_results toy; status=0; ctest --preset toy || status=$?; judge_results toy "$status"
 """
+UNSAFE = 1, "a safety check failed in net:one, which no repeat can excuse. build/toy/Testing/Temporary/LastTest.log has the output."
+REPEATED = 0, "Passed only when repeated: net:one (toy)"
 
 
 def at_first(command):
@@ -34,10 +38,35 @@ class Results(unittest.TestCase):
         done = subprocess.run(["bash", "-c", RUN, RESULTS, may_skip], cwd=self.folder, capture_output=True, text=True, check=False)
         return done.returncode, done.stdout.splitlines()[-1]
 
+    def python(self, code):
+        """A command that runs the code from a file, so that tracebacks quote it."""
+        (self.build / "check.py").write_text(f"from support.safety import expect_safe\n{code}\n")
+        return shlex.join(["env", f"PYTHONPATH={RESULTS.parent / 'net'}", sys.executable, "-B", "check.py"])
+
     def test_a_test_may_fail_once_and_is_then_named(self):
         self.assertEqual(self.judge("false")[0], 1)
         self.assertEqual(self.judge("true")[0], 0)
-        self.assertEqual(self.judge(at_first("false")), (0, "Passed only when repeated: net:one (toy)"))
+        self.assertEqual(self.judge(at_first("false")), REPEATED)
+
+    def test_a_failed_safety_check_is_not_repeated(self):
+        self.assertEqual(self.judge(at_first(self.python("expect_safe(False, 'one holder')"))), UNSAFE)
+
+    def test_a_failed_safety_check_is_found_in_the_middle_of_a_long_output(self):
+        noise = r"seq 200000; printf 'no text: \377'"
+        self.assertEqual(self.judge(at_first(f"{noise}; {self.python('expect_safe(False, 1)')}; {noise}; false")), UNSAFE)
+
+    def test_a_failed_safety_check_counts_though_the_test_is_killed_before_its_report(self):
+        command = self.python("import os\ntry: expect_safe(False, 'one holder')\nfinally: os.kill(os.getpid(), 9)")
+        self.assertEqual(self.judge(at_first(f"exec {command}")), UNSAFE)
+
+    def test_a_traceback_that_only_quotes_a_safety_check_is_repeated(self):
+        self.assertEqual(self.judge(at_first(self.python("expect_safe(1 / 0, 'one holder')"))), REPEATED)
+
+    def test_a_test_that_passes_may_violate_safety_on_purpose(self):
+        (self.build / "broken").write_text(self.python("expect_safe(False, 'one holder')") + "; true")
+        with (self.build / "CTestTestfile.cmake").open("a") as tests:
+            tests.write("add_test(net:one-broken /bin/sh broken)\n")
+        self.assertEqual(self.judge("test -e again && exec sh broken; touch again; false"), REPEATED)
 
     def test_a_killed_ctest_is_not_repeated_with_the_list_of_an_earlier_run(self):
         self.judge("false")
