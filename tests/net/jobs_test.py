@@ -151,7 +151,8 @@ class Jobs(StoreCase):
 
     def test_names_the_server_that_a_deployment_has_started(self):
         self.free_slot("deploy")
-        code, _, error = self.run_to_end("lock", "deploy", "--", "sh", "-c", "sleep 1000 >/dev/null 2>&1 & exit 3")
+        script = "sleep 1000 >/dev/null 2>&1 & until grep -qx sleep /proc/$!/comm; do :; done; exit 3"  # Until its exec, the child is `sh`.
+        code, _, error = self.run_to_end("lock", "deploy", "--", "sh", "-c", script)
         self.assertEqual(code, 3)
         self.assertRegex(error, r"left sleep \(\d+\) running.*systemd-run")
         self.assertEqual(self.run_to_end("lock", "deploy", "--", "sh", "-c", "sleep 0.1")[2], "")
