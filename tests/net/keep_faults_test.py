@@ -289,6 +289,36 @@ class KeepFaults(unittest.TestCase):
         settle(absent, other)
         self.assertEqual(step_all(absent, other), {2})
 
+    def test_replicas_that_return_together_prevail_over_an_instance_that_began_meanwhile(self):
+        replicas = self.start_two(copies=2)
+        self.assertEqual(step_all(*replicas), {2})
+        self.start_agent(2)
+        until(lambda: list(self.states(2).values()) == ["alive"] * 3, "the agents know each other")
+        machines = *replicas, self.agents[0], self.agents[1]
+        freeze(*machines)
+        until(lambda: list(self.states(2).values()).count("dead") == 2, "both machines are absent")
+        newcomer = self.start(2, copies=2, limit=2)
+        self.assertEqual(step_all(newcomer), {1})
+
+        resume(*machines)
+        settle(*replicas, newcomer)
+        self.assertEqual(step_all(*replicas, newcomer), {3})
+
+    def test_the_survivor_waits_a_minute_for_keys_whose_replicas_have_all_crashed(self):
+        replicas = self.start_two(copies=2)
+        survivor = self.start(2, copies=2)
+        settle(*replicas, survivor)
+        lost = call(survivor, "without", "m2/game/1", KEYS)
+        crashed_at = time.monotonic()
+        freeze(*replicas)  # Otherwise the second one could hand over its keys before it is killed.
+        for program in replicas:
+            end(program)
+        while not (value := call(survivor, "step", lost[0])):
+            self.assertLess(time.monotonic() - crashed_at, 120, "the wait ends")
+            time.sleep(0.2)
+        self.assertGreaterEqual(time.monotonic() - crashed_at, 60)
+        self.assertEqual(({value} | step_all(survivor, keys=lost[1:]), step_all(survivor, keys=set(KEYS) - set(lost))), ({1}, {2}))
+
     def test_an_instance_with_other_copies_gets_no_keys(self):
         programs = self.start_two(copies=2)
         odd = self.start(2, copies=3)
