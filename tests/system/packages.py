@@ -29,9 +29,10 @@ def must(*command, **more):
     return output
 
 
-def pack(build, folder):
-    """All packages of this build."""
-    must("cpack", "--config", build / "CPackConfig.cmake", "-B", folder, cwd=folder)
+def pack(build, folder, names=()):
+    """These packages of the build, or all. Two runs of cpack would share files in the build folder, so it is locked."""
+    only = ["-D", f"CPACK_COMPONENTS_ALL={';'.join(names)}"] if names else []
+    must("flock", build, "cpack", "--config", build / "CPackConfig.cmake", *only, "-B", folder, cwd=folder)
     return sorted(pathlib.Path(folder).glob("*.deb"))
 
 

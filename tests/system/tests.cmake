@@ -91,11 +91,12 @@ if(NOT CMAKE_BUILD_TYPE MATCHES "Rel")
   return()
 endif()
 
-# The packages. Two runs of cpack would share files in the build folder.
+# The packages.
 memberd_add_system_test(packages 200 system/package_test.py ${CMAKE_BINARY_DIR})
 memberd_add_system_test(hardening 10 system/hardening_test.py ${CMAKE_BINARY_DIR})
 memberd_add_system_test(wheel 30 system/wheel_test.py ${programs})
-set_tests_properties(system:packages system:hardening PROPERTIES RESOURCE_LOCK cpack)
+memberd_add_system_test(package-upgrade 500 system/package_upgrade_test.py ${CMAKE_BINARY_DIR})
+set_tests_properties(system:package-upgrade PROPERTIES TIMEOUT 2400)  # It first builds the latest release.
 
 # What the build preset `slow` builds.
 add_custom_target(slow_test_programs)
