@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """What runs on one machine goes on while the store is away: with real agents, and a store that the test stops.
 
-    store_away_test.py MEMBERCTL MEMBERD
+    store_away_test.py MEMBERCTL MEMBERD [--etcd]      --etcd uses a real etcd instead of the fake one
 """
 import os
 import signal
@@ -10,7 +10,7 @@ import time
 import unittest
 
 from support.agents import free_ports
-from support.etcd import FakeEtcd
+from support.etcd import FakeEtcd, RealEtcd
 from support.run_case import free_port, wait_until
 from support.two_machines import TwoMachines
 
@@ -18,7 +18,7 @@ from support.two_machines import TwoMachines
 class StoreAway(TwoMachines):
     def setUp(self):
         super().setUp()
-        self.etcd = FakeEtcd(free_port())
+        self.etcd = RealEtcd(*free_ports(2)) if "--etcd" in sys.argv else FakeEtcd(free_port())
         self.addCleanup(self.etcd.close)
         self.etcd.put("memberd/failover/db/count", "1")
         self.etcd.put("memberd/failover/db/slot/000", "free x")
@@ -37,8 +37,8 @@ class StoreAway(TwoMachines):
         code, text = self.memberctl(self.other, "maintenance", "on", "--wait", "1s")
         self.assertEqual(code, 1, text)
         self.assertIn(f"{self.holder} runs db, and stops it without this machine", text)
-        before = self.slot()
         self.etcd.start()
+        before = self.slot()
         wait_until(lambda: self.slot() != before, "the slot is renewed again")
         time.sleep(1)
         self.assertTrue(self.is_running())

@@ -70,6 +70,7 @@ memberd_add_system_test(data-disk 20 net/data_disk_test.py ${memberd} ${memberct
 # Leases, with real etcd and Redis.
 memberd_add_system_test(run-once-etcd 100 net/run_test.py ${memberctl} --etcd $<TARGET_FILE:lease_holder>)
 memberd_add_system_test(commands 80 system/commands_test.py ${memberd} ${memberctl})
+memberd_add_system_test(store-away 90 net/store_away_test.py ${memberctl} ${memberd} --etcd)
 memberd_add_system_test(once 50 system/once_test.py ${memberd} ${memberctl})
 memberd_add_system_test(logins 50 net/run_test.py ${memberctl} --logins)
 memberd_add_system_test(store-setup 110 system/store_test.py ${programs} --only Setup)

@@ -277,6 +277,9 @@ class RealEtcd:
     def put(self, key, value):
         self.ask("put", key, value)
 
+    def text(self, key):
+        return self.ask("get", "--print-value-only", key).removesuffix("\n")
+
     def delete(self, prefix):
         self.ask("del", "--prefix", prefix)
 
