@@ -6,8 +6,7 @@
 // The caller must pass in all waiting messages before it calls advance(), which alone fires timers.
 // Otherwise the engine could declare a member dead whose ack is waiting. `now` must never decrease.
 //
-// No call blocks. A message takes O(its size), and O(n) if it changes the
-// membership or opens a suspicion.
+// No call blocks. A message takes O(size), or O(n) if it changes membership or opens a suspicion.
 #pragma once
 
 #include <cstdint>
@@ -41,7 +40,7 @@ struct EngineStatus {
     std::uint32_t digests_equal = 0;  // those of them that have the expected ring
     int local_health = 0;             // 0 is healthy, 1 is in doubt
     std::string_view doubt;           // the reason for the doubt; empty if there is none
-    Duration held_for{};              // until this member's next attempt to return from the dead
+    Duration held_for{};              // until this member, declared dead, next tries to rejoin
     bool is_alone = false;            // no peer answers, so all peers are shown as dead
     bool is_kept_out =
         false;            // the cluster considers this member dead, and it doesn't return at once
@@ -60,13 +59,12 @@ struct LinkStanding {
     std::uint32_t reporters = 0;  // of broken links
     std::uint32_t poorly_reached = 0;
     std::uint32_t owners = 0;  // the members with a weight that aren't poorly reached
-    // The sentinels are the first members in that order: a random sample that all members agree on.
+    // The first members by name hash: a random sample that is the same in every view.
     std::uint32_t sentinels = 0;
     std::uint32_t poorly_reached_sentinels = 0;
 };
 
-// The work that an engine has in progress. If nothing happens in the cluster, all of it becomes
-// zero, except for the records.
+// The work that an engine has in progress. In a quiet cluster, all but `records` fall to zero.
 struct EngineBacklog {
     std::size_t records = 0;         // includes this member, the dead and those that have left
     std::size_t updates = 0;         // still to be disseminated
@@ -93,8 +91,7 @@ class Engine {
 
     // Call this for each message. `reply_token` is zero if this member opened the connection.
     void receive(Instant now, ReplyToken reply_token, Bytes bytes, Output& out);
-    // The wall clock since 1970 is `now` plus `clock`. Acks carry it, so that peers can check
-    // theirs.
+    // Sets the offset from `now` to Unix time. Acks carry that time, so peers can detect skew.
     void set_clock(Duration clock);
     // Fires all timers that are due.
     void advance(Instant now, Output& out);
@@ -109,7 +106,7 @@ class Engine {
     // Starts to leave the cluster. The notice LeaveAcknowledged follows, at the latest after
     // `leave_timeout`.
     void leave(Instant now, Output& out);
-    // Announces a restart, so that observers ignore this member's silence. The same notice follows.
+    // Announces a restart, so observers ignore this member's silence. LeaveAcknowledged follows.
     void announce_restart(Instant now, Output& out);
     // Changes this member's profile and disseminates it. Returns false if it would break a limit.
     bool set_attributes(Instant now, const Attributes& attributes, Output& out);
@@ -117,15 +114,14 @@ class Engine {
     // and disseminates the change. Returns false and does nothing if it breaks a limit.
     bool put_service(Instant now, const ServiceInstance& instance, Output& out);
     void remove_service(Instant now, std::string_view service, std::uint32_t number, Output& out);
-    // Programs use these members, so the engine probes its links to them. Call it again when one of
-    // them has returned or restarted.
+    // Sets the members that local programs use; the engine probes them to detect broken links. The
+    // caller must repeat the call when one of these members has rejoined or restarted.
     void set_used_members(Instant now, std::span<const std::string_view> names, Output& out);
     // Removes a dead member from the lists of all members. Returns false if it isn't dead.
     bool forget(Instant now, std::string_view name, Output& out);
-    // Pings a member. A ProbeResult with `cookie` follows. Returns false if there is no such
-    // member.
+    // Pings a member. A ProbeResult with `cookie` follows. Returns false for an unknown member.
     bool probe(Instant now, std::string_view name, std::uint64_t cookie, Output& out);
-    // The same, but another member pings it, and the result is the round trip between these two.
+    // As probe(), but `helper` sends the ping, and the result is the helper's round trip.
     bool probe_from(Instant now,
                     std::string_view helper,
                     std::string_view name,
@@ -158,8 +154,7 @@ class Engine {
                   Output& out);
     // Gives a member an encryption key. Does nothing if the member isn't alive.
     void send_key(Instant now, std::string_view name, const SharedKey& key, Output& out);
-    // Adds these members as alive without asking them, to set up a simulation. Ignores members that
-    // are already known.
+    // Sets up a simulation: adds those of `members` that are unknown as alive, without a join.
     void restore(Instant now, std::span<const MemberView> members, Output& out);
 
     // When to call advance() next.
@@ -168,10 +163,9 @@ class Engine {
     // The following take O(1) unless stated otherwise.
 
     [[nodiscard]] MemberView self() const;
-    [[nodiscard]] bool stopped() const;  // it has left or lost its name, and ignores all inputs
+    [[nodiscard]] bool stopped() const;  // after a leave or a lost name; all inputs are ignored
     [[nodiscard]] std::optional<MemberView> find(std::string_view name) const;
-    // All members that applications can see. The order has no meaning, but is always the same.
-    // O(n).
+    // All members that applications can see, in an arbitrary but deterministic order. O(n).
     [[nodiscard]] std::vector<MemberView> members() const;
     // The member's service instances; for a dead member, its last ones.
     [[nodiscard]] std::vector<ServiceInstance> services(std::string_view name) const;
@@ -183,7 +177,7 @@ class Engine {
     [[nodiscard]] bool is_kept_out() const;
     // True if a link is broken, or if this member is poorly reached.
     [[nodiscard]] bool has_link_trouble() const;
-    // The members that answer helpers, but not this one, sorted.
+    // The peers that answer this member's indirect probes but not its direct pings, sorted.
     [[nodiscard]] std::vector<std::string_view> broken_links() const;
     [[nodiscard]] LinkStanding link_standing() const;  // O(n)
     // How far this machine's wall clock is behind its peers'. Negative: ahead. Zero: unknown.

@@ -45,7 +45,6 @@ class EngineImpl {
     void begin(Instant now, Output& out);
     void end();
 
-    // Does the work of an input, unless the engine has stopped.
     template <typename Work>
     void run(Instant now, Output& out, const Work& work) {
         if (!core.has_stopped) {
@@ -55,8 +54,7 @@ class EngineImpl {
         }
     }
 
-    // Disseminates the attributes if they change the profile. Requires that the profile stays
-    // valid.
+    // Disseminates the attributes if they change this member's profile, which must stay valid.
     void announce(const Attributes& attributes);
     void receive(ReplyToken token, Bytes bytes);
     void handle(const Message& message, ReplyToken token);
@@ -102,9 +100,9 @@ class EngineImpl {
     Corrections corrections;
     std::vector<DigestHeard> digests;
     Clocks clocks;
-    // While a removed member waits for a request to reach it, it defers new attributes. A new
-    // profile would refute its death, and it would be removed again (PROTOCOL.md, "Returning from
-    // the dead").
+    // A member that was declared dead defers changes of its profile while it waits to rejoin. A new
+    // profile would refute the death too early, and peers would declare the member dead again
+    // (PROTOCOL.md, "Returning from the dead").
     std::optional<Attributes> deferred_attributes;
     std::size_t known_changes = 0;  // in Output::changes, from earlier inputs
 };

@@ -1,9 +1,8 @@
-// Anti-entropy: finds the records that differ between the tables of two members, and exchanges only
-// these.
+// Anti-entropy: two members find the records in which their views differ, and exchange only those.
 //
-// A message describes ranges of keys by count and digest. Where these differ, the other member
-// splits or lists the range (Meyer 2023, "Range-Based Set Reconciliation"). Each message can be
-// answered by itself, so no side keeps any state. PROTOCOL.md, Sync, has the rules.
+// A sync item describes a range of hashed member names by count and digest. If these differ, the
+// receiver splits or lists the range (Meyer 2023, "Range-Based Set Reconciliation"). Each message
+// can be answered by itself, so neither member keeps state (PROTOCOL.md, "Sync").
 //
 // A message of many items takes O(n log n + items log n), one of few takes O(n). Finding a
 // difference takes about log16(n) round trips.
@@ -20,8 +19,7 @@ class AntiEntropy {
   public:
     explicit AntiEntropy(Core& core) : core_(core), last_start_(core.now) {}
 
-    // A summary of this whole table, for Join and Sync. Valid until the next call of any function
-    // here.
+    // A summary of the whole member table, for Join and Sync. Valid until this object's next call.
     struct Items {
         std::uint32_t count = 0;
         Bytes bytes;
@@ -34,11 +32,11 @@ class AntiEntropy {
     // Starts a sync on the connection of a request.
     void start_on(ReplyToken token);
 
-    // Answers the items of a message, if there is anything to answer. Apply the updates of the
-    // message first.
+    // Answers a peer's sync items. The caller must first apply the updates of the same message, or
+    // the records that they bring would still count as differences.
     void on_items(const EncodedList<SyncItem>& items, ReplyToken token, Row sender, bool welcome);
 
-    // Starts a sync if the view digest in an ack differs from this member's own.
+    // Starts a sync, at a limited rate, if the view digest in an ack differs from this member's.
     void compare_digests(const Envelope& heard, Row sender);
 
   private:
@@ -57,8 +55,7 @@ class AntiEntropy {
     void add_summary(const Range& range);
     void add_split(std::uint64_t low, std::uint64_t high);
     void add_listing(std::uint64_t low, std::uint64_t high);
-    // Adds the records of the range as updates until the message is full. Adds a summary of the
-    // rest.
+    // Adds the range's records as updates until the message is full, then a summary of the rest.
     void add_records(std::uint64_t low, std::uint64_t high);
     bool add_record(Row row);
     void reset();

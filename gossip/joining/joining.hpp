@@ -1,7 +1,6 @@
-// Joins a cluster through seeds, admits newcomers, and decides between two members with one name.
-// It also keeps contacting missing seeds and dead members, so that a partitioned cluster merges
-// again.
-// Rules: PROTOCOL.md, "Joining" and "Two members with one name".
+// Joins a cluster through seeds, admits newcomers, and decides between two members with one name. A
+// member also keeps contacting missing seeds and dead members, so that a partitioned cluster merges
+// again (PROTOCOL.md, "Joining" and "Two members with one name").
 #pragma once
 
 #include <cstdint>
@@ -40,21 +39,21 @@ class Joining {
     void on_check_ack(const Ack& ack, const Envelope& sender);
     // Answers a message from another cluster or protocol version.
     void refuse_incompatible(RefuseCode code, ReplyToken token);
-    // Pings another run that claims this member's name, to see whether it is alive.
+    // Pings another agent that claims this member's name, to learn whether that agent is alive.
     void check_own_name(const ContestedName& contested);
 
     // A message from a live member shows that this member is part of a cluster.
     void heard_from_member() { joined_ = joined_ || core_.table.live() > 1; }
 
-    // A request has arrived. The first one ends the wait for a callback.
+    // The first incoming request proves this newcomer reachable, so it repeats a deferred join.
     void on_request();
 
     void on_contact();
     void on_join_retry();
     void on_name_check(const Timer& timer);
 
-    // After a pause of this process, it drops its name checks: it may have missed the holder's ack,
-    // and would give away the name of a live member.
+    // A member that resumes from a pause drops its checks of contested names. It may have missed
+    // the ack of the live member that has the name, and would give that name to a newcomer.
     void on_resume() { checks_.clear(); }
 
     [[nodiscard]] bool joined() const { return joined_; }
@@ -68,7 +67,7 @@ class Joining {
     [[nodiscard]] std::size_t check_count(Instant now) const;
 
   private:
-    // Pings the holder of a name, to see whether it is alive.
+    // Pings the member that has a contested name. A newcomer gets the name only if no ack arrives.
     struct NameCheck {
         std::uint64_t key = 0;       // of the name
         std::uint64_t holder = 0;    // boot id
@@ -82,10 +81,10 @@ class Joining {
     };
 
     void send_join(const Endpoint& seed);
-    // Returns true if the newcomer may have its name. Otherwise sends it a refuse.
+    // Returns true if the newcomer may use its name. Otherwise this seed answers with a refuse.
     bool admit(const Update& newcomer, ReplyToken token);
-    // A seed has announced a callback. Returns false if it is overdue, so the operator must be
-    // told.
+    // Records that a seed has deferred this newcomer's join until a callback arrives. Returns false
+    // if the callback is overdue; the caller then warns the operator.
     bool awaits_callback();
     void begin_check(Row name, const Claim& holder, std::uint64_t newcomer, Endpoint at);
     void send_check(NameCheck& check);

@@ -1,7 +1,7 @@
 // Keeps agents from before 0.1.0 out of the cluster (PROTOCOL.md, "Older agents").
 //
-// They have the same protocol version, but ignore today's pings, so they would be declared dead
-// again and again. Their own pings have one element more, which identifies them.
+// Old agents have the same protocol version, but ignore today's pings, so they would be declared
+// dead again and again. Their own pings have one element more, which identifies them.
 //
 // If a join or welcome has no edition, this member defers it and sends its sender two pings, one in
 // each form. An old agent answers only the one in the old form.
@@ -34,7 +34,7 @@ class OldAgents {
     // True if the message must not be handled: its sender is an old agent, or may be one.
     bool intercepts(const Message& message, ReplyToken token, Bytes bytes);
 
-    // Handles the ack to one of the two pings.
+    // Handles the ack to a ping that tests whether its receiver predates 0.1.0.
     void on_ack(const OpenPing& ping, const Envelope& sender);
 
     // A deferred message whose sender has proved to be no old agent. The caller handles it now.

@@ -15,7 +15,7 @@ namespace memberd {
 inline constexpr std::size_t kSavedPeersMax = 256;
 
 // A member's generation must exceed that of every earlier run with its name, or peers would ignore
-// its claims. `last` is the saved generation; if that was lost, the wall clock is higher too.
+// its claims. Unix time is a lower bound, in case the saved generation `last` was lost.
 inline std::uint64_t next_generation(std::uint64_t last, std::int64_t unix_seconds) {
     const auto clock = static_cast<std::uint64_t>(std::max<std::int64_t>(1, unix_seconds));
     return std::min(kGenerationMax - 1, std::max(last + 1, clock));

@@ -1,6 +1,5 @@
 // A claim about a member, such as "alive" or "dead", and the rule that decides which of two claims
-// wins.
-// Rules: PROTOCOL.md, "Which claim wins".
+// wins (PROTOCOL.md, "Which claim wins").
 #pragma once
 
 #include <compare>
@@ -9,7 +8,7 @@
 
 namespace memberd {
 
-// If two claims have equal numbers, the state that comes later in this list wins.
+// Of two claims with equal generation and incarnation, the state that is later in this list wins.
 enum class MemberState : std::uint8_t {
     Alive,
     Suspect,
@@ -19,7 +18,6 @@ enum class MemberState : std::uint8_t {
 
 std::string_view to_string(MemberState state);
 
-// True if the member is no longer part of the cluster.
 constexpr bool is_gone(MemberState state) {
     return state == MemberState::Dead || state == MemberState::Left;
 }
@@ -35,9 +33,9 @@ std::string_view to_string(Health health);
 
 // A claim about one run of a member, from its start to its end. Only the member itself raises the
 // two numbers: `generation` with every start, `incarnation` to refute a claim or to change its
-// profile. Others repeat them with another state.
+// profile. Peers repeat these numbers when they claim another state.
 struct Claim {
-    std::uint64_t instance = 0;  // a random number that identifies the run; never 0
+    std::uint64_t instance = 0;  // the boot id; never 0
     std::uint64_t generation = 0;
     std::uint32_t incarnation = 0;
     MemberState state = MemberState::Alive;
@@ -45,17 +43,17 @@ struct Claim {
     bool operator==(const Claim&) const = default;
 };
 
-// Limits for numbers in received claims. They leave room for the member to use a higher number. No
-// honest member raises its incarnation by more than kIncarnationJumpMax in one message. A member
-// whose incarnation reaches the limit starts a new generation.
+// A member ignores a claim whose generation or incarnation exceeds these limits, or whose
+// incarnation jumps by more than kIncarnationJumpMax. So the subject always has a higher number
+// left to refute with. A member whose incarnation reaches the limit starts a new generation.
 inline constexpr std::uint64_t kGenerationMax = std::uint64_t{1} << 48;
 inline constexpr std::uint32_t kIncarnationMax = std::uint32_t{1} << 31;
 inline constexpr std::uint32_t kIncarnationJumpMax = std::uint32_t{1} << 20;
 
 enum class Verdict : std::uint8_t {
-    Newer,     // the new claim replaces the old one
-    Same,      // both are equal
-    Older,     // the old claim stays; the sender should hear of it
+    Newer,  // the new claim replaces the old one
+    Same,
+    Older,     // the old claim stays; the sender needs a correction
     Conflict,  // two members have the same name, and at least one of them is alive
 };
 
@@ -63,7 +61,7 @@ enum class Verdict : std::uint8_t {
 // leaving). The first rule that applies decides:
 //
 // * The higher generation wins.
-// * Two instances are a conflict. If both are dead or have left, the higher instance wins.
+// * Two boot ids are a name conflict. If both are dead or have left, the higher boot id wins.
 // * Left wins.
 // * The higher incarnation wins.
 // * Dead wins over suspect, and suspect over alive.

@@ -1,8 +1,8 @@
 // The digest of the ring: one number that is equal on two members if their rings are equal.
 //
-// It is a sum over the members, so each change costs one addition or subtraction, and nobody has to
-// build the ring. docs/reference/RING.md specifies every byte. The hash is not cryptographic, so
-// it proves nothing if a member is malicious.
+// The digest is a sum over the members, so a change costs one addition or subtraction, and an agent
+// needn't build the ring. docs/reference/RING.md specifies every byte. The hash is not
+// cryptographic, so equal digests prove nothing if a member is malicious.
 #pragma once
 
 #include <cstdint>
@@ -15,8 +15,7 @@ namespace memberd {
 constexpr std::uint32_t kRingVersion = 1;
 constexpr std::uint32_t kRingPointsPerWeight = 160;  // vnodes of a member of weight 1
 
-// Weights are whole thousandths, so that all languages and processors compute with the same
-// numbers.
+// Weights are whole thousandths, so that every language and processor computes the same ring.
 constexpr std::uint32_t kRingWeightMilliOne = 1000;
 constexpr std::uint32_t kRingWeightMilliMax = 100 * kRingWeightMilliOne;
 
@@ -32,13 +31,11 @@ std::uint64_t ring_digest_term(std::string_view name,
                                std::uint32_t weight_milli,
                                std::string_view zone);
 
-// The digest of a set of members, including those of weight 0. The order of add() and remove()
-// doesn't matter.
+// The digest of a set of members, including those of weight 0, whatever the order of the changes.
 class RingDigest {
   public:
     void add(std::uint64_t term) { sum_ += term; }
 
-    // Undoes one add() of the same term.
     void remove(std::uint64_t term) { sum_ -= term; }
 
     // O(1). The empty set has a digest too.

@@ -1,9 +1,9 @@
 // The service instances of one member, as another member knows them, each with the number of its
 // latest change.
 //
-// The member numbers its changes. They may arrive in any order, more than once, or not at all. Two
-// lists with the same version are equal, so members only compare versions. Every function takes
-// O(instances).
+// The offering member numbers its changes, which may arrive in any order, repeatedly, or not at
+// all. Two lists with the same version are equal, so members compare only versions. Every function
+// takes O(instances).
 #pragma once
 
 #include <cstdint>
@@ -20,18 +20,17 @@ inline bool is_gone(const ServiceInstance& instance) {
 struct NumberedInstance {
     std::uint64_t number = 0;  // of the change that made the instance like this
     ServiceInstance instance;
-    // What members of 0.1.0 can't read, as it is sent (wire/service.hpp). Empty if there is
-    // nothing.
+    // The encoded fields that members of 0.1.0 can't read (wire/service.hpp). May be empty.
     std::vector<std::uint8_t> details{};
     // The hash of the details, if a member of 0.1.0 has passed the entry on without them; else 0.
     std::uint32_t missing_details = 0;
-    // Further instances of the member. A message has room for few entries, so they are part of the
-    // details of this one (see changed_entries()).
+    // The member's service instances that have no entry of their own, because a message has room
+    // for few entries. They travel in this entry's details (see changed_entries()).
     std::vector<ServiceInstance> more{};
 
     bool operator==(const NumberedInstance&) const = default;
 
-    // True for an instance that has ended and is not held: it is no longer part of the list.
+    // True for a tombstone: the instance has ended, and retains no shard keys.
     [[nodiscard]] bool is_gone() const { return memberd::is_gone(instance) && more.empty(); }
 };
 
@@ -46,29 +45,29 @@ class ServiceList {
     // All changes up to this number are included.
     [[nodiscard]] std::uint64_t version() const { return version_; }
 
-    // Sorted by service and number. May include gone ones, as long as earlier changes are missing.
+    // Sorted by service and number. An ended instance keeps a tombstone while earlier changes are
+    // missing, so that a late change can't revive the instance.
     [[nodiscard]] const std::vector<NumberedInstance>& entries() const { return entries_; }
 
-    // Sorted by service and number. Without those that are gone.
+    // Sorted by service and number, without tombstones.
     [[nodiscard]] std::vector<ServiceInstance> instances() const;
 
-    // The instances that are new or different since `before`. One that has ended without a hold is
-    // gone.
+    // The instances that differ from `before`. A removed instance is Ended, with `hold_ms` 0.
     [[nodiscard]] std::vector<ServiceInstance> changes_since(const ServiceList& before) const;
 
     [[nodiscard]] bool lacks_details() const;
 
-    // The member has restarted: its changes have numbers above `first` now. The instances of its
-    // last run stay until it names them again, or until drop_old().
+    // Records that the member has restarted, and now numbers its changes above `first`. Its earlier
+    // service instances stay listed until drop_old(), so that clients don't notice the restart.
     void begin_run(std::uint64_t first);
 
     // True if any change is known of the run whose changes have numbers above `first`.
     [[nodiscard]] bool has_news_of_run(std::uint64_t first) const;
 
-    // True if it has instances of the last run, which drop_old() would drop.
+    // True if the list has instances that drop_old() would drop.
     [[nodiscard]] bool has_old(std::uint64_t first) const;
 
-    // Drops what the last run offered. Returns true if something is different now.
+    // Drops the instances that the restarted member hasn't announced again. True if there were any.
     bool drop_old(std::uint64_t first);
 
     // Applies one change, or adds the details to a known one. Returns true if the list differs now.

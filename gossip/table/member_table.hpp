@@ -28,7 +28,7 @@ inline constexpr Row kNoRow = 0xffffffff;
 
 struct Record {
     std::uint64_t generation = 0;
-    Instant since;  // when it entered this state; for dead and left members, when they did so
+    Instant since;  // when the member entered this state; for dead and left, by the update's age
     ProfileId profile = kNoProfile;
     std::uint32_t incarnation = 0;
     MemberState state = MemberState::Alive;
@@ -65,8 +65,7 @@ class MemberTable {
     // True if the row is in use and its member is alive. Suspect members count as alive.
     [[nodiscard]] bool is_live(Row row) const;
 
-    // Adds a record. Takes over the caller's reference to the profile. Requires that the name is
-    // unknown.
+    // Adds the record of a name that must be new. Takes over the caller's reference to the profile.
     Row insert(ProfileId profile, const Claim& claim, Instant since, bool is_listed);
     // Replaces the claim and, unless it is kNoProfile, the profile. Takes over the caller's
     // reference to the profile, which must have the same name.
@@ -135,8 +134,7 @@ class MemberTable {
 
     ProfilePool& pool_;
     std::vector<Record> records_;
-    // A hash table by name key with linear probing. Its size is a power of two, and it is at most
-    // 3/4 full.
+    // A hash table by name key, with linear probing: a power of two in size, at most 3/4 full.
     std::vector<Row> table_;
     std::vector<Row> free_;
     std::unordered_map<Row, ServiceList> services_;  // never iterated

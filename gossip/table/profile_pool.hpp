@@ -46,8 +46,7 @@ class ProfilePool {
 
     ProfilePool();
 
-    // Returns the id of the profile and adds a reference. Returns kNoProfile if the bytes are not a
-    // valid profile.
+    // Adds a reference to the profile and returns its id, or kNoProfile if the bytes are invalid.
     ProfileId acquire(Bytes encoded);
     ProfileId acquire(const Profile& profile);
     void retain(ProfileId id);

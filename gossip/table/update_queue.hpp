@@ -56,7 +56,7 @@ class UpdateQueue {
     // True if the queue has a first-hand update: a marked entry, or one about `self`.
     [[nodiscard]] bool has_first_hand(Row self) const;
 
-    // True if it has a death, a refutation or a leave. O(queue).
+    // True if a death, a refutation or a leave is queued. O(queue).
     [[nodiscard]] bool has_departure() const;
 
     [[nodiscard]] bool empty() const { return entries_.empty(); }

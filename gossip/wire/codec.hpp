@@ -25,8 +25,7 @@ enum class DecodeStatus : std::uint8_t {
 // If the result is not Ok, `message` has no defined contents.
 DecodeStatus decode(Bytes bytes, Message& message);
 
-// True for an encoded message that needs no answer: gossip, service-news, suspicion, complaint and
-// new-key.
+// True if the message needs no answer: gossip, service-news, suspicion, complaint and new-key.
 bool is_one_way(Bytes bytes);
 
 // Reads a list of a decoded message, element by element. decode() has already checked all of them.
@@ -60,8 +59,7 @@ inline ListCursor<std::uint64_t> wanted_keys(const SyncItem& item) {
 // Converts a duration for a message: to milliseconds, rounded up, from 0 to 2^31 - 1.
 std::uint32_t to_wire_ms(Duration duration);
 
-// Appends one message to the caller's buffer. The length of each list must be given at its
-// beginning.
+// Appends one message to the caller's buffer. The caller gives each list's length in advance.
 //
 //     Encoder encoder(buffer);
 //     encoder.message(envelope, Ping{sequence}, update_count);
@@ -111,12 +109,11 @@ class Encoder {
 
     void wanted_key(std::uint64_t key) { writer_.unsigned_integer(key); }
 
-    // Appends one update. If it has a profile, the name and the instance are taken from there, and
-    // those of the argument are ignored.
+    // Appends one update. If the update has a profile, the name and boot id come from the profile.
     void update(const Update& update);
-    // The same with the member's service instances.
+    // Appends an update together with the member's service instances.
     void update(const Update& update, const ServiceList& services);
-    // The same with all that a decoded update has.
+    // Appends a decoded update with all its fields.
     void update_as_received(const Update& update);
 
     // Appends updates that are encoded already.

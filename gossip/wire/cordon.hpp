@@ -1,5 +1,4 @@
-// A cordon: an operator has taken a member out of service, from any machine (PROTOCOL.md,
-// "Cordons").
+// A cordon: an operator has taken a member out of service remotely (PROTOCOL.md, "Cordons").
 //
 // The cordoned member may be unresponsive. So the member on which the operator issued the cordon
 // announces it in its own profile.
@@ -25,7 +24,7 @@ struct Cordon {
     // Of two cordons with the same member and service, the higher number wins.
     std::uint64_t number = 0;
     std::uint32_t ends = 0;  // Unix time in seconds
-    bool is_over = false;    // Its time has passed, or an operator has lifted it.
+    bool is_over = false;    // The cordon has expired, or an operator has lifted it.
     std::string by;          // the operator, for display: "alice on ash"
     std::string reason;      // may be empty
 
@@ -42,7 +41,7 @@ bool is_newer(const Cordon& a, const Cordon& b);
 
 // The element of a profile.
 void write_cordons(wire::Writer& writer, const std::vector<Cordon>& cordons);
-// Nothing if these bytes are something else.
+// Nothing if this element of a profile is no valid list of cordons.
 std::optional<std::vector<Cordon>> read_cordons(Bytes element);
 
 }  // namespace memberd

@@ -25,8 +25,8 @@ struct Endpoint {
     // NOLINTNEXTLINE(modernize-use-nullptr): a mistake of clang-tidy 14
     auto operator<=>(const Endpoint&) const = default;
 
-    // True if one can connect to it: the port is not 0, and the address is unicast. That includes
-    // 240.0.0.0/4, which some Kubernetes clusters give to pods.
+    // True if a peer can connect to this endpoint: a unicast address, and a port other than 0. That
+    // includes 240.0.0.0/4, which some Kubernetes clusters give to pods.
     [[nodiscard]] bool is_usable() const;
     [[nodiscard]] bool is_ipv4() const;
     [[nodiscard]] bool is_loopback() const;
@@ -42,8 +42,7 @@ std::array<std::uint8_t, kEndpointBytes> to_bytes(const Endpoint& endpoint);
 // Requires kEndpointBytes bytes.
 Endpoint endpoint_of(std::span<const std::uint8_t> bytes);
 
-// Reads "192.0.2.1:7747" or "[2001:db8::1]:7747". Returns nothing for host names, a missing port or
-// port 0.
+// Reads "192.0.2.1:7747" or "[2001:db8::1]:7747". Nothing for a host name, no port, or port 0.
 std::optional<Endpoint> parse_endpoint(std::string_view text);
 
 // A host and a port as text. The host may be a name.
@@ -52,8 +51,7 @@ struct HostPort {
     std::uint16_t port = 0;
 };
 
-// Splits "HOST:PORT" or "[HOST]:PORT". The host may be empty, and the port 0. Returns nothing if
-// there is no port.
+// Splits "HOST:PORT" or "[HOST]:PORT". The host may be empty, the port 0. Nothing without a port.
 std::optional<HostPort> split_host_port(std::string_view text);
 
 struct EndpointHash {

@@ -136,7 +136,6 @@ void visit_fields(Is<NewKey> auto& key, auto& field) {
     field.list(key.trusted, kNewKeyTrustedMax);
 }
 
-// Writes the elements, and counts them.
 class FieldWriter {
   public:
     explicit FieldWriter(Writer& writer) : writer_(writer) {}
@@ -186,7 +185,6 @@ class FieldWriter {
     std::uint32_t count_ = 0;
 };
 
-// Reads the elements of an array that has `elements` of them.
 class FieldReader {
   public:
     FieldReader(Reader& reader, std::uint32_t elements) : reader_(reader), elements_(elements) {}

@@ -17,10 +17,10 @@ inline constexpr std::uint32_t kReportForgottenMax = 32;
 struct KeyringReport {
     std::uint32_t next = 0;      // the key of the rotation that the member follows
     std::uint64_t began_ms = 0;  // of that rotation
-    bool is_ready = false;       // all members that it knows use `next`
-    std::uint32_t ended = 0;     // the key of the last rotation that it has ended
+    bool is_ready = false;       // all members that the reporter knows use `next`
+    std::uint32_t ended = 0;     // the key of the last rotation that the member has ended
     bool shares_folder = false;  // a program that gets its keys from the folder of an agent
-    std::vector<std::uint32_t> retired = {};    // the latest keys that it has retired
+    std::vector<std::uint32_t> retired = {};    // the latest keys that the member has retired
     std::vector<std::uint32_t> forgotten = {};  // by `memberctl forget`: upper half of name_key()
 
     bool operator==(const KeyringReport&) const = default;

@@ -1,5 +1,5 @@
-// What a member's profile says about its links. Released agents pass both on, and show the trouble.
-// Rules: PROTOCOL.md, "Broken links".
+// How a member reports broken links in its profile: by tags and the field `trouble`, which released
+// agents already disseminate (PROTOCOL.md, "Broken links").
 #pragma once
 
 #include <cstddef>
@@ -7,8 +7,8 @@
 
 namespace memberd {
 
-// The keys of the tags begin so. KEY-count has the number of members that the member can't reach,
-// and KEY-1, KEY-2, ... have the first of their names.
+// The prefix of the tags' names. PREFIX-count has the number of peers that the member can't reach;
+// PREFIX-1, PREFIX-2, ... name the first of those peers.
 inline constexpr std::string_view kBrokenLinkTag = "memberd-broken-link-";
 inline constexpr std::string_view kBrokenLinkCountTag = "memberd-broken-link-count";
 inline constexpr std::size_t kBrokenLinksNamedMax = 3;

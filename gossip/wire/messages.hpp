@@ -1,5 +1,4 @@
-// The messages between members, in decoded form. PROTOCOL.md describes them, codec.hpp encodes and
-// decodes them.
+// The decoded messages between members. PROTOCOL.md specifies them; codec.hpp has their encoding.
 //
 // A decoded message points into the received bytes and is valid only as long as they are. Lists
 // stay encoded; ListCursor reads them without allocation.
@@ -36,12 +35,12 @@ inline constexpr std::size_t kSuspicionCountMax = 64;
 inline constexpr std::size_t kSyncItemCountMax = 256;
 inline constexpr std::size_t kListingCountMax = 64;
 inline constexpr std::size_t kServiceNewsCountMax = 64;
-// The entries of a member. Further service instances are part of their details.
+// Entries in a member's service list. Further instances travel in the details of these entries.
 inline constexpr std::size_t kServiceEntriesMax = 64;
 // An encoded service instance, and its details.
 inline constexpr std::size_t kServiceInstanceBytesMax = 200;
 inline constexpr std::size_t kServiceDetailsBytesMax = 4800;
-// Longer details have no room in a service-news.
+// A service-news omits longer details; the receiver must ask for them.
 inline constexpr std::size_t kInlineDetailsBytesMax = 800;
 // All entries of a member, with their details.
 inline constexpr std::size_t kMemberServicesBytesMax = 29'184;
@@ -51,7 +50,7 @@ inline constexpr std::size_t kUpdateCountMax = 4096;
 inline constexpr std::size_t kEvidenceCountMax = 64;
 inline constexpr std::size_t kWaitingCountMax = 8;
 inline constexpr std::size_t kSecretBytes = 32;  // of an encryption key
-// Members that lack the new key, or that may get it.
+// The lengths of NewKey::missing and NewKey::trusted.
 inline constexpr std::uint32_t kNewKeyNamesMax = 256;
 inline constexpr std::uint32_t kNewKeyTrustedMax = 2048;
 // For arrays with a fixed layout, including elements that later versions add.
@@ -108,9 +107,10 @@ struct Ack {
     static constexpr auto kType = MessageType::Ack;
 
     std::uint32_t sequence = 0;
-    // The receiver should send its next ping after this time; 0 leaves it free.
+    // When the subject wants this observer's next ping, so that its observers' pings are evenly
+    // spaced. 0: no preference.
     std::uint32_t next_ping_ms = 0;
-    // The wall clock of the sender, in milliseconds since 1970. 0: it doesn't say.
+    // The sender's wall clock, in milliseconds since 1970. 0: not reported.
     std::uint64_t clock_ms = 0;
 };
 
@@ -268,11 +268,11 @@ struct Evidence {
 
 // A change of one instance of a service.
 struct ServiceNewsEntry {
-    std::string_view member;        // the member that offers it
+    std::string_view member;        // the member that offers the instance
     std::uint64_t run = 0;          // the member's boot id
     Bytes instance;                 // encoded, see service.hpp
     Bytes details;                  // the same; empty if it has none
-    bool has_long_details = false;  // ask the sender for them
+    bool has_long_details = false;  // omitted for their size; the receiver must ask the sender
 };
 
 struct ServiceNews {
@@ -308,7 +308,7 @@ struct FailoverAnswer {
     bool is_in_maintenance = false;  // The sender may soon be switched off.
     std::uint8_t waiting_count = 0;
     std::string_view waiting[kWaitingCountMax];  // the candidates
-    std::uint64_t newest_write = 0;              // the highest that any asker has told the witness
+    std::uint64_t newest_write = 0;              // the highest revision that the witness has heard
     std::uint64_t clock_ms = 0;                  // LeaseAnswer::clock_ms
 };
 
@@ -318,7 +318,7 @@ struct Complaint {
 
     std::string_view service;
     std::uint32_t number = 0;
-    std::uint32_t lasts_ms = 0;  // how long it counts; 0: the requests no longer fail
+    std::uint32_t lasts_ms = 0;  // how long the report is valid; 0: the requests no longer fail
 };
 
 // The cluster changes to this encryption key.
@@ -329,7 +329,7 @@ struct NewKey {
     std::uint64_t began_ms = 0;  // since 1970; of two such keys, the later one wins
     // The members of the sender's roster that are away and don't use the key yet.
     EncodedList<std::string_view> missing;
-    EncodedList<Endpoint> trusted;  // only members at these addresses may get it; empty: all
+    EncodedList<Endpoint> trusted;  // only members at these addresses may get the key; empty: all
 };
 
 using Body = std::variant<Ping,
@@ -353,20 +353,18 @@ using Body = std::variant<Ping,
                           Complaint,
                           NewKey>;
 
-// A claim about a member, as it is sent to peers. It has a profile if the state is alive, and in
-// Join, Welcome and Sync. Otherwise the profile may be missing, because most receivers know the
-// member.
+// A claim about a member, as sent to peers. The sender includes the profile if the state is alive,
+// and in Join, Welcome and Sync. Otherwise it may omit the profile, which most receivers have.
 struct Update {
     std::string_view name;
     Claim claim;
     // How long ago the member died or left, so that all members delete its record at the same time.
     std::uint32_t age_s = 0;
-    // The names of the members that accused it of being dead, or that suspect it.
+    // The members that have reported the subject as dead or suspect.
     std::uint8_t accuser_count = 0;
     std::string_view accusers[kAccuserCountMax];
     Bytes profile;  // encoded, see profile.hpp; empty if it was left out
-    // The member's service instances; only in Join, Welcome and Sync. The version is 0 if they are
-    // left out.
+    // The member's service instances; only in Join, Welcome and Sync. Version 0: they are omitted.
     std::uint64_t services_version = 0;
     EncodedList<ServiceInstance> services;  // see service.hpp
     Bytes service_details;  // one value for each of `services`; empty if none has any

@@ -19,7 +19,6 @@
 
 namespace memberd {
 
-// A decoded profile.
 struct Profile {
     std::string name;
     std::uint64_t instance = 0;
@@ -30,19 +29,19 @@ struct Profile {
     bool restarting =
         false;  // has announced a restart, so observers ignore its silence for a while
     std::vector<std::pair<std::string, std::string>> tags;  // sorted by key, keys distinct
-    std::uint32_t key_id = 0;                       // of the encryption key that it uses; 0: none
-    std::vector<std::uint32_t> accepted_keys = {};  // ids; empty: none, or an older version
+    std::uint32_t key_id = 0;                               // of the encryption key in use; 0: none
+    std::vector<std::uint32_t> accepted_keys = {};          // ids; empty: none, or an older version
     std::string trouble = {};  // after the name, a sentence: "loses packets"; empty if all is well
     // The configured weight, if `weight_milli` differs from it to even out shares of keys; else 0.
     std::uint32_t set_weight_milli = 0;
-    // The cordons that it announces. Nothing: its version ignores cordons.
+    // The cordons that this member announces. Nothing: the member's version ignores cordons.
     std::optional<std::vector<Cordon>> cordons = {};
-    // Whether it can save a new encryption key. Nothing: it uses no keys, or is of 0.3.0 or older.
+    // Whether the member can save a new encryption key. Nothing: no keys, or 0.3.0 or older.
     std::optional<bool> takes_keys = {};
-    // It is an embedded member, so the process that listens at its address also runs its services.
-    // When that address refuses connections, all its service instances have ended.
+    // True for an embedded member, whose one process both gossips and runs its services. So if its
+    // address refuses connections, peers know that all its service instances have ended.
     bool is_program = false;
-    // Its part in key rotations. Nothing: it has no keys, or is of 0.4.0 or older.
+    // The member's state in key rotations. Nothing: no keys, or 0.4.0 or older.
     std::optional<KeyringReport> keyring = {};
 
     bool operator==(const Profile&) const = default;

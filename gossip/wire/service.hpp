@@ -15,8 +15,7 @@
 
 namespace memberd {
 
-// An instance of this member, with its details. `more` are further ones without an entry of their
-// own.
+// Builds an entry of this member's service list. The instances `more` travel in its details.
 NumberedInstance numbered(std::uint64_t change,
                           const ServiceInstance& instance,
                           std::vector<ServiceInstance> more = {});
@@ -31,14 +30,14 @@ void keep_details(const NumberedInstance& known, NumberedInstance& change);
 // True if the instance is within the limits of PROTOCOL.md.
 bool is_valid(const ServiceInstance& instance);
 
-// True if one member can offer all these instances.
+// True if these instances together are within the size limits for one member.
 bool have_room(std::span<const ServiceInstance> instances);
 // The same for its entries.
 bool have_room(std::span<const NumberedInstance> entries);
 // The bytes that a further instance takes in the details of another one.
 std::size_t further_bytes(const ServiceInstance& instance);
 
-// What a message says. The decoder has checked it.
+// Decodes the service instances of a message that decode() has validated.
 NumberedInstance service_in(const ServiceNewsEntry& entry);
 std::vector<NumberedInstance> services_in(const Update& update);
 

@@ -24,8 +24,8 @@ using ReplyToken = std::uint64_t;
 
 // What the transport learned about a connection that it opened itself.
 enum class LinkState : std::uint8_t {
-    Up,       // the first message came back on it
-    Closed,   // the peer or the network has closed it
+    Up,       // the first message has arrived on the connection
+    Closed,   // the peer or the network has closed the connection
     Refused,  // no process listens at the address
 };
 
@@ -54,7 +54,6 @@ class Transport {
     // present connection, drops its queue, and opens a new one.
     virtual void request(const Endpoint& to, Bytes bytes, bool fresh) = 0;
 
-    // Answers on the connection that a request came on.
     virtual void reply(ReplyToken to, Bytes bytes) = 0;
 
     // Closes the connection to `peer`, and drops its queue.

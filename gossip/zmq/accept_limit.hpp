@@ -1,5 +1,4 @@
-// Limits the connections that this process accepts, so that other programs can't use up its file
-// descriptors.
+// Limits the connections that this process accepts, so that clients can't exhaust its descriptors.
 //
 // libzmq accepts every connection. If no descriptor is free, it aborts the process (local sockets)
 // or uses a whole core to try again (TCP). So in our own programs, libzmq calls these functions
@@ -21,8 +20,7 @@ struct AcceptLimits {
     std::size_t anyone;  // from programs on this machine, through files that every user may use
 };
 
-// At most this many of each kind, even if there are far more descriptors. This bounds the memory
-// that others can use.
+// Caps that apply however many descriptors the process has, to bound the memory that clients use.
 inline constexpr std::size_t kLocalConnectionsMax = 4096;
 inline constexpr std::size_t kRemoteConnectionsMax = 4096;
 inline constexpr std::size_t kHttpConnectionsMax = 8192;
@@ -37,12 +35,11 @@ void set_accept_limits(const AcceptLimits& limits);
 struct AcceptCounts {
     std::uint64_t open = 0;
     std::uint64_t turned_away = 0;  // since the start
-    // Since the start: closed to make room, because their owner had far more than others.
+    // Connections evicted since the start, because one address or user had far more than its share.
     std::uint64_t closed = 0;
 };
 
-// Connections that come through this listener have a limit of their own, so that they never take
-// the place of other members.
+// Gives this listener's connections their own limit, so that HTTP clients can't crowd out members.
 void count_as_http(int listener);
 
 AcceptCounts local_connections();

@@ -1,11 +1,10 @@
 // Limits how fast new connections are admitted, for each address that they come from.
 //
-// Why: libzmq aborts the process if a connection claims the id that the next one gets. These ids
-// are 32-bit numbers that begin at a random value. An attacker who holds 1,000 of them needs
-// millions of further connections to hit one: minutes without a limit, and days with it.
+// libzmq aborts the process if a client has claimed the routing id that libzmq assigns to the next
+// connection. The ids count up from a random 32-bit number. An attacker who holds 1,000 of them
+// needs millions of connections to hit one: minutes without a rate limit, and days with one.
 //
-// A connection above the limit waits. Refusing it would be worse: a refused ZeroMQ client never
-// connects again.
+// The agent delays a connection above the limit, because a refused ZeroMQ client never reconnects.
 //
 // No sockets and no clock. Each call takes O(log waiting).
 #pragma once
@@ -63,7 +62,7 @@ class Admission {
     [[nodiscard]] std::size_t source_count() const { return paid_until_.size(); }
 
   private:
-    // Each connection of a source costs an interval. This is the time when all are paid for.
+    // A token bucket for each source, stored as the time at which the bucket is full again.
     std::unordered_map<std::string, Instant> paid_until_;
     Instant next_sweep_ = Instant::min();
     std::multimap<Instant, AdmissionTicket> waiting_;

@@ -1,8 +1,7 @@
 // The encryption keys of a cluster. All members have the same ones (PROTOCOL.md, "Encryption").
 //
-// A member uses the key both as a CURVE server and as a client (ZeroMQ RFC 26). So a process
-// without it can neither join nor eavesdrop. During a rotation, a member accepts several keys and
-// uses one.
+// A member uses one key as CURVE server and client (ZeroMQ RFC 26), so a process without the key
+// can neither join nor eavesdrop. During a rotation, a member accepts several keys and uses one.
 #pragma once
 
 #include <array>
@@ -49,18 +48,16 @@ struct ClusterKeys {
 
 Result<ClusterKey> make_cluster_key();
 
-// Reads and writes the secret part as 40 characters (Z85, ZeroMQ RFC 32). The rest follows from it.
+// Convert a secret key from and to 40 characters (Z85, ZeroMQ RFC 32). The public key is derived.
 std::optional<ClusterKey> parse_secret(std::string_view text);
 std::string secret_text(const ClusterKey& key);
 
-// The same from the bytes of the secret part.
 std::optional<ClusterKey> key_of_secret(const std::array<std::uint8_t, kKeyBytes>& secret);
 
-// The same for a public part.
+// Convert a public key from and to Z85.
 std::optional<PublicKey> parse_public_key(std::string_view text);
 std::string public_text(const PublicKey& key);
 
-// See ClusterKey::id.
 std::uint32_t key_id(const PublicKey& key);
 
 // The id as 8 hex digits, for display.

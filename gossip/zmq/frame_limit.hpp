@@ -22,19 +22,17 @@ inline constexpr std::size_t kDescriptorsMax = 1'048'576;
 // Reads along with what one peer sends, in ZeroMQ's protocol (ZMTP 3, RFC 23).
 class MessageWatch {
   public:
-    // Only libzmq sees where an encrypted message ends. So the watch closes an encrypted connection
-    // that sends more than this without the program receiving a message. Members send at most 64
-    // KiB.
+    // Only libzmq sees where an encrypted message ends. So this process closes an encrypted
+    // connection that sends this much without completing a message. Members send at most 64 KiB.
     static constexpr std::uint32_t kUntakenBytesMax = 1024 * 1024;
 
-    // Returns how many of these bytes belong to acceptable messages. If not all, the connection
-    // must end. Members and programs of all versions send messages of one frame, so the first
-    // frame that announces another one is not acceptable. Nor is anything that libzmq would read
-    // after a greeting that this class doesn't understand.
+    // Returns how many of these bytes libzmq may read; if not all, the caller must close the
+    // connection. All versions of memberd send single-frame messages, so this rejects a frame that
+    // announces another one. It also rejects all bytes for libzmq after an unknown greeting.
     std::size_t accept(std::span<const std::uint8_t> bytes);
 
-    // This process has sent a ZMTP greeting. recv() serves every protocol of the process, so only
-    // that shows that libzmq reads this connection.
+    // Marks the connection as libzmq's, because this process has sent a ZMTP greeting on it. The
+    // replaced recv() also sees the process's other protocols, which must not be limited.
     void note_greeted() { has_greeted_.store(true, std::memory_order_relaxed); }
 
     // The program has received a whole message.

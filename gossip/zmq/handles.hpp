@@ -52,7 +52,8 @@ class ZmqSocket {
     // change later (libzmq issue 4647).
     static Result<ZmqSocket> open(zmq::context_t& context, zmq::socket_type type);
 
-    // Don't keep the pointer: the waiter must know of each call.
+    // The caller must not keep the pointer. Any call may consume the signal of ZMQ_FD, so a Waiter
+    // that doesn't know of the call could sleep while a message is queued.
     zmq::socket_t* operator->() const {
         queue_ = Queue::Unknown;
         return socket_.get();

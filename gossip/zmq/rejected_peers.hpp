@@ -17,9 +17,9 @@ namespace memberd {
 
 struct RejectedPeer {
     enum class Why : std::uint8_t {
-        OtherKey,       // it has a key that isn't accepted here
+        OtherKey,       // the peer's encryption key isn't in this member's keyring
         OtherSecurity,  // one side uses keys, the other doesn't
-        OtherProtocol,  // it doesn't speak ZeroMQ's protocol
+        OtherProtocol,  // the peer doesn't speak ZeroMQ's protocol
     };
 
     Why why = Why::OtherProtocol;
@@ -28,10 +28,10 @@ struct RejectedPeer {
 
 class RejectedPeers {
   public:
-    // Watches a socket that listens. It must outlive the watch.
+    // `listener` must outlive the result.
     static Result<RejectedPeers> create(const ZmqContext& context, const ZmqSocket& listener);
 
-    // Call it until it returns nothing, in each pass of the loop. Otherwise libzmq's thread stops.
+    // The event loop must drain this in each iteration: unread events block libzmq's I/O thread.
     [[nodiscard]] std::optional<RejectedPeer> next();
 
     // Has a message when next() has work to do.

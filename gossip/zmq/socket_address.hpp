@@ -1,5 +1,4 @@
-// Converts between our addresses and those of the operating system, and opens the sockets that the
-// transport listens on.
+// Converts between Endpoint and sockaddr, and opens the transport's listening sockets.
 #pragma once
 
 #include <optional>

@@ -19,14 +19,14 @@ class Waiter {
     // The socket must stay where it is, and outlive the waiter's use.
     void add(const ZmqSocket& socket);
     void add(int fd);
-    // For a descriptor that stays readable for good.
+    // Remove a descriptor that stays readable for good, or every wait() returns at once.
     void remove(int fd);
 
     // Returns true if there is something to read. A signal may end the wait early.
     bool wait(std::chrono::milliseconds timeout);
 
-    // For a loop that can't call wait() until one of these is readable. Before each wait of that
-    // loop, wait(0) must return false.
+    // The descriptors for an outer event loop to poll. That loop may sleep only after wait(0) has
+    // returned false: ZMQ_FD is edge-triggered, so a message that is already queued wakes no poll.
     [[nodiscard]] std::vector<int> fds() const;
 
   private:

@@ -4,8 +4,8 @@
 // turns off old versions of ZeroMQ's protocol, which accept a few random bytes as a message. Runs
 // on the caller's thread; only the new connection waits for the answer.
 //
-// With keys, only connections that prove an accepted key are admitted. Without keys all are, but no
-// faster than admission.hpp allows.
+// With encryption keys, the agent admits only peers that prove an accepted key. Without keys, it
+// admits every peer, at the rate that admission.hpp allows.
 //
 // Guests are machines that have an invitation. They prove a key of their own, and may ask for the
 // cluster's keys, but are no members: libzmq marks each of their messages.
@@ -26,10 +26,10 @@ namespace memberd {
 
 // Which rule holds for the connections of a socket.
 enum class ZapDomain : std::uint8_t {
-    Incoming,    // other machines connect to it
-    Local,       // programs on this machine connect to it
-    Outgoing,    // it connects to others itself
-    Subscribers  // programs on this machine connect to it, and each has a connection of Local too
+    Incoming,    // other machines connect to the socket
+    Local,       // local programs connect to the socket
+    Outgoing,    // the socket connects to peers
+    Subscribers  // as Local, for programs that also have a connection to a Local socket
 };
 
 // The property "User-Id" of a guest's messages begins with this. The id of its key follows.
@@ -68,7 +68,7 @@ class ZapHandler {
 
     [[nodiscard]] std::uint64_t rejected_count() const { return rejected_count_; }
 
-    // Connections that had to wait because others from their address came too fast.
+    // Connections that were delayed because their source had exceeded its rate limit.
     [[nodiscard]] std::uint64_t delayed_count() const { return delayed_count_; }
 
   private:
