@@ -24,21 +24,20 @@ namespace memberd::failover {
 //
 // With --once, the application says "done" when it has done the job.
 //
-// No watchdog can kill an application. So its deadline is the time at which a command would be
+// No watchdog can kill an application. So the application's deadline is when a command would be
 // asked to stop: 4 s after the last confirmed renewal, while candidates wait for 5.5 s.
 //
-// `wait`: how long to be a candidate. If standard input is a socket, the lease also ends with the
-// process that made it, whose forks may keep the other end open. Returns when the lease has ended:
-// true if the application has ended it.
+// `wait`: how long to be a candidate. If standard input is a socket, the lease also ends when the
+// socket's creator exits, since its forks may keep the socket open. Returns when the lease has
+// ended: true if the application has released it.
 bool hold_lease_for_parent(const LeaseMachineOptions& options,
                            Links& links,
                            std::optional<Duration> wait);
 
-// Releases the lease of a memberctl that was killed, so that candidates needn't wait for it to
-// expire. The reaper calls this when no process of the command is left.
-// `options` are those of the killed run. If it had a lease, calls `end_term`, and then writes
-// `free`. `end_term` returns whether nothing of the active role is left. False: it had none, or the
-// store doesn't answer soon.
+// Releases the lease of a killed memberctl, so that candidates needn't wait for its expiry. The
+// reaper calls this, with that memberctl's `options`, when no process of the command is left.
+// `end_term` runs before the release, and returns whether the active role is fully undone. Returns
+// false if the killed memberctl held no lease, or if the lease store doesn't answer soon.
 bool free_lease_of_killed_run(const LeaseMachineOptions& options,
                               Links& links,
                               const std::function<bool()>& end_term);

@@ -1,5 +1,5 @@
-// Excludes older versions of memberctl from a lock that they store under another name: see
-// lease/legacy_marker.hpp.
+// Excludes older memberctl from a lock that they store under another name
+// (lease/legacy_marker.hpp).
 #pragma once
 
 #include <functional>
@@ -22,8 +22,8 @@ class LegacyLock {
     // store can't be reached; empty: it can.
     using Pass = std::function<bool(const std::string& problem)>;
 
-    // Does nothing if older versions know the lock by the same name, or don't take it. All must
-    // outlive this.
+    // Does nothing if older versions store the lock under the same name, or never acquire this
+    // lock. The arguments must outlive this object.
     LegacyLock(const Session& session,
                const failover::StoreAddress& address,
                const failover::LeaseMachineOptions& lease);
@@ -32,9 +32,9 @@ class LegacyLock {
     LegacyLock& operator=(const LegacyLock&) = delete;
 
     enum class Outcome : std::uint8_t {
-        Out,       // No older version has the lock, or gets it as long as this object lives.
-        Done,      // It has done the job.
-        Late,      // It still has the lock.
+        Out,       // No older version holds the lock, or can acquire it while this object lives.
+        Done,      // An older version has done the job of --once.
+        Late,      // The wait has ended, and an older version may still hold the lock.
         Unwanted,  // `pass` has returned false.
     };
 

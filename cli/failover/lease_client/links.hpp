@@ -32,7 +32,6 @@ class Mailbox {
         bell_.ring();
     }
 
-    // The oldest value, if there is one. Never waits.
     std::optional<Value> take() {
         const std::lock_guard lock(mutex_);
         if (values_.empty()) {
@@ -63,10 +62,9 @@ class StoreLink {
     StoreLink(const StoreLink&) = delete;
     StoreLink& operator=(const StoreLink&) = delete;
 
-    // One at a time: the reply must have come before the next is sent.
+    // The caller must wait for the reply to one transaction before it sends the next.
     void send(Transaction transaction);
 
-    // The next piece of news, if there is one. Never waits.
     std::optional<StoreNews> next() { return news_.take(); }
 
     // Readable when there is news.
@@ -91,8 +89,8 @@ class StoreLink {
 // Connects an event loop to the witnesses. A thread sends each question to the local agent, which
 // forwards it to the witness.
 //
-// There may be no answer: the other agent is away, it is an older version, or this user may not
-// talk to the agent of this machine. An answer that takes longer than kAnswerLimit is dropped.
+// A question gets no answer if the witness is unreachable or too old, or if this user may not
+// connect to the local agent. The link drops an answer that takes longer than kAnswerLimit.
 class WitnessLink {
   public:
     // Longer than the agent of this machine waits for a witness.
@@ -108,10 +106,9 @@ class WitnessLink {
     WitnessLink(const WitnessLink&) = delete;
     WitnessLink& operator=(const WitnessLink&) = delete;
 
-    // Any number of questions may be on their way. None waits for another.
+    // Questions run concurrently, so a silent witness doesn't delay the other witnesses' answers.
     void ask(Question question) { questions_.put(std::move(question)); }
 
-    // The next answer, if there is one. Never waits.
     std::optional<Answer> next() { return answers_.take(); }
 
     // Readable when there is an answer.

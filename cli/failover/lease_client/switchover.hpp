@@ -33,7 +33,7 @@ using FindWitnessedLeases = std::function<WitnessedLeases()>;
 // `session` must outlive the function.
 FindWitnessedLeases witnessed_leases_of(Session& session, const std::string& service);
 
-// [{"member", "token", "slot"}], as from a store that doesn't answer.
+// The holders in the format of Holders::list(), for use while the lease store is unreachable.
 Document to_document(const WitnessedLeases& witnessed);
 
 // Finds the holders of a service's leases. A dead holder's record stays in the store until a
@@ -47,8 +47,7 @@ class Holders {
           silence_(properties.allows_frequent_writes() ? failover::kTakeoverDelay
                                                        : Duration::zero()) {}
 
-    // Call it with fresh entries, several times a second, until is_sure(). That usually takes half
-    // a second.
+    // The caller passes fresh entries several times a second until is_sure(): usually for 0.5 s.
     void poll(Instant now, const failover::Entries& entries);
 
     [[nodiscard]] bool is_sure() const { return is_sure_; }
@@ -74,7 +73,7 @@ struct Move {
     std::string from;  // members
     std::string to;
     std::string lease;       // such as "slot/000"
-    bool is_forced = false;  // even if that member is unfit, or lacks the last holder's data
+    bool is_forced = false;  // even if the target is unfit, or lacks the last holder's data
 };
 
 // Why the target of the move can't be promoted without --force, as a sentence without a full stop.
@@ -104,7 +103,7 @@ Result<bool> begin_move(failover::StoreClient& store,
 // member that could still extend it.
 Result<Move> find_lost_lease(const failover::Entries& entries,
                              const std::vector<std::string>& lost);
-// Releases that lease in its holder's name.
+// Releases a lease that find_lost_lease() has found, on behalf of its lost holder.
 Result<failover::Entries> free_lost_lease(failover::StoreClient& store,
                                           const failover::Entries& entries,
                                           const Move& move,
@@ -113,9 +112,8 @@ Result<failover::Entries> free_lost_lease(failover::StoreClient& store,
 // Explains a stuck lease, and what the operator can do. Empty if no lease is stuck.
 std::string stuck_text(const std::string& service, const failover::Entries& entries);
 
-// Returns true when a candidate has taken the lease, and false if none has within `limit`. That is
-// no proof that the member has it still. The store has room for one request, so a later move ends
-// this one with an error (Conflict).
+// Returns true once a candidate has acquired the lease, even if it has lost the lease again; false
+// after `limit`. The lease store holds one move request, so a later move fails this one (Conflict).
 Result<bool> finish_move(failover::StoreClient& store,
                          const Move& move,
                          Duration limit,

@@ -60,8 +60,8 @@ class AsyncTask {
 inline Ran run_shell(const std::string& command,
                      const std::string& variable,
                      std::chrono::seconds limit) {
-    // The command may hold a password, and every user can read the arguments of a process. So the
-    // shell reads it from its input. If that fails, the command must not count as a success.
+    // The command may hold a password, and every user can read a process's arguments. So the shell
+    // reads the command from stdin; `&&` keeps a failed read from counting as a success.
     const char* const script = "MEMBERD_COMMAND=$(/bin/cat) && eval \"$MEMBERD_COMMAND\"";
     return run_to_end({"/usr/bin/env", variable, "/bin/sh", "-c", script}, limit, command);
 }

@@ -1,5 +1,4 @@
-// A control group of the kernel (cgroup v2): processes that are killed together, also those that
-// they start meanwhile.
+// A cgroup (v2), whose processes the kernel kills together, including those forked meanwhile.
 #pragma once
 
 #include <string>
@@ -14,8 +13,7 @@ namespace memberd::failover {
 
 class ControlGroup {
   public:
-    // `path` is where the kernel shows the group. ErrorCode::NotFound: there is no such group, so
-    // it has no process.
+    // `path` is in the cgroup file system. NotFound: there is no such group, and so no process.
     static Result<ControlGroup> open(const std::string& path);
 
     // Makes an empty group below that of this process, so limits and logs of its unit still count.
@@ -30,16 +28,15 @@ class ControlGroup {
     // falls back to this on Linux before 5.14, which can't kill a group.
     void kill_one_by_one() const;
 
-    // A group that was removed is empty. One that can't be seen isn't.
+    // A removed cgroup counts as empty. An unreadable one doesn't: its processes may still run.
     [[nodiscard]] bool is_empty() const;
 
     [[nodiscard]] std::vector<pid_t> processes() const;
 
-    // A process that writes "0" here joins the group. Belongs to the group.
+    // A process joins the cgroup by writing "0" to this descriptor, which this object owns.
     [[nodiscard]] int entrance() const { return entrance_.get(); }
 
-    // Removes the group and those below it. Requires that it is empty. Waits up to 0.2 s, because
-    // the kernel needs a moment to forget the dead.
+    // Removes the empty cgroup and its children. Waits up to 0.2 s for the kernel to allow that.
     void remove() const;
 
   private:
@@ -53,8 +50,7 @@ class ControlGroup {
     OwnedFd entrance_;
 };
 
-// Where the kernel shows all groups: /sys/fs/cgroup, or a folder in it if the machine has the old
-// ones too. Empty: nowhere.
+// The mount point of cgroup v2: /sys/fs/cgroup, or a subfolder beside cgroup v1. Empty: none.
 std::string control_group_root();
 
 }  // namespace memberd::failover

@@ -1,5 +1,4 @@
-// Reads the kernel's mount tables, and unmounts what programs have mounted, so that the next
-// machine can have the disk.
+// Reads mount tables, and unmounts what the holder's programs have mounted, for the next holder.
 #pragma once
 
 #include <cstdint>
@@ -36,8 +35,8 @@ class Mounts {
     // programs mount, and undo() hits no other mount. Nothing if that isn't allowed.
     static std::optional<Mounts> in_new_namespace();
 
-    // Unmounts what has been mounted since then, the newest first. Returns when all is written to
-    // the disks. False if something is still in use.
+    // Unmounts all mounts made since the namespace was created, the newest first. Returns when
+    // their data is on the disks. False if a mount is still busy.
     bool undo();
 
   private:

@@ -37,8 +37,7 @@ struct WatchdogReport {
 };
 
 // A command that is no child of the watchdog, such as the units that systemd runs. The watchdog
-// still decides when it runs, and makes sure that it ends.
-// No call blocks.
+// still decides when the command runs, and makes sure that it ends. No call blocks.
 class OutsideCommand {
   public:
     OutsideCommand() = default;
@@ -55,7 +54,7 @@ class OutsideCommand {
     // Call work() when this is readable. -1: nothing to wait for.
     [[nodiscard]] virtual int descriptor() const = 0;
 
-    // Call it every 10 ms until it returns true: then no process is left, and none can start.
+    // The caller repeats this every 10 ms until true: then no process is left, and none can start.
     virtual bool kill(Instant now) = 0;
     [[nodiscard]] virtual std::vector<pid_t> processes() const = 0;
 
@@ -76,8 +75,8 @@ std::string end_text(int status);
 // The same for a sentence about a failure: "exit code 1".
 std::string failure_text(int status);
 
-// The exit code for a command that ended with this status of waitpid(). If a signal killed it, this
-// process dies of the same signal, so that the caller sees the same.
+// The exit code for a command's status of waitpid(). If a signal killed the command, memberctl dies
+// of the same signal, so that its parent sees how the command ended.
 int end_like(int status);
 
 }  // namespace memberd::failover

@@ -16,13 +16,13 @@ struct Survivors {
     // A sentence without a full stop, such as "cat (pid 112) can't be killed: it waits for a disk".
     // Prefers a process that is blocked on a disk. Empty if no process is left.
     std::string text;
-    bool is_blocked = false;  // One of them waits for a disk, so that may take for ever.
+    bool is_blocked = false;  // A survivor waits for a disk, and so may never end.
     // Identifies all survivors for have_ended(), without spaces. The list stays complete, because a
     // killed process can't fork.
     std::string ids;
-    // The threads that wait for a disk. The name of each changes whenever it goes on.
+    // An id for each thread that waits for a disk. The id changes when the thread makes progress.
     std::set<std::string> waits = {};
-    std::string name = {};  // of the same one as in `text`: "cat (pid 112)"
+    std::string name = {};  // of the process that `text` names: "cat (pid 112)"
 };
 
 Survivors find_survivors(const std::vector<pid_t>& processes);
@@ -34,9 +34,9 @@ std::string left_behind_text(const std::vector<pid_t>& processes);
 // Tells a dead disk from a busy one: on a busy disk, each single wait of a thread soon ends.
 class DiskWaits {
   public:
-    // Call it every second with Survivors::waits. True if one of them lasts for 6 s.
+    // Takes Survivors::waits once a second. True if one wait has lasted 6 s: the disk is dead.
     bool are_endless(Instant now, const std::set<std::string>& waits);
-    // True if one of them had begun before the last call, which was at `now`.
+    // True if a disk wait began before the latest are_endless(), which was called at `now`.
     [[nodiscard]] bool have_lasted(Instant now) const;
 
   private:
@@ -59,7 +59,7 @@ std::string ids_at(const PidSpace& space);
 // has rebooted since. Nothing: the scope is the same, so the caller must check each process.
 std::optional<bool> have_ended_at(const PidSpace& here, const std::string& ids);
 
-// Whether all of them have ended, as far as another process can know.
+// True only if this process can prove that all processes in `ids` (Survivors::ids) have ended.
 bool have_ended(const std::string& ids);
 
 }  // namespace memberd::failover

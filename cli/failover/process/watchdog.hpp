@@ -3,8 +3,8 @@
 //
 //     supervisor  --- socket --->  watchdog  --- parent of --->  command, checks, hooks
 //
-// The watchdog kills everything when the deadline passes, and when the supervisor dies. A frozen
-// supervisor can't move the deadline, so it counts as dead.
+// The watchdog kills all programs when the lease's deadline passes or the supervisor dies, so that
+// none runs beside the next holder's. A frozen supervisor can't extend the deadline.
 //
 // Orphans become children of the watchdog, so none escapes. As root, the programs also live in a
 // control group of their own, which the kernel kills as a whole. Most containers don't allow that.
@@ -38,17 +38,15 @@ namespace memberd::failover {
 struct WatchdogOptions {
     std::vector<CommandLine> programs;  // The supervisor names them by their index.
     Environment environment;            // for all of them
-    // False: only starts programs. Nothing is killed, except that they get SIGTERM when the
-    // supervisor dies.
+    // False: the watchdog kills no program, and only sends them SIGTERM if the supervisor dies.
     bool contains = false;
     bool may_change_addresses = true;   // False: programs lose CAP_NET_ADMIN.
     std::vector<std::size_t> captured;  // see Watchdog::take_output()
     int stop_signal = SIGTERM;          // what the command gets instead of SIGTERM
-    // How long the command may take to end after that, with all that it has started. Without it,
-    // the supervisor decides.
+    // How long the command and its descendants may take to end after `stop_signal`. Empty: the
+    // supervisor decides.
     std::optional<Duration> stop_timeout;
-    // Set if systemd starts and ends the command. The watchdog makes one, and so does the
-    // supervisor if the watchdog is gone.
+    // Set if systemd runs the command. The watchdog calls this; after its death, the supervisor.
     std::function<std::unique_ptr<OutsideCommand>()> make_outside = nullptr;
     // The watchdog calls this after its kill at the deadline, because the supervisor may be frozen.
     std::function<void()> on_late = [] {};
@@ -102,15 +100,14 @@ class Watchdog {
                std::uint64_t token,
                Instant deadline,
                const std::string& variable = "");
-    // Kills everything at this time, unless it is set again before.
+    // The watchdog kills all programs at `deadline`, unless the supervisor extends it first.
     void set_deadline(Instant deadline);
     // Sends a signal to a program if it runs; to a helper's whole process group.
     void signal(std::size_t program, int number);
-    // Like signal(), unless the watchdog gets this signal too: then the sender has signalled all
-    // processes.
+    // Like signal(), but the watchdog drops a signal that it has received too: then the sender has
+    // signalled all processes, and the program would get the signal twice.
     void signal_if_alone(std::size_t program, int number);
-    // Whether the watchdog has received this signal too, as under systemd by default. The
-    // watchdog itself doesn't act on it.
+    // Whether the watchdog has received, and ignored, this signal: systemd signals all processes.
     [[nodiscard]] bool has_got(int number) const;
     // Kills every process. Gone is reported with this number when the last has ended.
     void kill_all(std::int32_t number);
@@ -120,15 +117,15 @@ class Watchdog {
     // What a `captured` program has printed since the last call. Never waits.
     [[nodiscard]] std::string take_output(std::size_t program) const;
 
-    // Kills the watchdog and everything that it has started, without its help. Call it again until
+    // The supervisor itself kills the watchdog and all its programs. The caller repeats this until
     // it returns true: then no process is left.
     bool destroy();
 
     // All processes that the watchdog has started, and their descendants.
     [[nodiscard]] std::vector<pid_t> programs() const;
 
-    // The processes that are left a second after kill_all() or destroy(). The watchdog can't report
-    // them: it may be blocked on the same disk, which it must unmount.
+    // The processes that are left a second after kill_all() or destroy(). The supervisor finds them
+    // itself, because the watchdog may hang while unmounting the dead disk that blocks them.
     [[nodiscard]] Survivors survivors();
 
     // Lets the destructor return although some processes can't be killed.

@@ -18,21 +18,19 @@
 
 namespace memberd::failover {
 
-// What the answers of etcd's JSON gateway mean here.
-//
-// The table has the errors that etcd 3.4 and later document for the requests of memberd. A proxy or
-// a web server may answer in etcd's place. That says nothing about the store.
+// Classifies etcd's replies, by the errors that etcd 3.4 and later document for memberd's requests.
+// A reply of a proxy or web server in etcd's place says nothing about the lease store's state.
 enum class EtcdMeaning : std::uint8_t {
     Done,
     Learner,    // The endpoint is a learner. Voting members can answer.
-    Login,      // The login is missing, forgotten or too old.
-    Transient,  // It can't answer now. A write may have happened or not.
+    Login,      // The auth token is missing, unknown to etcd, or expired.
+    Transient,  // etcd can't answer now. A write may or may not have been applied.
     Refused,    // An operator must change something.
 };
 
 struct EtcdAnswer {
     int status = 0;          // of HTTP; 0: any, since it depends on etcd's version
-    const char* error = "";  // a part of what it says; empty: any
+    const char* error = "";  // a substring of etcd's error text; empty: any
     EtcdMeaning meaning = EtcdMeaning::Refused;
     const char* words = "";  // for the user; empty: those of etcd
 };
@@ -46,7 +44,7 @@ const EtcdAnswer& etcd_answer_of(int status, const std::string& text);
 // The endpoints of an etcd cluster, and which of them gets the next request. Pure.
 class Endpoints {
   public:
-    // Requires one at least. `first` is the index of the one to begin with.
+    // `all` must not be empty. `first` is the index of the endpoint that gets the first request.
     Endpoints(std::vector<std::string> all, std::size_t first);
 
     [[nodiscard]] const std::string& present() const { return all_[present_]; }
@@ -59,15 +57,14 @@ class Endpoints {
     // because it is frozen or a learner.
     void avoid();
 
-    // Records that the present endpoint has answered with this cluster id (empty: unknown). Unless
-    // most endpoints have the same id, returns one that differs: a machine that was set up anew
-    // knows nothing of the leases.
+    // Records the etcd cluster id in the present endpoint's reply (empty: unknown). Unless most
+    // known ids equal this one, returns an endpoint that disagrees. The caller must then distrust
+    // the reply: a reinstalled etcd knows no leases, and would let a second holder acquire one.
     std::string answered(const std::string& store = "");
 
-    // One of them has never been asked.
     [[nodiscard]] bool has_unasked() const;
 
-    // Machines are replaced. The present one stays, if it still belongs to the store.
+    // Replaces the endpoints after etcd's members have changed. Keeps the present one if listed.
     void follow(std::vector<std::string> found);
 
   private:
@@ -75,13 +72,13 @@ class Endpoints {
     std::size_t present_;
     std::set<std::string> avoided_;
     std::set<std::string> asked_;               // at any time before the present one
-    std::map<std::string, std::string> store_;  // to which each belongs, as it last said
+    std::map<std::string, std::string> store_;  // the latest etcd cluster id of each endpoint
     std::size_t asked_count_ = 0;               // since one is avoided
 };
 
 class EtcdGateway {
   public:
-    // `address` and `names` must outlive it.
+    // `address` and `names` must outlive the gateway.
     EtcdGateway(const StoreAddress& address, NameCache& names);
 
     struct Answer {
@@ -110,10 +107,10 @@ class EtcdGateway {
 
     void use_next_endpoint();
 
-    // The same, but stays where it is once all have been asked.
+    // Moves to the next endpoint only while some endpoint has never been asked.
     void use_unasked_endpoint();
 
-    // Ends the request on its way, and refuses all others. From any thread.
+    // Aborts the request in flight, and fails all later ones. Any thread may call this.
     void stop() { http_.stop(); }
 
   private:

@@ -21,9 +21,8 @@ using HostAddresses = Result<std::vector<std::string>>;  // numeric
 // Asks the operating system, which may take half a minute.
 HostAddresses look_up_host(const std::string& host);
 
-// The IP addresses of the store's machines. Name servers may be slow or silent, so names are looked
-// up on threads of their own, and the last good answer counts until there is a new one.
-// Any thread may use it.
+// The IP addresses of the lease store's hosts. Lookups run on their own threads, and the last good
+// answer stays in use, so that a slow name server can't delay a lease renewal. Thread-safe.
 class NameCache {
   public:
     using LookUp = std::function<HostAddresses(const std::string& host)>;
@@ -31,8 +30,8 @@ class NameCache {
     // Begins to look up all hosts. `look_up` may still run when this object is gone.
     explicit NameCache(const std::vector<std::string>& hosts, LookUp look_up = look_up_host);
 
-    // Call it before each new connection: it also asks again, for the next time. Waits only for the
-    // very first answer, and not long.
+    // Returns the host's cached addresses, and refreshes them in the background for the next
+    // connection. Blocks only for the host's first lookup, and briefly.
     [[nodiscard]] HostAddresses find(const std::string& host);
 
   private:
@@ -58,7 +57,7 @@ class HttpExchange {
 
     void add_header(const std::string& line);
     void set_json_body(const std::string& body);
-    // libcurl then waits for no name server.
+    // Gives libcurl the host's addresses, so that the request waits for no name server.
     void set_addresses(const std::string& host,
                        const std::string& port,
                        const std::vector<std::string>& addresses);
@@ -91,7 +90,7 @@ class HttpExchange {
 
 class HttpClient {
   public:
-    // Keeps so many connections open. 0: as many as libcurl likes.
+    // `connections_max` limits the connections that stay open. 0: libcurl's default.
     explicit HttpClient(long connections_max = 0);
     ~HttpClient();
     HttpClient(const HttpClient&) = delete;
@@ -104,7 +103,7 @@ class HttpClient {
     // Returns early after stop().
     void pause(std::chrono::milliseconds time);
 
-    // Ends the request on its way, and refuses all others. From any thread.
+    // Aborts the request in flight, and fails all later ones. Any thread may call this.
     void stop();
 
     [[nodiscard]] bool is_stopped() const { return is_stopped_; }

@@ -1,5 +1,4 @@
-// Reads and writes objects of a storage with the API of S3. Calls wait for the network: use one
-// object for each thread.
+// Reads and writes objects of an S3-compatible store. Calls block: use one client per thread.
 #pragma once
 
 #include <chrono>
@@ -14,39 +13,34 @@
 
 namespace memberd::failover {
 
-// All that a request needs.
 struct S3Access {
     std::string endpoint;
     std::string region;
     std::string key_id;
     std::string secret;
-    std::string session_token;  // of keys that end soon; else empty
+    std::string session_token;  // of temporary credentials; else empty
     std::string authority;      // file with the certificates to trust; empty: the system's
     std::string proxy;          // empty: none
 };
 
-// Takes what the address doesn't say from its keys file, or else from the environment variables and
-// files of Amazon's own programs: AWS_ACCESS_KEY_ID and so on, then ~/.aws. The proxy is one of the
-// keys file, else of the environment.
+// Completes `address` from its credentials file, or else as the AWS CLI does: from the environment,
+// then  /.aws. A proxy in the credentials file overrides that of the environment.
 Result<S3Access> find_access(const S3Address& address);
 
-// Writes only if the object has this ETag. Empty: only if there is none.
+// Writes only if the object has this ETag. Empty `etag`: only if the object doesn't exist.
 inline ObjectRequest put_if(const std::string& name,
                             const std::string& text,
                             const std::string& etag) {
     return {"PUT", name, text, etag.empty() ? "If-None-Match: *" : "If-Match: " + etag};
 }
 
-// What the answers of a storage with the API of S3 mean here.
-//
-// The table has the answers that Amazon documents for reading, writing and removing one object, and
-// those of storages that say the same in other words. A proxy in front of the storage has answers
-// too. None of these says anything about an object.
+// Classifies the replies that Amazon documents for GET, PUT and DELETE of an object, and their
+// equivalents in other S3-compatible stores. A proxy's own reply says nothing about the object.
 enum class S3Meaning : std::uint8_t {
     Done,
     Missing,   // there is no such object, but the bucket exists
     Outdated,  // the condition of a write doesn't hold, or another write was faster
-    Busy,      // nothing has happened: ask again, more slowly
+    Busy,      // the request was throttled and had no effect: retry more slowly
     Failed,    // a write may have happened or not
     Refused,   // an operator must change something
 };
@@ -67,7 +61,6 @@ const S3Answer& answer_of(int status, const std::string& text);
 // The text of an element of XML that contains no others. Empty if there is none.
 std::string xml_element(const std::string& text, const std::string& name);
 
-// What the storage says to a request.
 struct ObjectReply {
     int status = 0;                       // of HTTP; 0: no answer
     std::string etag;                     // of the object, as it is now
@@ -91,15 +84,14 @@ struct ObjectReply {
 
 class S3Client {
   public:
-    // A storage may have several addresses. With different `server`s, requests go to different
-    // ones.
+    // If the endpoint has several IP addresses, `server` selects the one that is tried first.
     explicit S3Client(S3Address address, std::size_t server = 0);
 
     ObjectReply ask(const ObjectRequest& request, std::chrono::milliseconds limit);
-    // The same, but gives up at once if the storage is busy.
+    // As ask(), but without retries if the object store throttles the request.
     ObjectReply ask_once(const ObjectRequest& request, std::chrono::milliseconds limit);
 
-    // Ends the request on its way, and refuses all others. From any thread.
+    // Aborts the request in flight, and fails all later ones. Any thread may call this.
     void stop() { http_.stop(); }
 
   private:

@@ -1,4 +1,4 @@
-// Where the consensus store is, and how to log in.
+// Where the lease store is, and how to log in.
 #pragma once
 
 #include <functional>
@@ -25,7 +25,7 @@ struct S3Address {
     std::string folder;     // of the objects; may be empty
     std::string endpoint;   // https://HOST:PORT; empty: from the environment, else Amazon's
     std::string region;     // empty: from the environment
-    std::string keys_file;  // empty: keys are where other programs expect them
+    std::string keys_file;  // empty: credentials come from the environment or ~/.aws
     std::string authority;  // file with the certificates to trust; empty: the system's
     // Answers instead of the network, for tests.
     std::function<ObjectReply(const ObjectRequest& request)> ask;
@@ -42,7 +42,7 @@ struct Reply {
 };
 
 struct StoreAddress {
-    std::optional<S3Address> bucket;     // Then nothing else here counts.
+    std::optional<S3Address> bucket;     // If set, all other fields are ignored.
     std::vector<std::string> endpoints;  // HOST:PORT; any of them will do
     bool has_tls = false;
     bool has_no_users = false;  // The cluster's own store has none.
@@ -51,10 +51,10 @@ struct StoreAddress {
     std::string authority;    // TLS: file with the certificates to trust; empty: the system's
     std::string certificate;  // TLS: files of the client, if the store wants to see them
     std::string key;
-    // Returns where the store is now, because its machines may be replaced, or nothing if it
-    // doesn't know. Never waits. Any thread may call it. Empty: the endpoints never change.
+    // Returns etcd's current endpoints, since its members may be replaced; none if they are
+    // unknown. Never blocks, and is thread-safe. Unset: the endpoints never change.
     std::function<std::vector<std::string>()> find_endpoints;
-    // What the user should know about that, once, as a sentence without a full stop. Like above.
+    // Returns each warning of find_endpoints once, without a full stop. Never blocks; thread-safe.
     std::function<std::string()> take_message;
     // Answers instead of the network, for tests.
     std::function<Reply(
@@ -67,7 +67,6 @@ struct StoreAddress {
 // s3://BUCKET[/FOLDER][?endpoint=URL&region=NAME&keys=FILE&ca=FILE].
 Result<StoreAddress> parse_store_address(const std::string& text);
 
-// The opposite.
 std::string to_text(const StoreAddress& address);
 
 }  // namespace memberd::failover

@@ -1,4 +1,4 @@
-// The store of one service: a consensus store such as etcd, or a bucket.
+// The client of one service's lease store: etcd or an S3 bucket.
 #pragma once
 
 #include <chrono>
@@ -38,12 +38,12 @@ class StoreClient {
     // Waits for the answer, as a rule for a second or two.
     virtual StoreReply run(const Transaction& transaction) = 0;
 
-    // Calls `changed` for every change of a key, and with an empty key when changes may have been
-    // missed. Returns sometime; then call it again. Give run() and watch() a thread each.
+    // Calls `changed` for every change of a key, and with an empty key if changes may have been
+    // missed. May return at any time, so the caller loops. run() and watch() need a thread each.
     virtual void watch(const Changed& changed) = 0;
 
-    // Ends both for good, from any thread. They may be just about to connect, so call it again
-    // until they have returned.
+    // Ends run() and watch() for good, from any thread. A call that is about to connect may miss
+    // the stop, so the caller repeats stop() until both have returned.
     virtual void stop() = 0;
 };
 

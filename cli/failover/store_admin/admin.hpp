@@ -19,26 +19,26 @@ namespace memberd::store {
 // An entry of etcd's member list.
 struct EtcdMember {
     std::string id;
-    std::string name;         // empty until its etcd has started for the first time
-    std::string peer_url;     // where the others reach it
-    std::string client_url;   // as above
-    bool is_learner = false;  // It has all data, but no vote.
+    std::string name;        // empty until its etcd has started for the first time
+    std::string peer_url;    // where the other etcd members connect
+    std::string client_url;  // empty until the first start, like `name`
+    bool is_learner = false;
 
-    // HOST:PORT of client_url; empty like that.
+    // HOST:PORT of client_url, or empty.
     [[nodiscard]] std::string client_endpoint() const;
 
     friend bool operator==(const EtcdMember&, const EtcdMember&) = default;
 };
 
-// What one machine says about itself.
+// The status that one etcd member reports.
 struct Health {
     std::string id;
-    std::string store;   // the id of the whole store, the same for all its machines
+    std::string store;   // etcd's cluster id
     std::string leader;  // its member id; empty: there is no leader
     std::string version;
     std::uint64_t bytes = 0;         // the size of its file
-    std::uint64_t bytes_in_use = 0;  // The rest can be returned to the disk.
-    bool is_learner = false;         // see EtcdMember
+    std::uint64_t bytes_in_use = 0;  // Defragmentation frees the rest of the file.
+    bool is_learner = false;
 };
 
 // Whether the endpoint accepts TCP connections. Waits for 1 s at most.
@@ -48,7 +48,6 @@ class Admin {
   public:
     explicit Admin(failover::StoreAddress address);
 
-    // Succeeds if the store has a quorum.
     Status check_quorum();
 
     Result<std::vector<EtcdMember>> etcd_members();
@@ -57,7 +56,7 @@ class Admin {
     Status remove(const std::string& id);
     Status change_url(const std::string& id, const std::string& peer_url);
 
-    // About the machine that answers. Name one endpoint.
+    // These act on the etcd member that answers, so the address must have exactly one endpoint.
     Result<Health> health();
     Status defragment();
 
@@ -65,7 +64,7 @@ class Admin {
     Result<std::vector<std::string>> full_members();
     Status clear_full_alarm(const std::string& id);
 
-    // Passes a copy of all data to the function, piece by piece.
+    // Streams a snapshot of etcd to `write`.
     Status read_snapshot(const std::function<bool(std::string_view)>& write);
 
   private:

@@ -1,11 +1,11 @@
-// The certificates of the cluster's own store. They lie in the key folder, so that each machine
-// with that folder can use the store:
+// The TLS certificates of the cluster's own lease store. They are in the folder of the encryption
+// keys, so that each machine with that folder can use the store:
 //
 //     store-ca.pem       the authority: trust what it has signed
 //     store-ca-key.pem   its key, to sign a certificate for one more machine of the store
 //     store-client.pem   certificate and key of all clients of the store
 //
-// They don't depend on the cluster's keys, so they survive a key rotation. They never expire.
+// The certificates never expire, and a rotation of the encryption keys doesn't change them.
 #pragma once
 
 #include <string>
@@ -29,8 +29,8 @@ struct CertificateFiles {
 // Makes the three files, unless the folder has them. Requires the folder.
 Status make_authority(const std::string& key_folder);
 
-// A certificate for a machine of the store, followed by its key, as PEM. `addresses` are all IP
-// addresses and names by which others reach it, or it reaches them.
+// A certificate for an etcd member, followed by its key, as PEM. `addresses` are all IP addresses
+// and names that the member has in incoming or outgoing connections.
 Result<std::string> make_machine_certificate(const std::string& key_folder,
                                              const std::vector<std::string>& addresses);
 

@@ -19,22 +19,18 @@ namespace memberd::store {
 // room. `quota` is how large its file may be.
 Status check_store(const ClusterFacts& facts, std::uint64_t quota);
 
-// Whether this member may defragment now, which stops its answers for up to a minute. All members'
-// files grow alike, so each has a time slot: otherwise all would pause at once. `ids` are those of
-// all members. Pure.
+// Whether this etcd member may defragment now, which blocks it for up to a minute. All members'
+// files grow alike, so each of `ids` has a time slot: simultaneous pauses would lose the quorum.
 bool may_defragment(std::vector<std::string> ids, const std::string& own, std::int64_t unix_s);
 
-// `memberctl setup --store`: makes this machine a member of etcd. Does what is missing, and
-// nothing if all is done.
+// `memberctl setup --store`: makes this machine a member of etcd. Idempotent.
 int run_setup_store(ctl::Session& session);
 
-// Those of kHelp.
 int run_store(ctl::Session& session);
 int run_store_backup(ctl::Session& session);
 int run_store_restore(ctl::Session& session);
 int run_store_check(ctl::Session& session);
 
-// What `memberctl help store` prints.
 inline constexpr std::string_view kHelp =
     R"(Usage: memberctl store
        memberctl store backup FILE
@@ -73,12 +69,10 @@ int run_named_store(ctl::Session& session, const std::string& address, std::stri
 // What to do before this version of etcd is upgraded; or nothing. Pure.
 std::string advice_on_version(const std::string& version);
 
-// Tests a bucket's conditional writes. Without them, two machines could acquire one lease.
-// Lets 12 writers create and replace an object at the same moment, 200 times each. Some storages
-// look at the condition first and write later: then two writes may both win. Machines that do this
-// at the same time also notice if two of them win. With a slow storage, or one that takes few
-// writes a second, there are fewer races: creating and replacing take `time_each` at most, as long
-// as the storage answers. Says how far it is, in percent.
+// Tests that a bucket's conditional writes are atomic. If an object store checks the condition
+// first and writes later, two candidates could acquire one lease. 12 writers race to create and to
+// replace an object, 200 times each; machines that test at the same time also race each other. Each
+// of the two phases ends after `time_each`, so a slow or throttled bucket gets fewer races.
 Status test_bucket_cas(const failover::S3Address& address,
                        const std::function<void(int percent)>& progress,
                        std::chrono::milliseconds time_each = std::chrono::seconds(22));

@@ -19,31 +19,31 @@ namespace memberd::store {
 struct DiscoveredStore {
     struct Host {
         std::string member;
-        std::string endpoint;  // HOST:PORT; empty: only that machine can use it
+        std::string endpoint;  // HOST:PORT; empty: this etcd serves only its own machine
         bool runs = true;      // as far as the cluster knows
     };
 
     std::string id;  // empty: no member offers a store
     bool has_tls = false;
     std::vector<Host> hosts;
-    bool serves_only_another = false;  // without TLS, it serves only its own machine
+    bool serves_only_another = false;  // The store has no TLS, and is local to another machine.
 
-    [[nodiscard]] std::vector<std::string> endpoints() const;  // where it runs
+    [[nodiscard]] std::vector<std::string> endpoints() const;  // of the hosts on which etcd runs
 };
 
-// Looks through the agent's answer to `members`. Only its own machine reaches a store without TLS;
-// this one is `self`. If there are several stores, the newest counts: an old one may come back with
-// a machine that was away when the store was restored.
+// Finds the lease store in the agent's answer to `members`. A store without TLS is usable only if
+// it runs on `self`. Of several stores the newest wins, because a machine that was down during a
+// restore may return with the replaced store.
 DiscoveredStore find_store(const Document& members, const std::string& self);
 
-// Fails if this process can't use the store, whether it runs or not: it serves only another
-// machine, or certificates are missing here. Requires a host.
+// Fails if this process couldn't use the lease store even while etcd runs: the store serves only
+// another machine, or this machine lacks the certificates. `found` must have a host.
 Status check_access(const DiscoveredStore& found, const std::string& key_folder);
 
-// Tells a new store from `old`, which may be empty.
+// The id for a new lease store. It sorts after `old`, so that clients prefer the new store.
 std::string new_store_id(const std::string& old);
 
-// How to reach it, with the certificates in the folder of the cluster's keys.
+// The lease store's address, with the client certificates in `key_folder`.
 failover::StoreAddress address_of(const DiscoveredStore& found, const std::string& key_folder);
 
 // What the commands about the store need to know from the agent.
@@ -60,10 +60,10 @@ struct ClusterFacts {        // NOLINT(bugprone-exception-escape)
 
     decltype(failover::StoreAddress::ask) ask;  // see there
 
-    // The endpoints that the cluster knows, and this machine's if it is an etcd member. After a
-    // power cut, it may be the only voting member that can be found.
+    // The etcd endpoints known by gossip, plus this machine's if it is an etcd member. After a
+    // power cut, the local etcd may be the only voter that memberctl can find.
     [[nodiscard]] failover::StoreAddress store() const;
-    // Only this machine's endpoint. Requires that it is an etcd member.
+    // Only the endpoint of this machine, which must be an etcd member.
     [[nodiscard]] failover::StoreAddress store_here() const;
 
     // Whether this agent sees more than half of the members that it knows. Otherwise the other side
@@ -71,7 +71,7 @@ struct ClusterFacts {        // NOLINT(bugprone-exception-escape)
     [[nodiscard]] bool sees_majority() const;
     // "alive", "dead" and so on, of the member that etcd knows by this name. Empty: there is none.
     [[nodiscard]] std::string state_of(const std::string& etcd_name) const;
-    // That member answers others, but not this machine.
+    // True if this machine has a broken link to the member that etcd knows by this name.
     [[nodiscard]] bool is_unreached(const std::string& etcd_name) const;
 };
 

@@ -11,35 +11,34 @@
 
 namespace memberd::store::installation {
 
-// Installs Debian's etcd if it is missing. One that runs already isn't touched, and no other
-// one is started.
+// Installs Debian's etcd if it is missing. Starts no etcd, and leaves a running one alone.
 Status install_etcd();
 
 bool has_data();
-// The store that this machine belongs to, with this machine only. Without an id: none. `host` is
-// this machine's public address.
+// The lease store of which this machine is an etcd member, with `host`, this machine's public
+// address, as its only host. The id is empty if this machine is no etcd member.
 DiscoveredStore own_store(const std::string& member, const std::string& host);
 
 // How large etcd's file may be. Users may change it in the settings.
 std::uint64_t quota();
 
-// Whether its settings name certificates.
+// Whether etcd's settings name certificates.
 bool has_tls();
 
 // Makes the certificate, with the addresses that the machine has now.
 Status write_certificate(const std::string& host, const std::string& key_folder);
 Status write_settings(const std::string& text);
-// Shows the store to the cluster.
+// Registers the local etcd as a service instance, so that other members find the lease store.
 Status write_service_file(const std::string& id, bool has_tls);
 
-// Starts it with the data that it has.
+// Starts etcd with its existing data.
 Status start();
-// Starts it with its present settings. It may begin without data.
+// Restarts etcd with the current settings. Unlike start(), lets etcd begin without data.
 Status restart();
 Status stop();
 bool is_running();
 
-// Stops it, and keeps the data in `data.old` beside it, in place of what was there.
+// Stops etcd, and renames its data folder to `data.old`, replacing an earlier `data.old`.
 Status set_data_aside();
 
 // What roll_back() needs to undo all that comes after before().
@@ -52,8 +51,8 @@ struct Before {
 Before before();
 Status roll_back(const Before& before);
 
-// Replaces the data by those of a backup, for a new store with this id. An empty name stands
-// for what this machine has, and an empty file for an empty store.
+// Replaces etcd's data by the file `backup`, as a new lease store with this id. An empty path
+// restores from this machine's own data; an empty file gives an empty store.
 Status restore_data(const std::string& backup, const StoreMachine& machine, const std::string& id);
 
 // Whether etcd has just refused to start because its log is older than what it has acknowledged:

@@ -1,9 +1,9 @@
 // Decides how a machine becomes a member of etcd: one change at a time, so that the same command
 // can go on after any interruption. Pure functions.
 //
-// The number of voters stays odd, because two are worse than one: if either fails, the store stops.
-// So a new machine joins as a learner. It is promoted when that makes the number odd again, or in
-// place of a lost voter.
+// Setup keeps the number of etcd's voters odd: with two voters, the failure of either loses the
+// quorum. So a new machine joins as a learner. Setup promotes the learner when a further machine
+// joins, so that both become voters, or to replace a lost voter.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +21,7 @@ inline constexpr std::size_t kVotersMax = 5;
 struct Step {
     enum class Kind : std::uint8_t {
         Done,
-        Start,    // This machine is expected: its etcd must start.
+        Start,    // etcd lists this machine as a member, so its etcd must start.
         Add,      // as a learner
         Move,     // to this machine's present address
         Remove,   // `member`
@@ -44,7 +44,6 @@ struct SetupState {
 
 Step next_step(const SetupState& now);
 
-// How many machines have a vote, and how many of them the store needs.
 std::size_t voter_count(const std::vector<EtcdMember>& etcd_members);
 std::size_t quorum(const std::vector<EtcdMember>& etcd_members);
 

@@ -15,7 +15,7 @@ namespace memberd::store {
 
 struct Report {  // NOLINT(bugprone-exception-escape): see ClusterFacts
     ClusterFacts facts;
-    std::vector<EtcdMember> etcd_members;  // empty: no machine with a vote answers
+    std::vector<EtcdMember> etcd_members;  // empty: no voter answers
     std::map<std::string, Health> health;  // by member id; only those that answer
     std::vector<std::string> full;         // the ids of members that have no space left
     std::string problem;                   // why the store can't be used; empty: it works
@@ -27,10 +27,10 @@ struct Report {  // NOLINT(bugprone-exception-escape): see ClusterFacts
 // Asks all machines of the store. Takes up to 2 s for each that doesn't answer.
 Report inspect_store(const ClusterFacts& facts);
 
-// Whether this machine of the store answers. It may have no leader.
+// The status of one etcd member, which answers even without a leader.
 Result<Health> ask_health(const std::string& endpoint, const ClusterFacts& facts);
 
-// One or two sentences: how it is, and what to do next. Pure.
+// One or two sentences each: the lease store's state, and what the operator should do next. Pure.
 std::string state_sentence(const Report& report);
 std::string next_sentence(const Report& report);  // empty: nothing
 

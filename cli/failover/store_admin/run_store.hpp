@@ -16,7 +16,7 @@ struct StoreChoice {
     Result<failover::StoreAddress> address;
     std::string member;       // the name of this machine's agent; empty: no agent answers
     bool may_come = false;    // There is no address yet, but it is worth waiting for one.
-    bool is_setting = false;  // of the agent, so it may change
+    bool is_setting = false;  // The address is the agent's setting, which a reload may change.
     bool is_named = false;    // A flag, setting or variable names it, so there is no other.
 };
 
@@ -24,12 +24,12 @@ struct StoreChoice {
 // the cluster's own store.
 StoreChoice find_store(Session& session);
 
-// For long-running commands: follows the agent's setting `store`, if its new machines belong to the
-// same etcd. With another store, two machines could hold the same lease.
+// Lets a long-running command adopt new endpoints from the agent's setting `store`, but only those
+// of the same etcd cluster. With two lease stores, two machines could hold the same lease.
 void follow_setting(Session& session, StoreChoice& choice);
 
-// For commands. If the store has no watch, the agents of holder and candidates hear of each write.
-// `session` must outlive the store.
+// If the lease store has no watch (S3), the returned client notifies the agents of the holder and
+// the candidates of each write. `session` must outlive the client.
 std::unique_ptr<failover::StoreClient> open_store(Session& session,
                                                   const failover::StoreAddress& address,
                                                   const std::string& service);

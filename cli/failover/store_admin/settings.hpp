@@ -22,27 +22,27 @@ inline constexpr const char* kDataFolder = "/var/lib/memberd-store/data";
 inline constexpr const char* kOldDataFolder = "/var/lib/memberd-store/data.old";
 inline constexpr const char* kNewDataFolder = "/var/lib/memberd-store/data.new";
 
-// One machine of the store, as the others know it.
+// One etcd member, as its peers address it.
 struct StoreMachine {
     std::string name;     // see name_in_etcd()
     std::string host;     // its IP address; an IPv6 address has brackets
-    bool has_tls = true;  // Without it, the store serves only this machine.
+    bool has_tls = true;  // Without TLS, etcd serves only this machine.
 
     [[nodiscard]] std::string client_url() const;
     [[nodiscard]] std::string peer_url() const;
 };
 
-// etcd's name for a member. ',' and '=' have a meaning there.
+// A member's name in etcd, which reserves ',' and '=' as separators.
 std::string name_in_etcd(std::string member);
 
-// The settings of etcd, as YAML. `others` are the peer URLs of the machines that have the store
-// already; without them, this machine begins a new one. `id` is that of the store.
+// etcd's settings, as YAML. `others` are the peer URLs of the existing etcd members; if there are
+// none, this machine bootstraps a new etcd cluster. `id` identifies the lease store.
 std::string etcd_settings(const StoreMachine& machine,
                           const std::vector<std::string>& others,
                           const std::string& id,
                           const std::string& key_folder);
 
-// `id` tells a store from an older one that has the same name: it sorts after that of the older.
+// The service file that announces the lease store. Of several stores, clients use the highest `id`.
 std::string service_file_text(const std::string& id, bool has_tls);
 
 }  // namespace memberd::store

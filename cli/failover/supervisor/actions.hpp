@@ -16,18 +16,18 @@
 
 namespace memberd::failover {
 
-// How well this machine can serve, as the shell observes it. Each text is a sentence without a full
-// stop, and empty if there is no such problem.
+// How well this machine can serve, as the executor observes it. Each text is a sentence without a
+// full stop, and empty if there is no such problem.
 struct Health {
-    std::string obstacle;  // Why it can't serve now, such as a missing network interface.
-    std::optional<std::int64_t> preference;  // The lowest goes first; without one, the others do.
-    std::string weakness = {};  // Why another should serve if one can: "the cable of eth0 is out".
-    // Why the program doesn't do its work, though it runs. The check itself may be wrong, so the
-    // service moves for this only once in 10 min.
+    std::string obstacle;  // Why this machine can't serve, such as a missing network interface.
+    std::optional<std::int64_t> preference;  // The lowest takes over first; none goes last.
+    std::string weakness = {};  // Why a healthy machine should serve instead, such as a link down.
+    // Why the holder's running program fails its health checks. A faulty check may fail on every
+    // machine, so a failure moves the service only once in 10 min.
     std::string failure = {};
     bool is_healthy = true;          // The active program runs, and its latest checks have passed.
     std::string unfit = {};          // Why this standby is unfit, by checks of the present run.
-    bool is_failure_shared = false;  // That standby check is a check of the holder too.
+    bool is_failure_shared = false;  // The failing standby check is also one of the holder's.
     bool is_withdrawn = false;       // An operator has stopped this cold standby.
     Instant measured_at = {};        // when the command began that gave `preference`
 };
@@ -62,7 +62,7 @@ struct SetDeadline {
 
 struct AskToEnd {};  // the command
 
-struct PassOn {  // to the command, unless it has got it too
+struct PassOn {  // Forwards a signal, unless the command has received it too.
     Signal signal;
 };
 
@@ -74,8 +74,8 @@ struct KillAll {
     std::int32_t number = 0;
 };
 
-// Many servers wait for their clients before they end. So ends connections to the virtual IP
-// whose clients wait for nothing: they must connect again anyway.
+// A stopping holder resets idle connections to the virtual IP, because many servers don't exit
+// while clients are connected. Those clients must reconnect to the next holder anyway.
 struct EndIdleConnections {};
 
 // Kills everything without the watchdog. If no process is left, Gone with this number follows.
@@ -85,7 +85,7 @@ struct Force {
 
 struct FindSurvivors {};  // Supervisor::on_survivors() follows.
 
-// Processes that can't be killed needn't keep this one from ending.
+// Lets the supervisor exit although some of its processes can't be killed.
 struct LeaveSurvivors {};
 
 // What the cluster sees: an instance that works, one that is about to stop, or none.
@@ -99,7 +99,8 @@ struct Show {
     std::string reason;
 };
 
-// The kernel removes the virtual IPs, if any, before `until`. Supervisor::on_address() follows.
+// Adds or renews the virtual IPs, which the kernel removes before `until`, even if the supervisor
+// is frozen. Supervisor::on_address() follows.
 struct HoldAddress {
     Instant until;
 };
@@ -113,8 +114,8 @@ struct Fence {
 
 }  // namespace action
 
-// A Transaction is for the store; its reply must have come before the next is sent. A Question is
-// for the agents of the cluster; answers may be late, or never come.
+// The supervisor has at most one Transaction in flight to the lease store. A Question goes to a
+// witness, whose answer may be late or never come.
 using Action = std::variant<action::Say,
                             action::Start,
                             action::SetDeadline,

@@ -18,7 +18,8 @@ class Address {
         }
     }
 
-    // An interface may be made again, so a holder that has had the address waits for a moment.
+    // A holder tolerates failed renewals of its virtual IP for kStopAfter since the last success,
+    // so that a network interface that is being recreated causes no failover.
     void on_renewed(Instant now, const Status& result) {
         if (result) {
             state_ = Held{now + kStopAfter};

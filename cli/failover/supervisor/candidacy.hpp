@@ -1,4 +1,4 @@
-// Is this machine a candidate, and how good a one? Tells the lease machine, and the user.
+// Decides whether this machine is a candidate, and how good. Tells the lease machine and the user.
 #pragma once
 
 #include <optional>
@@ -17,10 +17,10 @@ class Candidacy {
 
     // Applies for the lease, or withdraws. Returns whether the machine may keep a lease it has.
     bool apply(Instant now, bool can_serve, const Health& health, LeaseMachine& lease);
-    // Runs --fence against the holder whose silent lease comes next.
+    // Runs --fence against a holder that has stopped renewing, before this candidate takes over.
     void fence_lost_holder(Instant now, LeaseMachine& lease, Actions& out);
     void on_fence(Instant now, const std::string& problem, LeaseMachine& lease, Actions& out);
-    // Why this machine waits. An `obstacle` comes before all but `memberctl stop`.
+    // Logs why this machine waits. Only `memberctl stop` takes precedence over an `obstacle`.
     void explain(Instant now,
                  const std::string& obstacle,
                  const Health& health,
@@ -37,12 +37,13 @@ class Candidacy {
 
     [[nodiscard]] Instant started_at() const { return started_at_; }
 
-    // Returns until when a failing check doesn't move the service on.
+    // Returns the earliest time at which a failing health check may move the service again.
     Instant on_term_started(Instant now);
-    // False after the sixth failure in a row: this machine gives up.
+    // Counts a failure of the program. False at the sixth in a row: the supervisor then exits.
     bool on_failure(Instant now, const std::string& reason, Actions& out);
     void on_failing_check(Instant now);
-    // A backoff is a head start for the other candidates, so it begins only now.
+    // A failed holder's backoff begins when it releases the lease, not at the failure. Otherwise a
+    // slow stop would use up the other candidates' head start.
     void on_release(Instant now);
 
     [[nodiscard]] bool is_backing_off(Instant now) const;
@@ -59,11 +60,11 @@ class Candidacy {
         Instant until;
     };
 
-    struct Weak {  // Other candidates go first, but a weak machine is better than none.
+    struct Weak {  // An impaired candidate applies 5 s late, so that a healthy one wins.
         Instant applies_at;
     };
 
-    struct Unfit {};  // It applies, and the in-sync set decides.
+    struct Unfit {};  // An unfit standby still applies; the in-sync set decides if it may win.
 
     struct Fit {
         Instant since;
@@ -81,8 +82,8 @@ class Candidacy {
     std::variant<Out, Yielding, BackingOff, Weak, Unfit, Fit> state_;
     int failures_ = 0;                    // in a row
     Instant started_at_;                  // the latest run or term
-    Instant fail_back_at_;                // not before, because the service has failed here
-    Instant fence_at_;                    // not before; kNever: --fence runs
+    Instant fail_back_at_;                // the earliest failback after a failure on this machine
+    Instant fence_at_;                    // the earliest next --fence; kNever while one runs
     bool has_seen_other_holder_ = false;  // since the latest term
     std::string waits_for_;
 };

@@ -1,5 +1,5 @@
-// The step before a planned end of a term: has a successor all writes? The hook `prepare_move`
-// pauses writes until the member that it is given confirms them, or resumes them and fails.
+// Before a planned end of its term, the holder checks that a successor has all writes. The hook
+// `prepare_move` pauses writes until the successor confirms them, or resumes writes and fails.
 #pragma once
 
 #include <optional>
@@ -16,7 +16,7 @@ class Drain {
   public:
     [[nodiscard]] bool is_running() const { return preparing_.has_value(); }
 
-    // Tries these members one after the other, after the one that is being tried.
+    // Runs `prepare_move` for each member until one confirms. A running attempt finishes first.
     void begin(Instant now, std::set<std::string> members, Actions& out) {
         if (preparing_) {
             members.erase(preparing_->successor);

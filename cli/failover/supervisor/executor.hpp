@@ -1,4 +1,4 @@
-// Carries out on this machine what a supervisor wants, until the supervisor has finished.
+// Performs a supervisor's actions on this machine, until the supervisor has finished.
 #pragma once
 
 #include <functional>
@@ -23,7 +23,7 @@ struct ExecutorOptions {
     std::function<Health(const Supervisor& supervisor)> find_obstacle;
     // What the checks say about the standby while this machine waits, else about the command.
     std::function<services::CheckState(const Supervisor& supervisor)> find_check_state;
-    // Is told again and again why this machine waits. An empty text: it doesn't. May be empty.
+    // Optional. Each iteration passes the reason why this machine waits, or "" if it serves.
     std::function<void(const std::string& reason)> note_wait;
     // What else the user should know, once each. May be empty.
     std::function<std::string()> take_message;

@@ -1,4 +1,4 @@
-// Does this process end, and with which outcome? It ends once nothing runs and the lease is free.
+// Whether and how the supervisor exits. It exits once no program runs and its lease is released.
 #pragma once
 
 #include <algorithm>
@@ -36,7 +36,7 @@ class Exit {
 
     void set_give_up_at(Instant at) { state_ = ending() ? state_ : Staying{at}; }
 
-    // The first outcome counts.
+    // Decides to exit. A later call doesn't replace the first call's outcome.
     Ending& decide(const Outcome& outcome) {
         return ending() ? std::get<Ending>(state_) : state_.emplace<Ending>(Ending{outcome});
     }
@@ -51,7 +51,7 @@ class Exit {
         return ending() ? std::exchange(decide({}).signal, std::nullopt) : std::nullopt;
     }
 
-    // While Ending: the process ends as the command did, unless it has failed itself.
+    // An exiting supervisor adopts the command's exit status, unless it has its own exit code.
     void on_command_ended(int status) {
         std::optional<int>& own = std::get<Ending>(state_).outcome.status;
         own = own ? status : own;

@@ -13,24 +13,24 @@
 
 namespace memberd::failover {
 
-// From its creation on, signals such as SIGTERM only appear in next_signal(). Use from one thread.
+// While a Host exists, signals such as SIGTERM arrive only by next_signal(). Use from one thread.
 class Host {
   public:
     // `watchdog` must outlive the host.
     Host(Watchdog& watchdog, const services::PresenceOptions& presence);
 
-    // Waits until something happens, `until` at the latest, or until one of `more` is readable.
-    // Then does what registering and checking need.
+    // Waits for an event, a readable descriptor of `more`, or `until`. Then runs due health checks,
+    // and updates the instance's registration.
     void wait(Instant until, std::initializer_list<int> more = {});
 
-    // The loss of the terminal appears as SIGTERM, so that a candidate ends too.
+    // A terminal's hangup is returned as SIGTERM, so that a candidate exits with its terminal.
     std::optional<Signal> next_signal();
-    // Gives it to the command, unless the command has got it too.
+    // Forwards the signal to the command, unless the terminal or systemd has sent it there too.
     void pass_on(const Signal& signal);
-    // As Watchdog::next_report(). Reports about checks are dealt with here.
+    // As Watchdog::next_report(), but consumes the reports about health checks.
     std::optional<WatchdogReport> next_report();
 
-    // This process is about to end. The agent hears first how the program has ended.
+    // Before the supervisor exits, tells the agent how the program has ended. Waits up to 0.2 s.
     void leave();
 
     [[nodiscard]] services::Presence& presence() { return presence_; }
@@ -50,8 +50,9 @@ class Host {
     bool had_terminal_;
 };
 
-// Blocks the signals that are passed on. Call it before the watchdog starts, so that none is lost.
-// SIGHUP stays ignored if it is: that is what nohup is for. SIGCHLD doesn't: the watchdog needs it.
+// Blocks the signals that the supervisor forwards; call this before the watchdog starts, so that
+// none is lost. An ignored SIGHUP stays ignored, for nohup. An ignored SIGCHLD is reset to the
+// default, or the watchdog couldn't wait for its children.
 void hold_signals();
 
 }  // namespace memberd::failover

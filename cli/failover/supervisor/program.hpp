@@ -28,7 +28,7 @@ class Program {
         Instant find_survivors_at;
         bool is_lease_lost = false;
         bool has_named_survivors = false;
-        Instant force_again_at = kNever;  // set once the watchdog is given up
+        Instant force_again_at = kNever;  // set once the supervisor kills without the watchdog
     };
 
     template <typename State>
@@ -39,7 +39,7 @@ class Program {
     [[nodiscard]] bool exists() const { return !in<Absent>() && !in<Killing>(); }
 
     void start(const action::Start& start, Actions& out);
-    // True if that begins a run: a cold unit stays Running while systemd restarts it.
+    // True if a new run begins. With cold standbys, systemd's restart of the unit is no new run.
     bool on_started();
     void on_leaving();
     // `how` is AskToEnd or PassOn.
@@ -50,10 +50,11 @@ class Program {
 
     // Kills without the watchdog, which is dead or frozen.
     void force(Instant now, Actions& out);
-    // While Killing: when the watchdog has taken too long, and when to look for survivors.
+    // When the supervisor stops waiting for the watchdog's kill, and kills the programs itself.
     [[nodiscard]] Instant force_at(Instant now, const LeaseMachine& lease) const;
     void find_survivors(Instant now, Actions& out);
-    // Marks the lease as stuck if a survivor may never end. True once, when it has told the user.
+    // The holder marks its lease as stuck if a killed process may never end, so that no candidate
+    // takes over while that process can write. Returns true once: when the survivors are logged.
     bool on_survivors(Instant now, const Survivors& left, LeaseMachine& lease, Actions& out);
     // False if the report answers an earlier kill.
     bool on_gone(std::int32_t number);
@@ -67,7 +68,8 @@ class Program {
     std::int32_t kill_number_ = 0;
 };
 
-// A busy disk keeps a killed process for a moment. A candidate fences no sooner than 6.5 s later.
+// The supervisor looks for survivors this long after a kill, since a busy disk delays an exit
+// briefly. That is well before a candidate runs --fence, which takes at least 6.5 s.
 inline constexpr Duration kFindSurvivors = std::chrono::seconds(1);
 
 }  // namespace memberd::failover

@@ -1,5 +1,5 @@
-// The role of a hot standby's program. A role belongs to one run of the program: a new run may have
-// any role, for instance by its configuration, until --on-standby has succeeded beside it.
+// The role of a hot standby's program. A restarted program may come up active by its own
+// configuration, so the supervisor counts a run as a standby only after --on-standby has succeeded.
 #pragma once
 
 #include <optional>
@@ -35,10 +35,11 @@ class Role {
         return std::get_if<State>(&state_);
     }
 
-    // Whether the store says that an earlier supervisor here ended without --on-standby.
+    // Learns from the lease store, once, whether this machine's last supervisor owed a demotion.
     void recall(bool was_active) { is_switched_on_ = is_switched_on_.value_or(was_active); }
 
-    // From the start of --on-active until --on-standby succeeds, with or without the program.
+    // True from the start of --on-active until --on-standby succeeds or has failed four times, even
+    // if the program has ended: what --on-active has switched on may outlive the program.
     [[nodiscard]] bool is_switched_on() const { return is_switched_on_.value_or(false); }
 
     void on_run_started(Instant now, Actions& out);
@@ -56,10 +57,10 @@ class Role {
     // The term has ended, and --on-standby has not been tried since the promotion.
     [[nodiscard]] bool owes_first_demotion() const { return is_switched_on() && attempts_ == 0; }
 
-    // Also true after four attempts. A hook may fail because nothing is left to undo, or restart
-    // the program itself, and that must not keep the machine out for ever.
+    // True after a demotion, or after four attempts. --on-standby may fail with nothing to undo, or
+    // restart the program each time, and that must not bar the machine from candidacy for ever.
     [[nodiscard]] bool counts_as_standby() const;
-    // After those attempts, only an unfit standby repeats the hook.
+    // After four attempts, the supervisor repeats --on-standby only while the standby is unfit.
     [[nodiscard]] bool is_demotion_due(Instant now, bool is_unfit) const;
     [[nodiscard]] Instant hook_deadline() const;
 
@@ -72,7 +73,7 @@ class Role {
     std::optional<bool> is_switched_on_;  // Nothing: the store has not been read yet.
     int attempts_ = 0;                    // runs of --on-standby in a row that have ended
     Instant attempted_at_;
-    bool has_failed_ = false;  // the latest of them
+    bool has_failed_ = false;  // the latest --on-standby
 };
 
 }  // namespace memberd::failover

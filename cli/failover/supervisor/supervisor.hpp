@@ -1,8 +1,7 @@
 // Runs a program on N machines at once, and no more. This class passes events between the state
 // machines that each answer one question; ../README.md has their diagrams and the invariants.
 //
-// None of them has a clock, a process or a socket. The caller reports events, and performs what
-// work() returns:
+// No state machine has a clock, process or socket. The caller reports events, and performs actions:
 //
 //     supervisor.on_report(now, report);
 //     for (const Action& action : supervisor.work(now, health)) ...
@@ -26,17 +25,17 @@ namespace memberd::failover {
 struct SupervisorOptions {
     LeaseMachineOptions lease;
     bool is_hot = false;           // The command runs all the time; hooks tell it its role.
-    bool runs_once = false;        // as `lock` does: the end of the command is the end
+    bool runs_once = false;        // for `lock`: the supervisor exits when the command ends
     std::optional<Duration> wait;  // give up if the lease wasn't acquired for so long
     // How long the command may take to end, once it was asked to.
     Duration stop_timeout = std::chrono::seconds(30);
     std::string service = {};  // for messages
     // A candidate that has been fit for so long takes the lease from a less preferred holder.
     std::optional<Duration> failback = std::nullopt;
-    // Each check of the holder is a standby check too, so a fit standby is known to do better.
+    // Standbys run all of the holder's checks, so a failing holder may yield to a fit one at once.
     bool standbys_run_all_checks = false;
     bool can_drain = false;       // There is a hook kPrepareMove.
-    bool needs_demotion = false;  // It is no candidate until --on-standby has succeeded.
+    bool needs_demotion = false;  // The machine is no candidate until --on-standby has succeeded.
 };
 
 class Supervisor {
@@ -45,8 +44,8 @@ class Supervisor {
 
     Supervisor(const SupervisorOptions& options, Instant now);
 
-    // This process may be stopped for any time between two steps, so `now` must not be older than
-    // the event: read the clock after you have received it.
+    // The caller must read `now` after it receives the event. Otherwise, after a pause of this
+    // process, a candidate would date the holder's renewal too early, and take over too soon.
     void on_signal(Instant now, const Signal& signal);
     void on_report(Instant now, const WatchdogReport& report);
     void on_store_news(Instant now, const StoreNews& news);
@@ -60,8 +59,8 @@ class Supervisor {
         candidacy_.on_fence(now, problem, lease_, out_);
     }
 
-    // All that must be done now, in this order. Call it again at wake_at(), and after each event.
-    // `health` is about the standby while is_waiting(), and else about the holder.
+    // Returns the actions to perform now, in order. Call this at wake_at(), and after each event.
+    // `health` describes the standby while is_waiting(), and otherwise the holder.
     Actions work(Instant now, const Health& health);
     [[nodiscard]] Instant wake_at() const;
 
@@ -71,7 +70,8 @@ class Supervisor {
         return term_.in<Term::Serving>() && (!options_.is_hot || role_.in<Role::Active>());
     }
 
-    // The standby checks run only while this is true, so that no result is about an earlier run.
+    // Standby checks run only while this is true, so that a result from before the program's
+    // restart or demotion can't make the standby count as fit.
     [[nodiscard]] bool is_hot_standby() const {
         return is_waiting() && program_.in<Program::Running>() && role_.counts_as_standby();
     }
@@ -79,7 +79,7 @@ class Supervisor {
     // `memberctl stop` is in effect, and this supervisor runs no program.
     [[nodiscard]] bool is_off() const { return lease_.is_off() && is_idle(); }
 
-    // It was told to end, and waits for the command or a hook, which may take their time.
+    // True while a signalled supervisor waits for the command or a hook to end, without a kill.
     [[nodiscard]] bool is_ending_in_peace() const {
         return exit_.ending() && exit_.ending()->is_ordered && !is_killing() && !is_idle();
     }
@@ -95,8 +95,8 @@ class Supervisor {
         return !holders.empty() && holders != name_in_store(options_.lease.member);
     }
 
-    // Set when nothing runs any more, and the lease is free. Or when this process was told to end,
-    // and the store names the processes that can't be killed here.
+    // Set when the supervisor may exit: no program runs, and the lease is released. After a stop
+    // signal, it is enough that the lease store records the lease as stuck.
     [[nodiscard]] const std::optional<Outcome>& outcome() const { return outcome_; }
 
   private:
@@ -130,7 +130,7 @@ class Supervisor {
     // For a hot standby, hold() then begins the demotion.
     void stop(Instant now, const std::string& reason, Duration limit);
     void pass_on_signal(Instant now);
-    // False if this machine gives up.
+    // False if the program has failed so often in a row that the supervisor exits.
     bool count_failure(Instant now, const std::string& reason, const Outcome& outcome);
     void fail(Instant now, const std::string& reason);
     void kill(Instant now, const std::string& reason);

@@ -1,5 +1,5 @@
-// This machine's term: may its program serve? A term needs a valid lease, and ends in this order:
-// the program is demoted or gone, the address is dropped, the lease is released.
+// This machine's term, in which its program may serve. The holder first demotes or ends the
+// program, then drops the virtual IPs, then releases the lease, so that two terms never overlap.
 #pragma once
 
 #include <map>
@@ -16,10 +16,10 @@ class Term {
   public:
     struct Waiting {};
 
-    struct Claiming {};  // The address comes first: the program may want to bind to it.
+    struct Claiming {};  // The holder adds the virtual IPs first, so the program can bind them.
 
     struct Serving {          // A hot standby's promotion is part of this.
-        Instant stays_until;  // though its checks fail
+        Instant stays_until;  // A failing check may be faulty, so the holder stays until then.
         Instant weak_since = kNever;
     };
 
@@ -30,7 +30,7 @@ class Term {
         DiskWaits disk_waits = {};
     };
 
-    struct Releasing {};  // No address and no deadline, but --on-standby precedes the release.
+    struct Releasing {};  // The virtual IPs are dropped; the release waits for --on-standby.
 
     template <typename State>
     [[nodiscard]] const State* in() const {
@@ -43,23 +43,24 @@ class Term {
 
     void serve(Instant stays_until) { state_ = Serving{stays_until}; }
 
-    // Tells the cluster why, unless the term is stopping already, or isn't open.
+    // Drains the holder's instance with this reason. Does nothing unless Claiming or Serving.
     void stop(Instant now, const std::string& reason, Actions& out);
     void close(Actions& out);
 
     void end() { state_ = Waiting{}; }
 
-    // Gives the watchdog this deadline. False if it has it already.
+    // Sends the lease's deadline to the watchdog. Returns false if the deadline is unchanged.
     bool set_deadline(Instant at, Actions& out);
 
     // A witness lists a candidate of this fitness that would take over.
     void on_successor(Instant now, Fitness fitness) { successor_at_[fitness] = now; }
 
-    // While Serving: whether a candidate can do better than this weak or failing machine.
+    // Whether a serving holder with a faulty network link, or a failing check, should release its
+    // lease. The holder yields only if a witness lists a candidate that may do better.
     bool yields_for_weakness(Instant now, const Health& health);
     [[nodiscard]] bool yields_for_failure(Instant now, bool standbys_run_all_checks) const;
 
-    // While Stopping. The first is true once a second.
+    // These require Stopping. is_time_to_find_survivors() is true once a second.
     bool is_time_to_find_survivors(Instant now);
     bool waits_for_dead_disk(Instant now, const Survivors& left);
     void name_slow_process(Instant now, const Survivors& left, Actions& out);

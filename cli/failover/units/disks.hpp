@@ -1,6 +1,6 @@
-// Disks that mount units mount. A file system can outlive its unit, and still be written: through a
-// mount in a container, an overlay, or an open file after a lazy unmount. So the holder releases
-// its lease only when the kernel has shut the file system down.
+// The disks of systemd's mount units. A file system can outlive its unit, and still be written:
+// through a mount in a container, an overlay, or an open file after a lazy unmount. So the holder
+// releases its lease only when the kernel has shut the file system down.
 #pragma once
 
 #include <cstdint>
@@ -41,15 +41,15 @@ class Disks {
     // Logs a sentence without a full stop.
     using Say = std::function<void(const std::string& sentence)>;
 
-    // Call it again and again while a unit runs: after a restart, it has another file system. A
-    // file system that the machine also mounts elsewhere doesn't fail over, and is left alone.
+    // Records a running mount unit's file system; call this repeatedly, as a restart mounts a new
+    // one. Skips a file system that is also mounted elsewhere, so that free() never evicts `/`.
     void note(Instant now, const Unit& unit);
 
-    // True for a moment after note() has found a file system, which must stay mounted meanwhile.
+    // True while a thread sets up the watch of a new file system. The caller must not unmount yet.
     [[nodiscard]] bool is_noting(Instant now) const;
 
-    // Kills the users of the noted file systems, and unmounts them everywhere. Call it after their
-    // units have ended, until it returns true: then they are gone.
+    // Kills the users of the recorded file systems, and unmounts them everywhere. After the units
+    // have ended, the caller repeats this until true: then the kernel has shut them all down.
     bool free(Instant now, const Say& say);
 
     // Processes that free() has killed, and that haven't ended yet.
@@ -60,7 +60,7 @@ class Disks {
     void evict(Instant now, const Say& say);
     void say_once(const std::string& sentence, const Say& say);
 
-    // Shared with threads, which a dead disk may keep for longer than this object lives.
+    // Shared with threads, which may outlive this object if they block on a dead disk.
     std::vector<std::shared_ptr<FileSystem>> disks_;
     std::map<std::string, std::uint64_t> noted_;  // Unit::active_since, by unit
     failover::AsyncTask<Eviction> eviction_;

@@ -6,9 +6,9 @@
 //
 // A third, memberd-standby@NAME.target, shows that an operator has stopped a cold standby.
 //
-// UNIT is the real name: "redis" in a service file is redis-server.service. Units that only stand
-// for others, such as postgresql, have a file for each of these too: at boot, systemd starts them
-// even if it doesn't start the first one. NAME is that of the service file without `.toml`.
+// UNIT is the real name: "redis" in a service file is redis-server.service. Each part of an
+// umbrella unit such as postgresql gets its own drop-in, because systemd starts the parts at boot
+// even if it skips the umbrella. NAME is the service file's name without `.toml`.
 #pragma once
 
 #include <map>
@@ -30,12 +30,11 @@ std::string permission_of(const std::string& name);
 // NAME of a service file that has `active`.
 std::string name_of(const services::ServiceFile& file);
 
-// The target that is active unless an operator has stopped the units. Empty: they run on a standby
-// too, or there are none.
+// The target that is active until an operator stops a cold standby. Empty: hot standby, or no unit.
 std::string standby_target_of(const std::string& name, const services::FailoverPolicy& policy);
 
-// Why these units can't be those of the service file NAME: their drop-ins belong to another one. As
-// a sentence without a full stop; may be empty.
+// Why the service file NAME can't have these units: their drop-ins belong to another service file.
+// A sentence without a full stop; empty if there is no conflict.
 std::string find_other_owner(const std::string& name,
                              const std::vector<std::string>& units,
                              const std::string& folder);
@@ -47,17 +46,16 @@ struct DropIns {
     std::vector<std::string> problems;         // sentences without a full stop
 };
 
-// `folder` is that of systemd: /etc/systemd/system. `unit_state` is that of all units in these
-// files.
+// `folder` is normally kSystemdFolder. `unit_state` must cover all units that `files` name.
 DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
                     const UnitState& unit_state,
                     const std::string& folder);
 
-// Does what the service files of `files` say, and undoes what they no longer say. A file that is
-// wrong changes nothing. Needs root.
+// Writes the drop-ins for the service files in `files`, and removes obsolete ones. An invalid
+// service file keeps its drop-ins, so that a typo can't free a unit from its lease. Needs root.
 Status apply(const std::string& files, const std::string& folder);
 
-// Writes what is missing for one of them, because more units belong to it now.
+// Writes the missing drop-ins of a service file whose unit has gained parts.
 Status apply_to_new_parts(const services::ServiceFile& file,
                           const UnitState& unit_state,
                           const std::string& folder);

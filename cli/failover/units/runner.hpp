@@ -1,8 +1,8 @@
 // Runs the units of a service file for one term, and makes sure that they end. The watchdog has a
 // runner. If the watchdog dies, the surviving process makes another one, and calls kill().
 //
-// The runner remembers only its orders, and asks systemd for the state of the units. It asks the
-// kernel which processes are left, and where a disk is mounted.
+// The runner remembers only which starts and stops it has requested. Unit states come from systemd;
+// remaining processes and mounts come from the kernel.
 #pragma once
 
 #include <functional>
@@ -27,8 +27,8 @@ namespace memberd::units {
 struct UnitNames {
     std::vector<std::string> units;  // as the service file says, in the order of their start
     std::string permission;          // the file without which systemd starts none of them
-    // The real names of these units and of all that end with them, as known when this began. The
-    // kernel's control groups have these names, also while systemd stands still.
+    // The real names of the units and their parts, as known at the supervisor's start. By these,
+    // the runner finds and kills the units' cgroups even while systemd doesn't answer.
     std::vector<std::string> ids = {};
     std::string standby_target = {};  // see standby_target_of(); `systemd` must observe it
 };
@@ -54,14 +54,13 @@ class Runner final : public failover::OutsideCommand {
            std::string root = failover::control_group_root(),
            std::shared_ptr<Disks> disks = std::make_shared<Disks>());
 
-    // Starts them in their order. systemd restarts them by itself as their files say, but after 6
-    // restarts without success they have failed.
+    // Starts the units in order. systemd may restart them; 6 restarts in a row count as a failure.
     void start(Instant now) override;
 
-    // Stops sockets and timers, and then the others, the last one first.
+    // Stops sockets and timers, which could restart a service, then all units in reverse order.
     void stop(Instant now) override { begin_stop(now, 0); }
 
-    // Ended with status 0: an operator has stopped them, or this class has.
+    // Reports Ended with status 0 if an operator or stop() has stopped the units.
     std::vector<failover::WatchdogReport> work(Instant now) override;
 
     [[nodiscard]] int descriptor() const override { return systemd_->descriptor(); }
@@ -82,7 +81,7 @@ class Runner final : public failover::OutsideCommand {
     struct Stopping {
         std::size_t unit = 0;
         int status = 0;
-        Instant busy_at;  // when another program uses the mount that stops
+        Instant busy_at;  // when the users of a mount that is still busy get killed
         Instant repeat_at = {};
     };
 
@@ -103,7 +102,7 @@ class Runner final : public failover::OutsideCommand {
     void repeat_stops(const std::vector<const Unit*>& units);
     void stop_all();
     [[nodiscard]] bool has_dead_disk(Instant now);
-    // Where the kernel shows their processes.
+    // The cgroup paths of the wanted units.
     [[nodiscard]] std::vector<std::string> groups(
         const std::function<bool(const Unit& unit)>& is_wanted) const;
     [[nodiscard]] bool kill_groups(Killing& killing);
@@ -128,7 +127,7 @@ class Runner final : public failover::OutsideCommand {
     std::set<std::string> stopped_units_;  // ids of the units that lived at the stop
 };
 
-// What the watchdog runs for a service that is only an address: nothing, until it is told to stop.
+// The watchdog's command for a service that is only a virtual IP: no process, and ends at stop().
 class NoUnits final : public failover::OutsideCommand {
   public:
     void start(Instant /*now*/) override { events_ = {{failover::WatchdogReport::Kind::Started}}; }

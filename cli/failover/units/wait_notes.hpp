@@ -9,14 +9,12 @@ namespace memberd::units {
 
 struct WaitNote {
     std::string name;     // of the service file, without `.toml`
-    std::string service;  // as others know it
-    std::string reason;   // without a full stop, such as "it runs on ash". Empty: they run here
+    std::string service;  // the name in the cluster
+    std::string reason;   // such as "it runs on ash", without a full stop. Empty: units run here
 
-    // Which unit has failed here, as a sentence without a full stop. Empty: none. All members hear
-    // this.
+    // Which unit has failed here, without a full stop; announced to all members. Empty: none.
     std::string failure = {};
-    // The last line that the failed unit has logged. It may hold a secret, so it is kept in a file
-    // that only root can read: for other users it is empty.
+    // The failed unit's last log line. The line may hold a secret, so it is empty except for root.
     std::string log_line = {};
 
     bool operator==(const WaitNote&) const = default;
@@ -27,7 +25,7 @@ struct WaitNote {
         return is_new ? reason + ". " + whole : reason;
     }
 
-    // They run here, and have their role if they are hot standbys.
+    // The units run on this machine, and a hot standby has been promoted.
     [[nodiscard]] bool is_active() const { return !service.empty() && reason.empty(); }
 
     // An operator has stopped memberd-unit@, so this machine is no candidate.
@@ -39,10 +37,10 @@ std::string await_standby_command(const std::string& name);
 
 void write_wait_note(const WaitNote& note);
 std::vector<WaitNote> wait_notes();
-// Without a service if there is none.
+// The result's `service` is empty if there is no such note.
 WaitNote wait_note(const std::string& name);
 
-// Why this machine doesn't run a service. Empty: it does, or has nothing to do with it.
+// Why this machine doesn't run a service. Empty if the service runs here, or has no note here.
 std::string reason_here(const std::string& service);
 
 // memberd-unit@NAME has ended.

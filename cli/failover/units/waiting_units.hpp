@@ -19,9 +19,9 @@
 
 namespace memberd::units {
 
-// When `active` is new in a service file, the unit may already run on one machine. So each machine
-// on which it doesn't run waits for 10 s before it applies. False: an operator has stopped the
-// units meanwhile, as `standby_target` shows.
+// When a service file gains `active`, its unit may already run on one machine. Every other machine
+// waits 10 s before it applies for the lease, so that the running service needn't move. Returns
+// false if an operator has stopped the units meanwhile, as `standby_target` shows.
 bool let_running_unit_go_first(const UnitState& unit_state, const std::string& standby_target);
 
 // Which unit has failed here, and what it has logged last.
@@ -76,20 +76,18 @@ class WaitingUnits {
         Off  // memberctl stop
     };
 
-    // Why this machine can't run them, as a sentence without a full stop. Empty: it can. Stops a
-    // unit that runs here although the lease forbids that: it may be older than `active`, or a hot
-    // standby that the boot has started. Starts this service anew if its file has changed, or the
-    // units that belong to it.
+    // Why this machine can't run the units, without a full stop; empty if it can. Also stops a unit
+    // that the lease forbids: one started before its file had `active`, or a switched-off hot
+    // standby started at boot. Restarts memberd-unit@ if the service file or its units change.
     std::string find_obstacle(Instant now, Lease lease);
 
     // After find_obstacle(): an operator has stopped the units on this cold standby.
     [[nodiscard]] bool is_withdrawn() const;
 
-    // Which unit has failed here, as a sentence without a full stop. Empty: none. Call it every
-    // second, also while they run.
+    // Which unit has failed here, without a full stop; or empty. Call every second, in any role.
     std::string find_failure(Instant now);
 
-    // What that unit has logged last. Only root may see it, like the journal itself.
+    // The failed unit's last log line, which only root may see, like the journal itself.
     [[nodiscard]] const std::string& last_log_line() const { return failure_.last_log_line(); }
 
     enum class Phase : std::uint8_t {
@@ -98,11 +96,11 @@ class WaitingUnits {
         Term
     };
 
-    // What the checks of their service file say, which the agent runs. While they run here, a unit
-    // that hangs is a failure too, and one that restarts isn't healthy.
+    // The results of the service file's checks, which the agent runs. During a term, a unit that
+    // hangs while stopping also counts as a failure, and a restarting unit as unhealthy.
     services::CheckState find_check_state(Instant now, Phase phase);
 
-    // How much older than the checks' results that state may be.
+    // How far find_check_state() may lag behind the checks' results.
     static constexpr Duration kCheckStateAge = std::chrono::seconds(2);
 
     // News for the user, once each, as a sentence without a full stop. May be empty.

@@ -1,4 +1,4 @@
-// An IP address that moves from machine to machine with the command that uses it.
+// A virtual IP: an address that moves with a lease.
 #pragma once
 
 #include <cstdint>
@@ -12,8 +12,8 @@ namespace memberd::failover {
 
 class FloatingAddress {
   public:
-    // Reads ADDRESS/BITS@INTERFACE, such as 10.0.0.9/24@eth0. '%' instead of '@' works too. The
-    // interface may come later. Refuses an address that this machine has for itself.
+    // Reads ADDRESS/BITS@INTERFACE, such as 10.0.0.9/24@eth0; '%' may replace '@'. The interface
+    // needn't exist yet. Refuses the machine's own address, which a failover would remove.
     static Result<FloatingAddress> open(const std::string& text);
 
     FloatingAddress(FloatingAddress&& other) noexcept;
@@ -25,16 +25,16 @@ class FloatingAddress {
     // Why clients can't reach the address here, such as "the cable of eth0 is out". Empty: they
     // can, as far as this machine knows. A sentence without a full stop.
     [[nodiscard]] std::string weakness() const;
-    // Which other machine has the address while this one holds it. Once, when that begins.
+    // Returns a warning, once, when ARP shows that another machine has this holder's virtual IP.
     std::string take_message();
-    // Adds the address, or prolongs it. The kernel removes it by itself before `deadline`. Also
-    // tells the neighbours that it is here. Does nothing if less than a second is left.
+    // Adds or renews the virtual IP, and announces it to the neighbours. The kernel removes it
+    // before `deadline`, even if the holder is frozen. Does nothing with under a second left.
     Status hold(Instant now, Instant deadline);
-    // Ends connections to it whose clients wait for no answer.
+    // Resets the connections to the virtual IP that have no request in flight.
     void end_idle_connections() const;
-    // Removes it if this object has added it, and ends the connections to it.
+    // Removes the virtual IP if this object has added it, and resets its connections.
     void drop();
-    // The same if another process on this machine has added it, and was killed or stands still.
+    // As drop(), for a virtual IP that a killed or frozen supervisor on this machine has added.
     void drop_of_other();
 
     [[nodiscard]] const std::string& address() const { return text_; }
@@ -56,7 +56,7 @@ class FloatingAddress {
                                 std::uint16_t flags,
                                 std::uint32_t seconds_left) const;
     void announce() const;
-    // As neighbours read it in an ARP request: "who has the address? tell `sender`".
+    // Sends the ARP request "who has the virtual IP? tell `sender`".
     void ask_v4(const std::vector<std::uint8_t>& hardware,
                 const std::vector<std::uint8_t>& sender) const;
     void ask_for_others();
@@ -70,8 +70,8 @@ class FloatingAddress {
     std::string interface_;
     unsigned held_on_ = 0;  // the number of the interface that has the address; 0: none
     int netlink_ = -1;
-    // Stays open: the kernel takes half a second to close it. With IPv4, it also receives what
-    // others say about the address.
+    // The socket for announcements stays open, because closing it blocks for half a second. With
+    // IPv4, it also receives other machines' ARP packets about the virtual IP.
     int neighbours_ = -1;
     std::string other_;   // hardware address of the machine that take_message() has told of
     int unanswered_ = 0;  // requests since that machine's latest packet

@@ -8,12 +8,11 @@ namespace memberd::failover {
 
 enum class Connections : std::uint8_t {
     All,
-    Idle  // This machine has spoken last, and nothing has come for 2 s.
+    Idle  // The server has sent the last data, and the client nothing for 2 s.
 };
 
-// Call this before the address of 4 or 16 bytes is removed. Clients learn at once that they must
-// connect again; otherwise they would wait for answers that can't come. Needs CAP_NET_ADMIN. Does
-// nothing if the kernel can't do it.
+// The holder resets a virtual IP's connections before it removes the address (4 or 16 bytes), so
+// that clients reconnect at once instead of timing out. Needs CAP_NET_ADMIN and kernel support.
 void reset_connections(std::span<const std::uint8_t> address, Connections which);
 
 }  // namespace memberd::failover

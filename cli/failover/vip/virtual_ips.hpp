@@ -1,8 +1,8 @@
 // The virtual IPs of one service, which move together. There may be none. Each function does for
 // all of them what FloatingAddress does for one, and reports the first problem.
 //
-// Each service has a lease of its own, so leases can't keep two services from one address. The
-// agents do that: see membership/agent/status/held_vips.hpp.
+// Each service has its own lease, so leases can't keep two services from holding the same virtual
+// IP. The agents detect that conflict: see membership/agent/status/held_vips.hpp.
 #pragma once
 
 #include <functional>
@@ -29,7 +29,7 @@ class VirtualIps {
     [[nodiscard]] Status check() const;
     [[nodiscard]] std::string weakness() const;
     std::string take_message();
-    // Holds the others even if one fails: the supervisor decides when that ends the term.
+    // Renews all virtual IPs even if one fails; the supervisor decides whether the term ends.
     Status hold(Instant now, Instant deadline);
     void end_idle_connections() const;
     void drop();
