@@ -27,8 +27,8 @@ struct Check {
     Kind kind = Kind::Command;
     std::string target;         // the address, URL or command
     std::string grpc_service;   // empty: the whole server
-    std::string text;           // the answer to HTTP must contain it
-    std::uint16_t status = 0;   // the answer to HTTP must have it; 0: any from 200 to 299
+    std::string text;           // the HTTP response must contain this text
+    std::uint16_t status = 0;   // the required HTTP status; 0: any from 200 to 299
     std::uint16_t warning = 0;  // an answer to HTTP with this status passes too, with a warning
     bool follows_redirects = true;
     bool accepts_any_certificate = false;
@@ -36,7 +36,7 @@ struct Check {
     Duration timeout{};                 // 0: as `every`, but at least 1 s and at most 10 s
     std::uint32_t unhealthy_after = 3;  // failures in a row
     std::uint32_t healthy_after = 1;    // successes in a row
-    std::string name = {};              // for people; empty: the target
+    std::string name = {};              // for display; empty: the target
     bool is_of_driver = false;
 
     friend bool operator==(const Check&, const Check&) = default;
@@ -53,16 +53,15 @@ std::string name_of(const Check& check);
 
 struct Finding {
     bool has_passed = false;
-    // Why it has failed, or what it warns of: "OUTCOME" or "OUTCOME: DETAIL". Only the detail may
-    // quote the check or its output.
+    // Why the check has failed, or its warning: "OUTCOME" or "OUTCOME: DETAIL". Only DETAIL may
+    // quote the check or its output, so that OUTCOME can be published without leaking a password.
     std::string reason;
 };
 
 // The reason of a finding without its detail, such as "exit code 1".
 std::string outcome_in(const std::string& reason);
 
-// What a command's exit says; `status` is that of waitpid(). `output` is what it has
-// printed.
+// The result of a command check, from its status of waitpid() and its output.
 Finding finding_of_command(int status, const std::string& output = "");
 
 }  // namespace memberd::checks

@@ -1,7 +1,7 @@
 // Runs the commands of checks. Each has a process group of its own, which ends with the check.
 // After a timeout, all processes that the check has started are killed.
 //
-// The caller must hold SIGCHLD back, and call work() after each. Never waits. Use from one thread.
+// The caller must block SIGCHLD, and call work() after each one. Never waits. Use from one thread.
 #pragma once
 
 #include <cstddef>
@@ -22,15 +22,15 @@ class CommandChecks {
         checks::Finding finding;
     };
 
-    // Programs that a check leaves behind become children of this process, and end too.
+    // Makes this process a subreaper, so that it can kill the orphans that a check leaves behind.
     CommandChecks();
     CommandChecks(const CommandChecks&) = delete;
     CommandChecks& operator=(const CommandChecks&) = delete;
     ~CommandChecks();
 
-    // The caller chooses the id. Forgets an earlier check with it.
+    // The caller chooses the id. An earlier check with the same id is cancelled.
     void start(std::size_t id, const checks::Check& check);
-    // Kills a check that takes too long. It is reported as ended.
+    // Kills a check that has timed out. next_ended() still reports the check.
     void stop(std::size_t id);
     // Kills a check, and reports no result.
     void forget(std::size_t id);

@@ -31,9 +31,9 @@ class NetworkChecks {
     NetworkChecks& operator=(const NetworkChecks&) = delete;
     ~NetworkChecks();
 
-    // The caller chooses the id. Forgets an earlier check with it.
+    // The caller chooses the id. An earlier check with the same id is cancelled.
     void start(std::size_t id, const Check& check);
-    // Ends a check that takes too long. It is reported as ended.
+    // Aborts a check that has timed out. next_ended() still reports the check.
     void stop(std::size_t id);
     // Ends a check, and reports no result.
     void forget(std::size_t id);

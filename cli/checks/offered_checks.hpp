@@ -1,6 +1,6 @@
-// Checks the instances of programs that have asked the agent for it (`check` in LOCAL_API.md
-// section 6), and tells the agent what it finds. Only over the network: this process may be root's,
-// so it runs no command that another program names.
+// Runs the health checks that programs register with their instances (LOCAL_API.md section 6), and
+// reports the results to the agent. Only network checks: this process may run as root, so a command
+// check would give root's rights to the registering program.
 //
 // Never waits. Use from one thread:
 //
@@ -25,8 +25,7 @@
 
 namespace memberd::services {
 
-// What the agent wants to be checked: `entry` has the instance's `address`, and `check` as the
-// program has written it.
+// Builds a check from the agent's `entry`: the instance's `address`, and its registered `check`.
 checks::Check check_of(const Document& entry);
 
 class OfferedChecks {
@@ -34,14 +33,14 @@ class OfferedChecks {
     // `path` is that of the agent's services.sock.
     explicit OfferedChecks(std::string path) : requests_(std::move(path)) {}
 
-    // The agent wants other checks now.
+    // The agent's list of checks has changed, so work() fetches the list again.
     void ask_again() { must_ask_ = true; }
 
-    // The services that have files, each as [SERVICE, PORT]. The agent forgets others that had one
-    // before it restarted.
+    // Tells the agent which services have service files, each as [SERVICE, PORT]. A restarted agent
+    // then drops the saved instances whose files are gone.
     void set_files(Document services) { files_["services"] = std::move(services); }
 
-    // That list isn't known now.
+    // Sends no list while a service file is invalid, or the agent would drop that file's instance.
     void unset_files() {
         if (files_.is_object()) {
             files_.erase("services");
@@ -59,7 +58,7 @@ class OfferedChecks {
     struct Checked {
         Document entry;
         checks::CheckSchedule schedule;
-        std::optional<std::string> told;  // the problem that the agent knows of; empty: it is well
+        std::optional<std::string> told;  // the problem last reported to the agent; "": healthy
     };
 
     void take_over(Instant now, const Document& wanted);

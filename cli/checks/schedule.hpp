@@ -18,8 +18,8 @@ Duration detection_time(const Check& check);
 
 class CheckSchedule {
   public:
-    // Many checks of one machine may begin together, at boot and after a pause. They spread over
-    // their intervals if each has an `id` of its own.
+    // All checks of a machine fall due together at boot and after a pause. Each `id` gives a check
+    // another offset within its interval, so that the checks don't keep running in bursts.
     explicit CheckSchedule(Check check, std::size_t id = 0) : check_(std::move(check)), id_(id) {}
 
     // The program runs. The first check is due now.
@@ -37,10 +37,10 @@ class CheckSchedule {
 
     [[nodiscard]] const Check& check() const { return check_; }
 
-    // Whether the program counts as well. At its start, it doesn't yet.
+    // Whether the program counts as healthy. False from its start until `healthy_after` passes.
     [[nodiscard]] bool is_well() const { return is_well_; }
 
-    // Whether it has failed so often that it counts as sick. At its start, it doesn't yet.
+    // True after `unhealthy_after` failures in a row. A new program is neither well nor sick.
     [[nodiscard]] bool is_sick() const { return !is_well_ && failures_ >= check_.unhealthy_after; }
 
     [[nodiscard]] bool has_been_well() const { return has_been_well_; }  // since its start
@@ -56,7 +56,7 @@ class CheckSchedule {
   private:
     Check check_;
     std::size_t id_;
-    bool must_spread_ = true;  // others may have begun at the same time
+    bool must_spread_ = true;  // other checks may have begun at the same time
     Instant next_ = kNever;
     Instant late_at_ = kNever;
     bool is_running_ = false;

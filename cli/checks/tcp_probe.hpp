@@ -9,11 +9,11 @@
 
 namespace memberd::services {
 
-// Those that accept a connection within `timeout`. Waits for that long if one is silent.
+// The addresses that accept a connection within `timeout`. Blocks that long if one is silent.
 std::vector<Endpoint> answering_among(const std::vector<Endpoint>& addresses, Duration timeout);
 
-// The addresses of this machine that accept connections on this port. Other machines may be behind
-// them: the kernel can forward a port to a container. Takes some milliseconds at most.
+// This machine's addresses that accept connections on this port, including those that the kernel
+// forwards to a container. Takes some milliseconds at most.
 std::vector<Endpoint> answering_addresses(std::uint16_t port);
 
 }  // namespace memberd::services

@@ -14,10 +14,10 @@ class Session;
 
 class Arrival {
   public:
-    // Call this before the move: it finds out whether the cluster shows the service.
+    // Construct this before the move, to learn whether the service registers an instance at all.
     Arrival(Session& session, std::string service);
 
-    // Waits until the member shows the service, or has lost the lease. An error says why.
+    // Waits until the new holder lists an instance. Fails on a timeout, or if it loses the lease.
     Status wait(failover::StoreClient& store, const Move& move, Duration poll_interval);
 
   private:

@@ -18,7 +18,7 @@ class Session;
 // cluster.
 class StartFinder {
   public:
-    // Call this for each event, oldest first. True if the agent was learning then.
+    // Takes each event, oldest first. True if the event only shows a new agent learning its view.
     bool is_learning(const Document& event);
 
     void note_start(WallTime at) { started_at_ = at; }
@@ -60,8 +60,7 @@ Document gap_event(const Progress& progress, std::uint64_t seq, WallTime now);
 // True if the event passes the filter --type. A gap always does.
 bool is_asked_for_event(const Document& event, const Options& options);
 
-// The share of all keys that have moved, according to a ring event. Empty if the event doesn't list
-// the ranges.
+// The share of all keys that a ring event has moved. Empty if the event lists no ranges.
 std::optional<double> moved_share(const Document& event);
 
 int run_events(Session& session);

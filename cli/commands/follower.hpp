@@ -1,9 +1,9 @@
 // Waits for changes of the membership, for the commands that follow it.
 //
-// Waiting also ends when the user interrupts the program, when the reader of stdout goes away, and
-// if the agent doesn't answer at the start, unless --wait was given. When it stops later, the
-// follower waits until it is back, and says so on stderr. SIGINT and SIGTERM are blocked while a
-// follower exists. Use from one thread, one follower at a time.
+// A wait also ends if the user interrupts memberctl, if stdout's reader goes away, or, without
+// --wait, if the agent doesn't answer at the start. If the agent stops later, the follower says so
+// on stderr and waits for its return. SIGINT and SIGTERM are blocked while a follower exists. Use
+// from one thread, one follower at a time.
 #pragma once
 
 #include <chrono>
@@ -33,9 +33,8 @@ class Follower {
     Follower(const Follower&) = delete;
     Follower& operator=(const Follower&) = delete;
 
-    // Connects to the agent. Call this first. Returns an Error (Unavailable) if the agent can't be
-    // reached. With --wait, waits until it can be, or until the user interrupts the program; next()
-    // then says which.
+    // Connects to the agent; call this first. Fails (Unavailable) if the agent is unreachable. With
+    // --wait, blocks until the agent answers or the user interrupts; next() then says which.
     Status begin();
 
     // Waits for changes, at most for `wait`. Requires begin().

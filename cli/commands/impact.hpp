@@ -17,8 +17,7 @@ std::vector<std::string> impact_of(const std::string& name,
                                    const Document& history,
                                    WallTime trouble);
 
-// "0.4% of the keys moved to or from it, to even out shares, the last at 14:03:21.120." Empty if
-// none did.
+// A sentence on the keys that weight rebalancing has moved to or from the member. Empty: none.
 std::string evened_text(const std::string& name, const Document& history);
 
 }  // namespace memberd::ctl

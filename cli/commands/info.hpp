@@ -13,8 +13,7 @@ class Session;
 // One line for each fact. Facts that need attention are coloured.
 std::string info_text(const Document& info, const Look& look);
 
-// What is wrong with the agent, in whole sentences: its answers may be wrong, or it can't save its
-// state. Empty if it is well.
+// The agent's own faults, in sentences: a view that may be stale, or unsaved state. Empty: none.
 std::string problem_of(const Document& info);
 
 // Which of the agent's servers don't work, and why, in whole sentences. Empty if all do.

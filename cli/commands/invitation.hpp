@@ -1,7 +1,7 @@
 // The text that `memberctl invite` prints, and `memberctl setup --join` reads.
 //
-// It is one word without characters that a shell or a chat program changes. It has a checksum,
-// because operators copy it by hand, and terminals break it into lines.
+// An invitation is one word without characters that a shell or a chat program changes. It has a
+// checksum, because operators copy it by hand, and terminals break it into lines.
 #pragma once
 
 #include <optional>
@@ -18,7 +18,7 @@ namespace memberd::ctl {
 
 struct Invitation {
     PublicKey server{};               // authenticates the inviting member
-    ClusterKey guest;                 // which that member admits once
+    ClusterKey guest;                 // the key that the inviting member admits once
     std::vector<Endpoint> addresses;  // of that member; not all may be reachable from everywhere
     std::string cluster;
 };
@@ -37,8 +37,8 @@ struct Accepted {
     KeyFolder keys;
 };
 
-// Redeems the invitation at the member that has made it. After that, only a retry with the same
-// `attempt`, a random text, is accepted. `name` is what this machine calls itself.
+// Redeems the invitation at the inviting member, which afterwards accepts only retries with the
+// same random `attempt`, so that no second machine can use it. `name` is this machine's name.
 Result<Accepted> accept(const Invitation& invitation,
                         const std::string& name,
                         const std::string& attempt);

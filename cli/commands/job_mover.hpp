@@ -24,8 +24,8 @@ class JobMover {
              const std::string& member,
              std::string place);
 
-    // Moves the machine's leases of `services` to one of `others`. Returns what is still in the
-    // way, as a sentence without a full stop: then call it again. Empty: all have moved.
+    // Moves the machine's leases of `services` to members among `others`. Returns what still blocks
+    // a move, without a full stop; the caller then retries. Empty: all leases have moved.
     std::string work(const std::set<std::string>& services,
                      const std::vector<std::string>& others,
                      Instant limit);
@@ -44,7 +44,7 @@ class JobMover {
     struct Job {
         std::unique_ptr<failover::StoreClient> store;
         Holders holders;
-        int refused_count = 0;  // how often all others were asked to take it, and none did
+        int refused_count = 0;  // rounds in which no other member accepted the move
     };
 
     Job& job_of(const std::string& service);

@@ -14,7 +14,7 @@ class Session;
 // `answer` is the agent's answer to the request `keys`.
 std::string keys_text(const Document& answer, const Look& look);
 
-// Who uses the key, such as "store-4 (dead)".
+// The members that use the encryption key, such as "store-4 (dead)".
 std::vector<std::string> users_of_key(const Document& answer, const std::string& id);
 
 int run_keys_generate(Session& session);

@@ -17,9 +17,8 @@ bool is_asked_for(const Document& member, const Options& options);
 // All members that pass the filters, in the same order. O(members).
 Document asked_for(const Document& members, const Options& options);
 
-// What is wrong, and the table of the members that pass the filters. Suspects come first, then the
-// dead, the unhealthy, the draining, the ready and those who left; each group by name. `status` is
-// that of the same moment. Older agents have none.
+// The cluster's faults, and the table of the members that pass the filters: suspect, dead,
+// unhealthy, draining, ready, left; each group by name. `status` is null for an older agent.
 std::string members_text(const Document& members,
                          const Options& options,
                          WallTime now,

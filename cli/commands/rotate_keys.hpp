@@ -10,8 +10,7 @@ namespace memberd::ctl {
 
 class Session;
 
-// How far the change to the key `id` is, in sentences. `answer` is the agent's answer to the
-// request `keys`.
+// The progress of the rotation to the key `id`, in sentences, from the agent's answer to `keys`.
 std::string rotation_text(const Document& answer, const std::string& id);
 
 // Names the members that haven't confirmed the retirement of a key. Empty if there are none.

@@ -16,10 +16,10 @@ class Session;
 // added. Those that this machine can't reach are draining. An empty `service` means all.
 Document instances_of(const Document& members, const std::string& service);
 
-// Why its machine can't start it, as a sentence without a full stop. Empty: it runs.
+// Why the instance's machine can't start its program, without a full stop. Empty: no such failure.
 std::string failed_start_of(const Document& instance);
-// "db doesn't run on elm: redis-server.service has failed (exit-code)", for each machine that can't
-// start it. An empty `service` means all.
+// A sentence for each machine that can't start the service, such as "db doesn't run on elm:
+// redis-server.service has failed (exit-code)". An empty `service` means all.
 std::vector<std::string> failed_starts(const Document& members, const std::string& service = "");
 
 // The table of all services: how many instances are ready, and where they are. `history` has the

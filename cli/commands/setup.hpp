@@ -1,5 +1,4 @@
-// `memberctl setup`: writes the configuration of this machine's agent, checks it, and starts the
-// service.
+// `memberctl setup`: writes and checks the local agent's configuration, and starts the agent.
 #pragma once
 
 namespace memberd::ctl {

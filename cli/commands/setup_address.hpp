@@ -11,9 +11,9 @@
 
 namespace memberd::ctl {
 
-// With keys, the agent listens at all addresses. Without keys, any machine that reaches the agent
-// may join, so it listens only in the network of `seeds`. Without seeds, the machine must have only
-// one network, or no public one. Otherwise the error asks for an address.
+// With encryption keys, the agent listens at all addresses. Without keys, any machine that reaches
+// the agent may join. So on a machine with several networks, one of them public, the agent listens
+// only in the network of `seeds`; without seeds, setup asks the operator for an address.
 Result<Endpoint> address_to_listen_at(std::span<const Endpoint> seeds,
                                       std::span<const OwnAddress> own,
                                       bool has_keys,

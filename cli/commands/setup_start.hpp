@@ -16,15 +16,15 @@ class Session;
 // the agent's answer to the request of this name.
 std::string membership_sentence(const Document& info);
 
-// A firewall that blocks only incoming connections can't be seen from this machine. So the join
-// counts only when another member has reached the agent, which takes at most kReachedWithin.
+// A machine can't see a firewall that blocks only its incoming connections. So setup reports
+// success only after a peer has connected to the agent, which takes at most kReachedWithin.
 bool is_reached(const Document& info);
 inline constexpr std::chrono::seconds kReachedWithin{20};
 
 // The answer if no other member has reached this one, without a full stop.
 std::string unreached_sentence(const Document& info);
 
-// What to do on a machine that others don't reach, without a full stop.
+// Advice for the operator of a machine that peers can't connect to, without a full stop.
 std::string way_in_text(std::uint16_t port);
 
 // `settings` are those in the agent's configuration. Returns the exit code of the command.

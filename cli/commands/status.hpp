@@ -11,13 +11,13 @@ namespace memberd::ctl {
 
 class Session;
 
-// What is wrong, from the answer of the op `overview`. An agent of an older version doesn't know.
+// The status in the answer to `overview`. For an older agent, a status that advises a restart.
 Document status_in(const Document& overview);
 
 // `status` is the document of LOCAL_API.md.
 std::string status_text(const Document& status, const Look& look);
 
-// The part of it that says how the cluster is. `members` begins with that too.
+// The part of status_text() about the cluster's health, which `members` prints too.
 std::string headline_text(const Document& status, const Look& look);
 
 // Returns the exit code that monitoring scripts expect: 0 well, 1 warning, 2 outage, 3 this machine

@@ -1,5 +1,4 @@
-// `memberctl stop` and `memberctl start`: switch a failover service off and on in the whole
-// cluster.
+// `memberctl stop` and `memberctl start`: switch a failover service off and on, cluster-wide.
 #pragma once
 
 namespace memberd::ctl {

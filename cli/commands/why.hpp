@@ -1,7 +1,7 @@
 // The command `why`: explains what happened to a member.
 //
-// It begins with the answer: since when, the cause, who agreed, what it cost and what to do next. A
-// short timeline follows, or all evidence with --verbose.
+// The output begins with a summary: since when, the cause, the accusers, the impact and what to do
+// next. A short timeline follows, or all evidence with --verbose.
 #pragma once
 
 #include <string>
@@ -20,8 +20,7 @@ struct Case {           // NOLINT(bugprone-exception-escape): moving a Document 
     Document history;   // events, oldest first
 };
 
-// Describes the latest incident, and lists those before it; gossip/detection/incidents.hpp says
-// what an incident is.
+// Describes the latest incident (gossip/detection/incidents.hpp), and lists the earlier ones.
 std::string why_text(const Case& about, bool is_verbose, WallTime now, const Look& look);
 
 int run_why(Session& session);

@@ -17,7 +17,7 @@ struct ServiceCase {
     std::string service;
     std::optional<Document> holders;  // as Holders::list(); empty: no store answers
     Document history;                 // events, oldest first
-    bool has_store = true;            // to ask
+    bool has_store = true;            // false: there is no lease store to ask
     Document overview = {};           // as Session::overview()
 };
 
@@ -25,8 +25,8 @@ struct ServiceCase {
 struct Term {
     std::string member;
     std::optional<WallTime> begin;  // empty: before the history begins
-    std::optional<WallTime> end;    // empty: it runs
-    std::string reason;             // why it ended, as a sentence without a full stop
+    std::optional<WallTime> end;    // empty: the term goes on
+    std::string reason;             // why the term ended, without a full stop
     bool may_go_on = false;         // a starting agent may have reported a false end
 };
 

@@ -14,16 +14,16 @@ namespace memberd::ctl {
 // Where a member is: its round trips to each landmark in milliseconds, in the same order for all.
 using Position = std::vector<double>;
 
-// The member that is farthest from all landmarks so far: the next landmark. Requires one of each.
+// The next landmark: the member farthest from its nearest landmark. Needs a member and a landmark.
 std::size_t farthest_member(const std::vector<Position>& members);
 
 // Returns the number of the place for each member, from 0. Members form several places only if
 // these are clearly apart. A place of a single member must be 2 ms away from the others.
 std::vector<std::size_t> find_places(const std::vector<Position>& members);
 
-// The zone that each place should have: the name that most of its members have, if no other place
-// has more members of this name. Other places get a new name, such as "zone-2". `zones` are the
-// present ones, empty for none.
+// Suggests a zone for each site: the most common zone of its members, unless another site has more
+// members in that zone. A site left without one gets a new name, such as "zone-2". `zones` are the
+// members' current zones, empty for none.
 std::vector<std::string> name_places(const std::vector<std::size_t>& places,
                                      const std::vector<std::string>& zones);
 

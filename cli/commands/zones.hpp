@@ -1,5 +1,4 @@
-// `memberctl zones`: finds out which members are near each other, and so which zone each should
-// have.
+// `memberctl zones`: finds out which members are near each other, and suggests a zone for each.
 #pragma once
 
 #include <string>

@@ -18,12 +18,12 @@ using Lines = std::set<std::string>;
 // Leaves out blank lines, those that begin with #, and spaces at both ends.
 Result<Lines> parse_lines(std::string_view text);
 
-// Decides when a change counts. A file may be half written or missing for a moment, and then
-// nothing should stop. One that can't be read changes nothing.
+// Applies a change of the file of work items only once its text is stable, so that a half-written
+// file stops no process. While the file is missing or unreadable, the last work items stay.
 class LineList {
   public:
     static constexpr Duration kSettled = std::chrono::seconds(1);
-    // No lines at all: perhaps the program that writes them is still at work, or has failed.
+    // An empty file must be stable for longer: its writer may still be at work, or have failed.
     static constexpr Duration kSettledIfEmpty = std::chrono::seconds(10);
 
     // What the file has now, or why it can't be read. Returns true if the lines have changed.

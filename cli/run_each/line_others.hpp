@@ -1,5 +1,5 @@
-// Work items keep running while the local agent is away, since it may only be restarting. If it
-// stays away, its peers declare it dead and run them too. This class detects that takeover.
+// Work items keep running while the local agent is down, since it may only be restarting. If the
+// agent stays down, peers declare it dead and run the same items. This class detects that takeover.
 #pragma once
 
 #include <memory>
@@ -14,15 +14,15 @@ namespace memberd::failover {
 
 class LineOthers {
   public:
-    // Begins after 5 s of the local agent's silence. By its end, a restarting agent is back, and
-    // the peers have noticed a dead one.
+    // After 5 s of the local agent's silence, memberctl waits this much longer before it probes the
+    // peers. By then, a restarting agent is back, and the peers have detected a dead one.
     static constexpr Duration kTimeout = std::chrono::seconds(1);
 
     LineOthers();
 
-    // `others` are the agents of the peers that share the lines. If one of them runs while the
-    // local agent is away, its peer has taken over the lines. If none runs, all agents may have the
-    // same fault, and no peer has taken over.
+    // `others` are the agents of the machines that share the work items. If one accepts connections
+    // while the local agent is down, memberctl assumes a takeover. If none does, all agents may
+    // have the same fault, so the local work items keep running.
     void work(Instant now, bool has_agent, const std::vector<Endpoint>& others);
 
     [[nodiscard]] bool have_taken_over() const { return have_taken_over_; }

@@ -19,7 +19,8 @@ namespace memberd::failover {
 
 class LineOwner {
   public:
-    // An agent that has just started gets this long to find the others.
+    // A restarted agent gets this long to relearn its peers before memberctl trusts its ring. With
+    // an incomplete ring, this machine would start its peers' work items.
     static constexpr Duration kFinding = std::chrono::seconds(10);
 
     explicit LineOwner(std::string service) : service_(std::move(service)) {}
@@ -27,7 +28,7 @@ class LineOwner {
     // Call it after each change of the view, and at wake_at().
     void update(Instant now, const View& view);
 
-    // False until it is known who shares the lines.
+    // False until a trusted ring includes this machine.
     [[nodiscard]] bool is_known() const { return !member_.empty(); }
 
     [[nodiscard]] bool has(std::string_view line) const;
@@ -48,7 +49,7 @@ class LineOwner {
     std::vector<Endpoint> others_;
     Ring ring_;                // the latest that could be trusted
     std::uint64_t epoch_ = 0;  // the agent's run
-    Instant found_at_;         // when it should know all others at the latest
+    Instant found_at_;         // when the agent should know all peers at the latest
     Instant look_again_at_ = kNever;
 };
 

@@ -1,7 +1,7 @@
-// Keeps one process running for each line. If it ends, it starts again after a pause that grows.
+// Keeps one process running for each work item, and restarts an ended process with a backoff.
 //
-// Each has a process group of its own. What a process leaves behind is told to end too, and the
-// next one starts after that. Use from one thread, and before others start: it takes SIGCHLD.
+// Each process has its own process group, which must end before the item's next process starts. Use
+// from one thread, and construct before other threads start: the constructor blocks SIGCHLD.
 #pragma once
 
 #include <functional>
@@ -22,12 +22,11 @@ class LineProcesses {
 
     // In the command, {} stands for the line.
     LineProcesses(std::vector<std::string> command, Environment environment, Say say);
-    ~LineProcesses();  // Kills them.
+    ~LineProcesses();  // Kills all processes.
     LineProcesses(const LineProcesses&) = delete;
     LineProcesses& operator=(const LineProcesses&) = delete;
 
-    // From now on, these lines have a process, and no others. One that must end gets SIGTERM, and
-    // is killed if it takes too long.
+    // Runs exactly these work items. A dropped item's process gets SIGTERM, then SIGKILL if slow.
     void want(Instant now, const Lines& lines);
     // Like want() with no lines, but the caller sends the signal.
     void end(Instant now);
@@ -38,13 +37,13 @@ class LineProcesses {
     // Nothing runs, and nothing should.
     [[nodiscard]] bool empty() const { return processes_.empty(); }
 
-    // True if there is no line whose command works here. The machine may lack something.
+    // True if the command keeps failing for every work item, which suggests a fault of the machine.
     [[nodiscard]] bool all_fail() const;
 
-    // True if a command has run for long.
+    // True if some work item's process has run for long enough to count as healthy.
     [[nodiscard]] bool has_worked(Instant now) const;
 
-    // Why the very first process could not be started, as in errno. Then the command is wrong.
+    // The errno if the very first process couldn't be started, which means a wrong command; else 0.
     [[nodiscard]] int error() const { return error_; }
 
     // Readable when a process has ended.
@@ -59,9 +58,9 @@ class LineProcesses {
         bool is_led = false;  // The first process runs.
         Instant started_at;
         Instant start_at;
-        Instant kill_at = kNever;  // set while it has to end
-        int failures = 0;          // ends in a row that came soon
-        int errors = 0;            // those of them that were no success
+        Instant kill_at = kNever;  // set while the process is stopping
+        int failures = 0;          // early exits in a row
+        int errors = 0;            // the early exits that were errors
     };
 
     void start(Instant now, const std::string& line, Process& process);

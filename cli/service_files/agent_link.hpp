@@ -1,7 +1,6 @@
 // Registers one instance of a service with the agent of this machine, and keeps it registered.
 //
-// If there is no agent, or it restarts, the registration tries again by itself. Never waits. Use
-// from one thread:
+// The link retries while the agent is missing or restarting. Never waits. Use from one thread:
 //
 //     agent_link.want(ServiceState::Ready);
 //     poll(agent_link.descriptor(), agent_link.events(), until agent_link.wake_at())
@@ -35,7 +34,7 @@ class AgentLink {
     // The state that the cluster should see. `reason` may be empty.
     void want(ServiceState state, const std::string& reason = "");
 
-    // The same, but only if the agent knows the instance from an earlier process like this one.
+    // As want(), but registers nothing new: only updates an instance that the agent already lists.
     void want_if_known(ServiceState state, const std::string& reason);
 
     // Deregisters the instance.
@@ -44,11 +43,10 @@ class AgentLink {
     // Whether the agent lists the instance, perhaps from an earlier process.
     [[nodiscard]] bool is_listed() const { return is_listed_; }
 
-    // Where the program listens. The agent decides which of them others can reach.
+    // Where the program listens. The agent decides which of these addresses peers can reach.
     void set_addresses(const std::vector<Endpoint>& addresses);
 
-    // The serving process, if it isn't this one. 0: only the checks decide whether the instance
-    // serves.
+    // The serving process, if not this one. 0: only the checks decide whether the instance serves.
     void set_process(pid_t process) { offered_.server = process; }
 
     // All but the service and the port may change.
@@ -56,7 +54,7 @@ class AgentLink {
 
     [[nodiscard]] const std::string& service() const { return offered_.service; }
 
-    // What `memberctl checks` shows of it: a JSON object. Empty: nothing.
+    // The JSON object that `memberctl checks` shows for the instance. Empty: nothing.
     void set_report(const std::string& report) { report_ = report; }
 
     [[nodiscard]] const std::string& report() const { return report_; }
@@ -78,7 +76,7 @@ class AgentLink {
         return !has_news() && (!requests_ || requests_->is_ready());
     }
 
-    // What went wrong or became well since the last call, once each, for the user. May be empty.
+    // A failure or recovery of the registration, returned once, for the user. May be empty.
     std::string take_message();
 
   private:
@@ -99,7 +97,7 @@ class AgentLink {
     Instant retry_at_;
     int failures_ = 0;
     std::string problem_;
-    std::string unreachable_;  // why others can't use the instance, says the agent
+    std::string unreachable_;  // the agent's reason why peers can't reach the instance
     std::string message_;
 };
 

@@ -1,5 +1,5 @@
-// Tells the agent what the operator's service files declare, and which of them don't apply as they
-// are on the disk. The agent announces both to all members.
+// Tells the agent what the service files declare, and which files on the disk are not in effect,
+// such as invalid or edited ones. The agent announces both to all members.
 #pragma once
 
 #include <map>
@@ -20,8 +20,8 @@ class DeclaredFiles {
 
     // These files apply from now on: the agent has started, or was reloaded.
     void on_loaded(Instant now, ServiceFolder loaded);
-    // Whether this machine holds the lease of a file with `active`. Its supervisor takes over a
-    // changed file only while it doesn't.
+    // Records whether this machine holds the file's lease. A holder's supervisor applies changed
+    // failover settings only after its term, so document() reports such a file as deferred.
     void on_role(const ServiceFile& file, bool is_holder);
 
     // Compares the folder with the loaded files, if that is due. Returns true if document() may

@@ -1,5 +1,4 @@
-// The failover settings that can't work together: on a command line, in one service file, or in
-// several.
+// Finds contradictory failover settings: on a command line, in a service file, or across files.
 #pragma once
 
 #include <cstdint>
@@ -28,9 +27,9 @@ std::string mistake_in_policy(const FailoverPolicy& policy,
 // The same, with the rules about what only a service file can say.
 std::string mistake_in_failover(const ServiceFile& file);
 
-// Moves all files that have `active` and share a unit to `wrong`: each lease would stop the unit
-// under the other. None of them wins, so whichever is in effect already stays so.
-// `units_of` returns the names to compare. Only systemd knows a unit's aliases and parts.
+// Rejects all service files with `active` that share a unit: one lease's standby would stop the
+// unit that the other lease's holder runs. No file wins, so a file already in effect stays so.
+// `units_of` returns the names to compare, since only systemd knows a unit's aliases and parts.
 void refuse_shared_units(
     ServiceFolder& folder,
     const std::function<std::vector<std::string>(const ServiceFile&)>& units_of);

@@ -1,5 +1,4 @@
-// Which machines run a program, if not all of them. Service files and the options of `memberctl
-// run` say the same.
+// A service's failover settings, from a service file or from the options of `memberctl run`.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +13,7 @@
 namespace memberd::services {
 
 struct FailoverPolicy {
-    std::uint32_t active = 0;             // so many machines at once; 0: all that start it
+    std::uint32_t active = 0;             // the number of leases; 0: the program needs no lease
     std::vector<std::string> units = {};  // of systemd, in the order of their start; or a command
     std::vector<std::string> vips = {};   // each ADDRESS/BITS@INTERFACE
     std::optional<std::int64_t> preference = {};  // the lowest takes over
@@ -24,13 +23,13 @@ struct FailoverPolicy {
     std::string on_active = {};  // for the shell
     std::string on_standby = {};
     Duration takeover = Duration::zero();  // how soon a standby takes over; zero: default
-    // Whether a standby is fit. A service that is only an address has its own checks here.
+    // Decide whether a standby is fit. A service that is only a virtual IP has its checks here.
     std::vector<checks::Check> standby_checks = {};
     bool is_stateless = false;     // A hot standby may take over though it has missed a term.
     bool is_address_only = false;  // A service file without a unit: only the virtual IPs move.
     std::optional<Duration> failover_after = {};  // how long a check may fail; else kFailsFor
     std::optional<Duration> failback = {};  // how long a preferred candidate must have been fit
-    std::string driver = {};  // The hooks and some checks stand for this one; see driver.hpp.
+    std::string driver = {};  // The driver that supplies the hooks and some checks; see driver.hpp.
     bool follows = false;     // Another program chooses the one machine on which the checks pass.
 
     std::string prepare_move = {};  // for the shell; see failover::Drain

@@ -1,11 +1,9 @@
-// Follows service files for the agent, and runs the checks of programs. The agent starts this as a
-// process of its own:
+// Follows service files, and runs health checks. The agent starts this as a separate process:
 //
 //     memberctl service-files [FOLDER [COPIES [REGISTERED]]]
 //
-// So checks and D-Bus can't delay the agent, and the agent never starts a program itself. This
-// process ends when its standard input ends. What it reads there says what has changed: see
-// CheckHelper::Source.
+// So checks and D-Bus can't delay the agent, and the agent never runs a check's command. The agent
+// announces changes on this process's stdin (CheckHelper::Source); the process exits at EOF.
 #pragma once
 
 #include <functional>

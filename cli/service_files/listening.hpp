@@ -18,7 +18,7 @@ std::string owner_of_port(std::uint16_t port);
 
 struct PortUse {
     std::vector<Endpoint> addresses;  // where the program listens; empty if nowhere
-    std::string stranger;             // who has the port instead, such as "nginx (process 812)"
+    std::string stranger;             // an unrelated process on the port: "nginx (process 812)"
 };
 
 // Watches a port of this machine for a process and its descendants.
@@ -26,16 +26,17 @@ class PortWatch {
   public:
     PortWatch(std::uint16_t port, pid_t process) : port_(port), process_(process) {}
 
-    // For a program that `process` will start. Sockets that have the port already belong to
-    // strangers: unrelated processes.
+    // Call this before `process` starts the program, so that sockets that already listen on the
+    // port aren't mistaken for the program's.
     static PortWatch before_start(std::uint16_t port, pid_t process);
 
-    // If the process and its descendants don't listen within a second, new TCP sockets of other
-    // processes count too: a container's sockets belong to its engine. Sockets of strangers count
-    // only after 15 s. Without the right to see the sockets' owners, all new sockets count at once.
+    // Finds the program's addresses. If its process tree doesn't listen within 1 s, other
+    // processes' new TCP sockets count as the program's, since a container's sockets belong to its
+    // engine. Sockets that predate the program count only after 15 s. If memberctl may not see the
+    // sockets' owners, all new sockets count at once.
     //
-    // If no socket listens, the kernel may still forward the port to a container. So this connects
-    // to the port. If it answered before the start too, that counts only after 5 s.
+    // If no socket listens, the kernel may still forward the port to a container, so this tries to
+    // connect. A port that already answered before the program's start counts only after 5 s.
     PortUse find(Duration since_start);
 
   private:

@@ -6,7 +6,7 @@
 
 namespace memberd::services {
 
-// An error says why no agent would take it.
+// Fails, with the reason, if an agent would refuse to register this instance.
 Status check_offer(const ServiceInstance& offer);
 
 }  // namespace memberd::services

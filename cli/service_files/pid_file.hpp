@@ -14,9 +14,9 @@ class PidFile {
   public:
     explicit PidFile(std::string path) : path_(std::move(path)) {}
 
-    // The state of the process that the file names. The kernel reuses ids, so until the file is
-    // rewritten, only the first process with that id counts. It also counts while the file is
-    // unreadable.
+    // The state of the process that the pid file names. The pid is looked up once per write of the
+    // file, so that a process that reuses the pid isn't mistaken for the program. While the file is
+    // unreadable, the last known process counts.
     units::ProcessState read();
 
   private:

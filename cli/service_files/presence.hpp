@@ -1,5 +1,5 @@
-// Shows the cluster a running program as an instance of a service: registers it when it is ready,
-// and says when it is unhealthy or about to stop.
+// Registers a running program as a service instance once it is ready, and tells the agent when the
+// program is unhealthy or about to stop.
 #pragma once
 
 #include <cstddef>
@@ -29,7 +29,7 @@ struct PresenceOptions {
     std::vector<checks::Check> standby_checks;  // Their indexes follow those of `checks`.
     Duration fails_for = checks::kFailsFor;     // see CheckState::failure
     std::size_t first_check_id = 0;             // see CheckSchedule
-    std::string source;                         // who runs it, for `memberctl checks`
+    std::string source;                         // the instance's origin, for `memberctl checks`
     // An earlier process may have registered the program already.
     bool may_be_known = false;
     // Registers the instance as unhealthy even if it has never passed its checks.
@@ -41,15 +41,13 @@ class Presence {
   public:
     explicit Presence(const PresenceOptions& options);
 
-    // The program runs. It is registered once it is ready. If it was registered before this process
-    // began, it stays so, and is unhealthy if its checks fail. The first check is due at
-    // `check_at`.
+    // The program runs, and gets registered once ready. An instance that an earlier process has
+    // registered stays listed, as unhealthy if its checks fail. The first check is at `check_at`.
     void begin(Instant now, Instant check_at);
 
     void begin(Instant now) { begin(now, now); }
 
-    // Whether the program runs as a hot standby. The cluster doesn't see it then, and only its
-    // standby checks run.
+    // A hot standby runs only standby checks, and isn't registered: clients find only the holder.
     void set_standby(Instant now, bool is_standby);
 
     // The program is about to stop. Tells the agent at once, so that clients no longer pick it.
@@ -57,11 +55,11 @@ class Presence {
     // The program has ended, or doesn't run yet. `reason` says why, for `memberctl checks`.
     void end(const std::string& reason = "");
 
-    // The program has ended without an order to stop. All members see the failure until the program
-    // has run for clearly longer than before. Without `count`, the count rises by one.
+    // Reports an unrequested end of the program. All members see the failure until a later run has
+    // lasted clearly longer, so that a crash loop stays visible. `count` defaults to one more.
     void fail(Instant now, const std::string& reason, std::optional<std::uint64_t> count = {});
 
-    // After fail(): only an operator starts it again, so the failure is over once it is ready.
+    // After fail(), if only an operator can restart the program: the failure ends once it is ready.
     void await_repair() { ran_ = Duration::zero(); }
 
     // An operator has stopped the program, so its failure is no longer reported.
@@ -78,8 +76,7 @@ class Presence {
                          const std::string& promotion,
                          const std::string& demotion);
 
-    // If private, only a check's outcome is published, such as "exit code 1". Its output is for
-    // root.
+    // If private, only a check's outcome is published, not its output, which may hold a password.
     void set_private(bool is_private) { is_private_ = is_private; }
 
     void work(Instant now);
@@ -134,17 +131,17 @@ class Presence {
     bool is_private_ = false;
     bool runs_ = false;
     bool is_shown_ = false;
-    std::string waits_for_;  // while it doesn't run
+    std::string waits_for_;  // why the program doesn't run
     std::function<PortUse(Duration)> find_addresses_;
-    std::string stranger_;  // who has the port instead of the program
+    std::string stranger_;  // an unrelated process that listens on the program's port
     Instant begun_at_;
     Instant worked_at_;             // of the latest work()
     Instant look_at_ = kNever;      // when to look for its addresses
     Instant complain_at_ = kNever;  // set until the program is ready
     Instant failing_since_ = kNever;
     bool is_stopping_ = false;
-    bool is_late_ = false;  // It should be ready by now.
-    std::string outage_;    // why it doesn't serve, though it should
+    bool is_late_ = false;  // The program should be ready by now.
+    std::string outage_;    // why the program has failed
     std::uint64_t outages_ = 0;
     nlohmann::json job_;  // that has ended; null if there is none
     nlohmann::json vips_;

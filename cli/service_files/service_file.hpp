@@ -23,13 +23,13 @@ namespace memberd::services {
 struct ServiceFile {
     std::string name;  // of the file, without its folder
     ServiceInstance offer;
-    std::optional<Endpoint> address;  // it runs there, and not on this machine
-    std::string unit;                 // systemd runs the program. Empty: it doesn't
+    std::optional<Endpoint> address;  // set if the program runs on another machine
+    std::string unit;                 // the systemd unit that runs the program. Empty: none
     std::string pid_file;             // has the program's process id. Empty: there is none
     std::vector<checks::Check> checks;
     FailoverPolicy policy;
-    // Other users can't read the file, so it may hold a password, which a check's output may
-    // repeat.
+    // Other users can't read the file, so it may hold a password. A check's output may repeat that
+    // password, and therefore isn't published.
     bool is_private = false;
     std::string warning;  // what the operator should change, although the file applies
     std::string flaw;     // a warning that is certainly a mistake, so the status reports it
@@ -40,18 +40,17 @@ struct ServiceFile {
 // The error names `file` and the line.
 Result<ServiceFile> parse_service_file(std::string_view text, const std::string& file);
 
-// From a file on disk.
 Result<ServiceFile> load_service_file(const std::string& path);
 
-// All files of a folder that end in .toml, in the order of their names. A wrong file leaves the
-// others alone. Empty if there is no such folder.
+// A folder's .toml files, sorted by name; none if the folder is missing. An invalid file doesn't
+// keep the other files from loading.
 struct ServiceFolder {
     std::vector<ServiceFile> files;
     std::vector<std::pair<std::string, Error>> wrong;  // by the name of the file
     std::vector<std::string> ignored;                  // names that don't end in .toml
-    std::optional<Error> unreadable;                   // the folder. So it may have more files
+    std::optional<Error> unreadable;                   // the folder's error; `files` may be partial
 
-    // An error says why the cluster would not see all of it.
+    // Fails if the folder is unreadable, a file is invalid, or a member's limits are exceeded.
     [[nodiscard]] Status check() const;
 };
 

@@ -16,13 +16,13 @@ namespace memberd::services {
 
 // This machine's part in a service that needs a lease.
 struct LocalRole {
-    bool is_active = false;  // its role, if it is a hot standby
-    std::string failure;     // why it can't run here, without a full stop. Empty: it can
+    bool is_active = false;  // This machine is the holder, and a hot standby has been promoted.
+    std::string failure;     // why the program can't run here, without a full stop; or empty
 };
 
 class ServiceProgram {
   public:
-    // `first_id` is that of its first check.
+    // `first_id` is the id of the program's first health check.
     ServiceProgram(const ServiceFile& file,
                    const AgentLink::FindSocket& find_socket,
                    std::size_t first_id);
@@ -37,9 +37,8 @@ class ServiceProgram {
 
     [[nodiscard]] PidFile& pid_file() { return pid_file_; }
 
-    // What systemd or the pid file says. Call it whenever that may have changed. Returns true if
-    // another process runs now; it is checked at `check_at` first.
-    // `crashes` are those of its unit since it ran well.
+    // Takes the program's state from systemd or the pid file, and its unit's recent `crashes`.
+    // Returns true if a new process runs, whose first health check is then due at `check_at`.
     bool set_process(Instant now,
                      const units::ProcessState& state,
                      std::uint32_t crashes,
@@ -49,7 +48,7 @@ class ServiceProgram {
     // lease, all members are told why.
     void set_role(Instant now, const LocalRole& role);
 
-    // Takes over a changed file. Returns false if that needs a new object.
+    // Applies a changed service file. Returns false if the change needs a new ServiceProgram.
     bool change_to(const ServiceFile& file);
 
   private:
@@ -62,7 +61,7 @@ class ServiceProgram {
     PortWatch ports_;
     std::optional<units::ProcessState> state_;  // nothing: not known yet
     Instant absent_since_;                      // or since its term has begun
-    Instant hangs_at_ = kNever;                 // if its unit still stops then
+    Instant hangs_at_ = kNever;                 // when a unit that is still stopping counts as hung
     pid_t standby_process_ = 0;                 // which the standby checks are about
     LocalRole role_;
     Presence presence_;

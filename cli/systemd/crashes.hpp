@@ -1,5 +1,4 @@
-// Finds a unit that fails again and again. systemd's own count of restarts isn't enough, because
-// each stop resets it.
+// Detects a unit's crash loop. systemd's own restart count isn't enough: each stop resets it.
 #pragma once
 
 #include <cstdint>
@@ -17,14 +16,12 @@ inline constexpr std::uint32_t kCrashesMany = 3;
 
 class Crashes {
   public:
-    // Call it with each new state.
     void note(Instant now, const std::vector<const Unit*>& units);
 
-    // How often one of these was restarted since it ran for 10 s: the most of all.
+    // The highest number of restarts that any of these units has had since it last ran for 10 s.
     [[nodiscard]] std::uint32_t count(const std::vector<const Unit*>& units) const;
 
-    // The id of a unit that was restarted so many times, and has never run for 10 s since. Empty:
-    // there is none.
+    // The id of a unit with at least this many restarts since it last ran for 10 s. Empty: none.
     [[nodiscard]] std::string find(std::uint32_t restarts) const;
 
   private:

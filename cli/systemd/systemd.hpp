@@ -1,5 +1,4 @@
-// Follows the state of units, and orders systemd to start and stop them, over D-Bus. Reconnects if
-// D-Bus or systemd restarts.
+// Follows, starts and stops systemd's units over D-Bus. Reconnects if D-Bus or systemd restarts.
 #pragma once
 
 #include <cstdint>
@@ -19,8 +18,7 @@ namespace memberd::units {
 
 class Systemd final : public UnitControl {
   public:
-    // Follows these units, and all that end with them. systemd tells when one changes. A signal can
-    // be lost, so this also looks at all of them now and then.
+    // Follows these units and their parts by D-Bus signals. Also polls, as a signal can be lost.
     explicit Systemd(std::vector<std::string> names, Duration look_every = std::chrono::seconds(2));
     ~Systemd() override;
 
@@ -33,9 +31,9 @@ class Systemd final : public UnitControl {
     [[nodiscard]] const UnitState& unit_state() const override { return unit_state_; }
 
     [[nodiscard]] bool is_fresh() const override;
-    // The state was fresh, but a unit may have changed since. That is enough to see lasting faults.
-    // A caller that rarely calls work() needs this, because its state is never fresh while a unit
-    // crashes quickly.
+    // Weaker than is_fresh(): systemd has answered since the latest start or stop request, but a
+    // unit may have changed again. Use this to detect lasting faults: during a crash loop, a caller
+    // that rarely calls work() never has a fresh state.
     [[nodiscard]] bool is_recent() const;
     void start(const std::string& unit) override;
     void stop(const std::string& unit) override;

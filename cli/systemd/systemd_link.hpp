@@ -1,5 +1,4 @@
-// Tells systemd that this process is ready, for units with Type=notify, and then again and again
-// that it lives, for units with WatchdogSec=.
+// Sends systemd this process's readiness (Type=notify) and keep-alives (WatchdogSec=).
 #pragma once
 
 #include "detector/time.hpp"
@@ -16,8 +15,7 @@ class SystemdLink {
     void ready();
     void work(Instant now);
 
-    // Extends TimeoutStopSec= while a slow stop goes on. Call it repeatedly: each extension lasts 2
-    // minutes.
+    // Extends TimeoutStopSec= by 2 min. Call this repeatedly, or systemd kills a slow stop.
     void take_more_time(Instant now);
 
     // Call it after the last work(). Tells systemd to allow some seconds for the threads to end.

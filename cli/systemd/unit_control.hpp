@@ -18,18 +18,17 @@ class UnitControl {
 
     [[nodiscard]] virtual const UnitState& unit_state() const = 0;
 
-    // All of unit_state() is newer than the latest order, and than all changes that systemd has
-    // signalled.
+    // True if unit_state() is newer than the latest start or stop, and than systemd's last signal.
     [[nodiscard]] virtual bool is_fresh() const = 0;
 
-    // If systemd can't be reached, it gets the latest order for each unit later. Only the next
-    // fresh state shows the result.
+    // While systemd is unreachable, the latest request for each unit is kept, and sent later. Only
+    // the next fresh state shows the result.
     virtual void start(const std::string& unit) = 0;
     virtual void stop(const std::string& unit) = 0;
     // As `systemctl reset-failed`.
     virtual void forget_failure(const std::string& unit) = 0;
 
-    // Why systemd has refused the latest order for this unit, in its words. Empty: it hasn't.
+    // systemd's reason for refusing the latest start or stop of this unit. Empty: no refusal.
     [[nodiscard]] virtual std::string refusal(const std::string& unit) const = 0;
 
     // Sends and receives. Call it when the descriptor is readable, and now and then.

@@ -1,7 +1,6 @@
-// What systemd says of the units of a service file and of all that end with them, and what follows
-// from that. No clock, no D-Bus, no process: everything here can be tried in a test.
+// The state of a service file's units and their parts, and pure functions that interpret it.
 //
-// Only systemd's answers decide a unit's state: no file, no exit code, and no order that was sent.
+// memberctl takes a unit's state only from systemd, never from a file, exit code or sent request.
 #pragma once
 
 #include <cstdint>
@@ -15,43 +14,41 @@ namespace memberd::units {
 
 struct Unit {
     std::string id;      // its real name: "redis" is redis-server.service
-    std::string load;    // "loaded", or why systemd can't start it, such as "masked"
+    std::string load;    // "loaded", or why systemd can't start the unit, such as "masked"
     std::string active;  // "active", "activating", "deactivating", "inactive", "failed"
     std::string type;    // of a service, such as "oneshot"
-    std::string result;  // why it has failed, such as "exit-code"
-    // The latest one, such as "/system.slice/db.service". systemd forgets it when the unit fails.
+    std::string result;  // why the unit has failed, such as "exit-code"
+    // The last known cgroup, such as "/system.slice/db.service"; systemd forgets a failed unit's.
     std::string control_group;
     std::uint32_t main_pid = 0;
     std::uint32_t restarts = 0;      // by systemd, since the last ordered start
-    std::uint32_t job = 0;           // not 0: systemd is about to change it
+    std::uint32_t job = 0;           // not 0: systemd has a job queued for the unit
     bool is_stop_queued = false;     // that job is the stop that this process has ordered
     std::uint64_t active_since = 0;  // differs after each new start
     std::uint64_t began_at_us = 0;   // its latest start, since 1970
-    std::vector<std::string> needs;  // It doesn't start if one of these fails.
-    std::vector<std::string> parts;  // those that systemd stops with it
-    // Those of them that it also starts: postgresql.service only stands for its clusters.
+    std::vector<std::string> needs;  // The unit doesn't start if one of these fails.
+    std::vector<std::string> parts;  // the units that systemd stops with this one
+    // The parts that also start with this unit, such as the clusters of postgresql.service.
     std::vector<std::string> own_parts;
     std::string restart;  // of a service, such as "no" or "always"
-    // Its commands may not see the machine's files: RootDirectory=, RootImage=,
-    // TemporaryFileSystem=
+    // RootDirectory=, RootImage= or TemporaryFileSystem= may hide files from the unit's commands.
     bool has_own_root = false;
-    // On the monotonic clock: its latest end, and the latest attempt to start it.
+    // On the monotonic clock: the unit's latest end, and the latest attempt to start it.
     std::uint64_t ended_at_us = 0;
     std::uint64_t tried_at_us = 0;
 
-    // It neither runs nor is about to.
     [[nodiscard]] bool has_ended() const {
         return job == 0 && (active == "inactive" || active == "failed");
     }
 
     [[nodiscard]] bool has_failed() const { return job == 0 && active == "failed"; }
 
-    // It has failed, and systemd is about to start it again.
+    // The unit has failed, and systemd is about to restart it.
     [[nodiscard]] bool restarts_soon() const {
         return active == "activating" && !result.empty() && result != "success";
     }
 
-    // As a VPN tunnel, for example: no process has to end, but its ExecStop= has work to do.
+    // True for a oneshot unit such as a VPN tunnel, which only its ExecStop= ends, not a kill.
     [[nodiscard]] bool ends_by_command() const {
         return type == "oneshot" && main_pid == 0 &&
                (active == "active" || active == "deactivating");
@@ -78,7 +75,7 @@ std::string find_obstacle(const UnitState& unit_state);
 enum class Life : std::uint8_t {
     Changes,
     Runs,
-    Stopped,  // by an order, or it has done its work
+    Stopped,  // on request, or because the unit has finished
     Failed
 };
 
@@ -87,8 +84,8 @@ struct Finding {
     std::string reason;  // without a full stop, if it has ended
 };
 
-// How a named unit is, with its own parts. `have_run` are the ids of those that were active in this
-// term: a part that never was doesn't count, because the others do their work without it.
+// The state of a named unit with its own parts. A part's failure counts only if the part has been
+// active in this term (`have_run`), since the other parts work without one that never started.
 Finding find_life(const UnitState& unit_state,
                   const std::string& name,
                   const std::set<std::string>& have_run);
@@ -96,8 +93,8 @@ Finding find_life(const UnitState& unit_state,
 // The process that does the work of a program.
 struct ProcessState {
     pid_t process = 0;         // 0: none, or unknown
-    bool is_stopping = false;  // It still runs, but not for long.
-    std::string problem;       // why it doesn't run. Empty: it does
+    bool is_stopping = false;  // The process still runs, but its unit is stopping.
+    std::string problem;       // why the program doesn't run; empty while it runs
     bool is_known = true;      // false: systemd hasn't answered yet
     bool has_failed = false;   // as systemd says, which may be about to start it again
     bool is_starting = false;
@@ -114,8 +111,7 @@ ProcessState find_process(const UnitState& unit_state, const std::string& name);
 // Which of a named unit and its parts hasn't ended yet. Empty: all have.
 std::string find_rest(const UnitState& unit_state, const std::string& name);
 
-// A unit whose program has ended by itself, but its ExecStop= or ExecStopPost= has not. Empty:
-// none.
+// A unit whose program has ended by itself while ExecStop= or ExecStopPost= still runs; or empty.
 std::string find_hanging(const UnitState& unit_state);
 
 // Whether systemd has this unit, and it neither runs nor is about to.

@@ -1,5 +1,5 @@
-// Asks members which cluster they belong to. The question names a wrong cluster, and a member's
-// refusal names its own.
+// Learns the name of the cluster that members belong to. memberctl deliberately sends a wrong
+// cluster name, and reads the right one from a member's refusal.
 #pragma once
 
 #include <optional>

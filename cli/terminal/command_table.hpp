@@ -23,7 +23,7 @@ struct Argument {
     bool is_required = true;
 };
 
-// What a command's answer depends on. memberctl warns first if the agent may be wrong about it.
+// What a command's answer depends on. memberctl warns first if the agent's view of it may be stale.
 enum class Basis : std::uint8_t {
     None,      // or the command says by itself what may be wrong
     Keys,      // the owners of shard keys

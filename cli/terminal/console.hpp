@@ -34,8 +34,7 @@ class Console {
     // True if the reader of stdout has gone, or if writing has failed.
     [[nodiscard]] bool is_closed();
 
-    // Why writing to stdout has failed, such as a full disk. Empty if it has not, or if the reader
-    // has gone.
+    // Why writing to stdout has failed, such as a full disk. Empty for no error or a closed pipe.
     [[nodiscard]] const std::string& write_error() const { return write_error_; }
 
     [[nodiscard]] bool is_terminal() const { return out_is_terminal_; }

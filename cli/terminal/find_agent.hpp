@@ -1,5 +1,4 @@
-// Finds the agent, and says what is wrong if it can't be reached. ZeroMQ connects in the background
-// and reports no reasons; there would only be a timeout.
+// Finds the local agent, and explains why it is unreachable. ZeroMQ alone would only time out.
 #pragma once
 
 #include <string>

@@ -13,11 +13,10 @@ std::string first_steps();
 // The text of `memberctl help`: all commands.
 std::string overview();
 
-// The text of one command, such as "members" or "ring lookup". Returns nothing for an unknown
-// command.
+// The help of one command, such as "members" or "ring lookup". Nothing for an unknown command.
 std::optional<std::string> help_of(std::string_view command);
 
-// Wraps such a text for a terminal that is narrower than it. Examples stay as they are.
+// Wraps a help text for a narrow terminal. Examples stay as they are.
 std::string fitted(std::string_view text, std::size_t columns);
 
 }  // namespace memberd::ctl

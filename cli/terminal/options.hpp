@@ -46,7 +46,7 @@ struct SetupOptions {
     std::string bind;               // the port may be missing
     std::optional<std::string> zone;
     bool insecure = false;
-    bool force = false;  // also takes the machine out of a cluster in which it is
+    bool force = false;  // even if the machine must leave its current cluster
     std::string dir;     // empty: /etc/memberd
     // Makes the machine a member of the cluster's own etcd. With an address, uses that lease store.
     std::optional<std::string> store;
@@ -56,7 +56,7 @@ struct Options {
     std::string runtime_dir;  // empty: the default
     Duration timeout = std::chrono::seconds{5};
 
-    bool is_called_status = false;    // members: the user has typed its other name
+    bool is_called_status = false;    // members: the user has typed `status`
     std::vector<std::string> states;  // members; empty: every state
     std::vector<Tag> tags;            // members: all of them must be there; tags set: the new ones
     std::optional<std::string> zone;  // members

@@ -17,7 +17,7 @@ namespace memberd::ctl {
 
 struct RunOptions {
     ServiceInstance offer;   // Its service can also be the name of a lock.
-    std::string lease_name;  // what the store and agents call it; see lease/lease_name.hpp
+    std::string lease_name;  // the name in the lease store and at witnesses; see lease_name.hpp
     std::vector<checks::Check> checks;
     Duration drain_before_stop = Duration::zero();
 
@@ -70,8 +70,7 @@ struct RawRunOptions {
     bool reports = false;
 };
 
-// Removes the command after "--" from the command line of `run` or `lock`, and returns it. Empty if
-// there is none.
+// Removes and returns the command after "--" in the arguments of `run` or `lock`. May be empty.
 std::vector<std::string> take_command(std::vector<std::string>& arguments);
 
 Result<RunOptions> checked_run_options(const RawRunOptions& raw);

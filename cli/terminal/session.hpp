@@ -69,7 +69,7 @@ class Session {
     // the parts one after the other. See LOCAL_API.md for its keys.
     Result<Document> overview();
 
-    // The next overview() is this one.
+    // Caches `overview` as the result of the next overview().
     void keep(Document overview) { overview_ = std::move(overview); }
 
     // The connected client, for commands that follow changes. Errors as above.

@@ -1,11 +1,11 @@
-// Who gives the command.
+// The user who runs memberctl.
 #pragma once
 
 #include <string>
 
 namespace memberd::ctl {
 
-// The name of the user; with sudo, of the one behind it. Empty if it is unknown.
+// The user's name; under sudo, the invoking user's. Empty if unknown.
 std::string user_name();
 
 }  // namespace memberd::ctl

@@ -9,7 +9,7 @@
 
 namespace memberd::redis {
 
-// A replica of this port keeps its data, and accepts no writes.
+// A Redis that replicates from this port reaches no primary: it keeps its data, and refuses writes.
 inline constexpr std::uint16_t kNoPort = 0;
 
 struct ServerState {
@@ -23,17 +23,17 @@ struct ServerState {
 
     [[nodiscard]] std::string run() const { return info.text("run_id"); }
 
-    // How many bytes of the replication stream it has sent or applied.
+    // How many bytes of the replication stream this Redis has sent or applied.
     [[nodiscard]] std::int64_t offset() const { return info.number("master_repl_offset"); }
 
-    // Whether it keeps an append-only file (AOF), and so loads no snapshot at its start.
+    // Whether this Redis keeps an append-only file (AOF), and so loads no snapshot at its start.
     [[nodiscard]] bool has_aof() const { return info.number("aof_enabled") != 0; }
 
     [[nodiscard]] std::int64_t aof_bytes() const {
         return info.number("aof_current_size") + info.number("aof_buffer_length");
     }
 
-    // Whether it has exchanged data with a primary or a replica since its start.
+    // Whether this Redis has exchanged data with a primary or a replica since its start.
     [[nodiscard]] bool has_replicated() const;
     // The offset by which servers compare their data. A Redis that starts as a primary adds the
     // deletions of expired keys to offset(), so an older snapshot could seem to be ahead.
@@ -44,7 +44,7 @@ struct ServerState {
     std::vector<Address> replicas;
 };
 
-// Why a replica of `primary` doesn't have its latest data. Empty: it does.
+// Why this replica lacks the latest data of `primary`. Empty if the replica is in sync.
 std::string find_lag(const ServerState& state, const Address& primary);
 
 // A line of redis.conf that defeats failover, and that the driver must not change because it

@@ -18,7 +18,7 @@ struct Setting {
     std::string successor;
     bool is_forced = false;
     bool is_takeover = false;  // The service has had a primary before.
-    bool has_ended = false;    // The supervisor waits for no Redis: its run is over, or ending.
+    bool has_ended = false;    // Redis has ended or is stopping, so the driver doesn't wait for it.
 };
 
 Status check(const Setting& setting);

@@ -1,17 +1,17 @@
-// What this machine's Redis once had, kept in a file, so that the driver can tell after a restart
-// whether data is missing.
+// The watermark is a file that records how much data this machine's Redis has had, so that the
+// driver can tell whether a restart of Redis has lost writes.
 //
-// Invariant: without --force, a Redis that has restarted is promoted only if it has loaded all that
-// it had, or no peer can have more. Its replicas would otherwise replace their data with less.
+// Invariant: without --force, the driver promotes a restarted Redis only if that Redis has reloaded
+// all its data, or no peer can have more. Otherwise replicas would resync from it, and lose writes.
 //
-// The checks write the file whenever Redis first has changes that its snapshot lacks. That snapshot
-// then has a lower offset than the watermark, and every later one has at least the same. So a write
-// for each snapshot is enough, and the watermark lags by one check at most.
+// A health check raises the watermark when it first sees writes that Redis's latest snapshot lacks.
+// That snapshot's offset is then below the watermark, and no later snapshot's is. So one update per
+// snapshot suffices to detect a stale snapshot, with a lag of at most one check.
 //
-// An append-only file has no offset, so the watermark has its size. A smaller file lacks writes.
-// A larger one may have later writes, or be from before a rewrite. So only the exact size that a
-// demotion has sealed proves a file whole. Otherwise a peer that has reached the watermark, and has
-// kept running, goes first.
+// An append-only file has no offset, so the watermark records its size. A smaller file lacks
+// writes; a larger one may have later writes, or predate a rewrite. So the driver trusts the file
+// only at the exact size recorded at a demotion. Otherwise it refuses the promotion in favour of a
+// peer that has kept running and has reached the watermark.
 #pragma once
 
 #include <cstdint>
@@ -44,7 +44,7 @@ struct Watermark {
 Result<std::optional<Watermark>> read_watermark(const std::string& file);
 
 // Records a Redis that is the primary or in sync with it. `connected` are the servers that have the
-// replication stream now; nothing: unknown. Writes the file only if `known` no longer serves.
+// replication stream now; nothing: unknown. Skips the write if only the offset or size has changed.
 Status raise_watermark(const std::string& file,
                        const std::optional<Watermark>& known,
                        const ServerState& state,
@@ -55,7 +55,7 @@ Status seal_watermark(const std::string& file, Watermark mark, const ServerState
 
 using AskPeer = std::function<std::optional<ServerState>(const Address&)>;  // nothing: no answer
 
-// Why promoting this Redis could destroy data of a peer. Empty: it can't.
+// Why promoting this Redis could destroy a peer's data. Empty if the promotion is safe.
 std::string find_loss(const Watermark& mark, const ServerState& state, const AskPeer& ask);
 
 }  // namespace memberd::redis
