@@ -39,9 +39,9 @@ std::string goes_on_text(const Document& answer) {
 // back: else it would take effect at the next start.
 int print_after_change(Session& session,
                        const std::string& sentence,
-                       const Session::Witness& witness,
+                       const Session::EffectCheck& check,
                        const std::function<Status()>& undo) {
-    const Result<Document> answer = session.change("keys_reload", Document::object(), witness);
+    const Result<Document> answer = session.change("keys_reload", Document::object(), check);
     if (!answer) {
         // Without an answer, keep the changed key files: the agent may still carry out the reload.
         const bool is_undone = answer.error().code != ErrorCode::Unavailable && undo();

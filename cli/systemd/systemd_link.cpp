@@ -21,10 +21,10 @@ void SystemdLink::ready() {
     }
 }
 
-void SystemdLink::take_more_time(Instant now) {
-    if (now >= take_more_at_) {
+void SystemdLink::extend_stop_timeout(Instant now) {
+    if (now >= extend_at_) {
         notifier_.notify("EXTEND_TIMEOUT_USEC=120000000");
-        take_more_at_ = now + std::chrono::seconds(20);
+        extend_at_ = now + std::chrono::seconds(20);
     }
 }
 

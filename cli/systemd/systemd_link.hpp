@@ -16,7 +16,7 @@ class SystemdLink {
     void work(Instant now);
 
     // Extends TimeoutStopSec= by 2 min. Call this repeatedly, or systemd kills a slow stop.
-    void take_more_time(Instant now);
+    void extend_stop_timeout(Instant now);
 
     // Call it after the last work(). Tells systemd to allow some seconds for the threads to end.
     void end_soon();
@@ -28,7 +28,7 @@ class SystemdLink {
     bool is_ready_ = false;
     Duration beat_every_ = Duration::zero();
     Instant beat_at_ = kNever;
-    Instant take_more_at_;
+    Instant extend_at_;
 };
 
 }  // namespace memberd::failover

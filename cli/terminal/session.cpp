@@ -98,7 +98,7 @@ std::string Session::agent_itself(const Document& /*answer*/) {
 
 Result<Document> Session::change(std::string_view op,
                                  const Document& arguments,
-                                 const Witness& witness,
+                                 const EffectCheck& check,
                                  Duration longer,
                                  Duration timeout) {
     MEMBERD_CHECK(changes_something(op), "this changes nothing");
@@ -106,10 +106,10 @@ Result<Document> Session::change(std::string_view op,
         fmt::format("waiting for the agent, at most {} ...", this->timeout_text(longer)));
     Result<Document> answer = send(op, Document::value_t::object, arguments, longer);
     const Instant end = os_now() + timeout;
-    std::string missing = answer ? witness(*answer) : "";
+    std::string missing = answer ? check(*answer) : "";
     while (!missing.empty() && os_now() < end) {
         std::this_thread::sleep_for(kLookEvery);
-        missing = witness(*answer);
+        missing = check(*answer);
     }
     console_.progress("");
     return missing.empty() ? answer : Result<Document>(Error{ErrorCode::Conflict, missing});

@@ -44,19 +44,19 @@ class Session {
                          Duration longer = Duration::zero());
 
     // Checks the effect of a change, given the agent's answer. Returns what is still missing, as a
-    // sentence, or an empty text. Unrelated to the witness of a lease.
-    using Witness = std::function<std::string(const Document& answer)>;
+    // sentence, or an empty text.
+    using EffectCheck = std::function<std::string(const Document& answer)>;
 
-    // Sends a request that changes something, and returns its result when `witness` has seen the
+    // Sends a request that changes something, and returns its result when `check` has seen the
     // effect. If that takes longer than `timeout`, it returns an error (Conflict) with what is
     // missing. ask() doesn't send such requests.
     Result<Document> change(std::string_view op,
                             const Document& arguments,
-                            const Witness& witness,
+                            const EffectCheck& check,
                             Duration longer = Duration::zero(),
                             Duration timeout = Duration::zero());
 
-    // The witness of a change that only concerns the agent itself: its answer says how it is now.
+    // The check for a change that concerns only the local agent, whose answer proves the effect.
     static std::string agent_itself(const Document& answer);
 
     // As ask(), without showing progress.

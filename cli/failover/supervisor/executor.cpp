@@ -57,8 +57,8 @@ class Executor {
             }
             // systemd already limits the stop of the supervised units, so memberd-unit@ asks it to
             // extend its own stop timeout.
-            if (!options_.rules.units.empty() && supervisor_.is_ending_in_peace()) {
-                host_.systemd().take_more_time(os_now());
+            if (!options_.rules.units.empty() && supervisor_.is_stopping_gracefully()) {
+                host_.systemd().extend_stop_timeout(os_now());
             }
             if (supervisor_.outcome()) {
                 host_.systemd().end_soon();

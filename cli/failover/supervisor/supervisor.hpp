@@ -80,7 +80,7 @@ class Supervisor {
     [[nodiscard]] bool is_off() const { return lease_.is_off() && is_idle(); }
 
     // True while a signalled supervisor waits for the command or a hook to end, without a kill.
-    [[nodiscard]] bool is_ending_in_peace() const {
+    [[nodiscard]] bool is_stopping_gracefully() const {
         return exit_.ending() && exit_.ending()->is_ordered && !is_killing() && !is_idle();
     }
 

@@ -84,7 +84,7 @@ void kill_mount_users(const UnitState& state) {
 std::vector<failover::WatchdogReport> Runs::note(const UnitState& unit_state) {
     using Kind = failover::WatchdogReport::Kind;
     const std::vector<const Unit*> units = unit_state.all_own();
-    const auto has_live_unitsarted = [this](const Unit* unit) {
+    const auto has_restarted = [this](const Unit* unit) {
         const auto known = active_since_->find(unit->id);
         return known != active_since_->end() &&
                (unit->active == "activating" ||
@@ -100,7 +100,7 @@ std::vector<failover::WatchdogReport> Runs::note(const UnitState& unit_state) {
     };
     const std::vector<std::string>& named = unit_state.named;
     std::vector<failover::WatchdogReport> events;
-    if (active_since_ && std::any_of(units.begin(), units.end(), has_live_unitsarted)) {
+    if (active_since_ && std::any_of(units.begin(), units.end(), has_restarted)) {
         *this = Runs();
         events.push_back({Kind::Restarting});
     }
