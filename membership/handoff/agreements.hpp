@@ -52,7 +52,7 @@ class Agreements {
     std::deque<std::uint32_t> flushed_versions_;  // the latest that it has published as flushed
     std::uint32_t agreed_ = 0;
     std::uint32_t support_ = 0;
-    std::uint32_t inherited_support_ = 0;  // the least that its next agreement builds on
+    std::uint32_t inherited_support_ = 0;  // the least support that the next agreement adds to
     std::map<std::string, std::string> agreed_owners_;  // with their zones
 };
 

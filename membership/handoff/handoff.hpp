@@ -74,7 +74,7 @@ class Handoff {
     Handoff(Config config, std::uint32_t random);
 
     // Call this after each change of the view, and twice a second. `held` has the hash of each key
-    // that a request holds. Returns the callback that is due; it gets no held key.
+    // that a request holds. Returns the callback that is due; its keys exclude the held ones.
     std::optional<Work> advance(Time now,
                                 const ServiceView& view,
                                 const std::vector<std::uint64_t>& held);
@@ -98,8 +98,8 @@ class Handoff {
     // True if this process has the latest value of the key, so that a new owner may fetch it.
     [[nodiscard]] bool has(std::uint64_t key_hash) const;
 
-    // True if a new owner must fetch the keys from this instance, and from no other. Its agent must
-    // then leave it on the ring while most members can't reach it.
+    // True if a new owner can fetch the keys only from this instance. The agent must then keep the
+    // instance on the ring even while most members can't reach it, or the values would be lost.
     [[nodiscard]] bool has_only_copy() const;
 
     // True if all these replicas understand the tokens of WriteOrder.
@@ -109,15 +109,15 @@ class Handoff {
 
     std::vector<Notice> take_notices() { return std::exchange(notices_, {}); }
 
-    // While one of these two holds, the instance must have the weight 0.
+    // While is_stuck() or refused_by() applies, the instance must announce weight 0.
     [[nodiscard]] bool is_stuck() const { return stuck_ != Stuck::No; }
 
-    // The peer whose `copies` differ and prevail, or "".
+    // The peer whose different number of replicas prevails over this instance's, or "".
     [[nodiscard]] const std::string& refused_by() const { return refused_by_; }
 
     [[nodiscard]] Milliseconds own_limit() const;
 
-    // False if another instance may have taken keys, and this process doesn't know that yet.
+    // False if a peer may have taken over this instance's keys without this process knowing yet.
     [[nodiscard]] bool is_current(Time now, const AgentLink& link) const;
 
     // False on an agent that predates handoff. Then no peer waits for this instance.
@@ -136,18 +136,17 @@ class Handoff {
   private:
     friend struct HandoffInspector;  // The model checker hashes the state.
 
-    // The stages of an instance whose callback is beyond the limit.
+    // The stages of an instance whose callback has exceeded its time limit.
     enum class Stuck : std::uint8_t {
         No,
         Awaited,    // The peers wait for the callback.
-        Fetchable,  // It takes part in rounds without callbacks, so that new owners can fetch.
-        Absent,     // The peers go on without it.
+        Fetchable,  // The instance joins rounds without callbacks, so new owners can fetch.
+        Absent,     // The peers go on without the instance.
     };
 
     using Peer = SessionState::Peer;
     using Absence = SessionState::Absence;
 
-    // A round.
     std::optional<Work> next_work(Time now,
                                   const ServiceView& view,
                                   const std::vector<std::uint64_t>& held);
@@ -160,7 +159,6 @@ class Handoff {
     bool pass_barrier(Time now, Step step);
     bool await_peer(Time now, const std::string& name, Peer& peer, Step step);
 
-    // An absence.
     void detect_absence(Time now, const AgentLink& link);
     void begin_absence();
     [[nodiscard]] Milliseconds stall_timeout() const;
@@ -171,7 +169,6 @@ class Handoff {
     void drop_outgoing();
     void discard_all();
 
-    // A callback beyond the limit.
     void renew_limit(Time now, const AgentLink& link);
     void abandon_work();
     void give_up();

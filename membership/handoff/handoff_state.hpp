@@ -33,7 +33,7 @@ enum class Step : std::uint8_t {
 // them. Sorted.
 using Pins = std::vector<std::string>;
 
-// As the agents carry it.
+// An instance's handoff state, in the form that agents gossip.
 struct WireState {
     KeyReport report;
     std::string pins_tag = {};  // empty: the instance has no such tag
@@ -69,10 +69,10 @@ State decode(const WireState& wire);
 // A session id with the mark of the extended protocol, from any random number.
 std::uint32_t session_id(std::uint32_t random);
 
-// A report has one decimal digit for the number of replicas.
+// The number of replicas as an instance publishes it: a KeyReport has room for one decimal digit.
 std::size_t published_copies(std::size_t copies);
 
-// Pins that cover these hashes and fit into the tag. With many hashes, they cover further keys.
+// Pins that cover these hashes. To fit many into the tag, they are widened, and cover other keys.
 Pins pins_for(const std::vector<std::uint64_t>& hashes);
 Keys::Range range_of_pin(const std::string& pin);
 

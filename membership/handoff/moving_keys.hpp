@@ -23,7 +23,7 @@ struct MovingRange : Keys::Range {
 
 class MovingKeys {
   public:
-    // The process may still have values of any key, and all are stale.
+    // Marks every key as stale: the process may still have any key's value, and must use none.
     void mark_all_stale();
 
     // Adds the ranges that the ring change moves for this instance, and drops those that no longer

@@ -25,7 +25,8 @@ using ReplicaSet = std::vector<std::pair<std::string, std::uint32_t>>;
 // The lower half of the XXH3 hash. Never 0.
 std::uint32_t short_hash(const std::string& text);
 
-// Lets a replica refuse the write of an owner that has missed a ring change. Never 0.
+// The replica-set fingerprint; never 0. By it, a replica refuses the write of an owner that has
+// missed a ring change.
 std::uint32_t fingerprint_of(const ReplicaSet& replicas);
 
 // The instances that should keep the key by this ring, the owner first.

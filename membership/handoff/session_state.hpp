@@ -19,9 +19,9 @@ namespace memberd::handoff {
 struct SessionState {
     struct Peer : State {
         Time changed_at;
-        bool is_late = false;  // This instance doesn't wait for it until its state changes.
-        // It outranked this instance when it appeared, so its state may date from before an
-        // absence.
+        bool is_late = false;  // This instance doesn't wait for the peer until its state changes.
+        // The peer outranked this instance when it appeared. Its state may predate an absence, so
+        // this instance discards nothing for it until the peer has answered the current round.
         bool is_unverified = false;
     };
 

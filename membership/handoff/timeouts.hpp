@@ -13,16 +13,16 @@ using Milliseconds = std::chrono::milliseconds;
 
 // How long the peers wait for an idle instance to answer a new round.
 constexpr Milliseconds kAnswerTimeout{3000};
-// An idle instance that hasn't run for this long may have missed kAnswerTimeout.
+// An idle instance that stalls this long assumes that its peers may have timed it out.
 constexpr Milliseconds kStallMin = kAnswerTimeout - Milliseconds(500);
-// The lower bound of an instance's own limit, because it advances only twice a second.
+// An instance's time limit is at least this, because the instance advances only twice a second.
 constexpr Milliseconds kOwnLimitMin{1000};
-// The peers wait this much longer than an instance's limit. So an instance whose callback is stuck
-// can say so before they go on without it.
+// The peers wait this much longer than an instance's time limit, so that an instance whose callback
+// hangs can announce that before they time it out.
 constexpr Milliseconds kLimitMargin{2000};
 // 49 days: the longest limit that a report can carry.
 constexpr Milliseconds kLimitMax{4'294'967'100};
-// How long the old owner waits for requests before it hands off the other keys without theirs.
+// How long the old owner waits for running requests. Then it hands off the keys that aren't held.
 constexpr Milliseconds kDrainGrace{200};
 // How long an agent that has returned may need to find the other members.
 constexpr Milliseconds kRejoinTimeout{5000};

@@ -7,7 +7,7 @@
 //
 // The owner can't know which tokens the program sends. A replica would take a number that is half
 // the cycle ahead for an old one, so the owner limits how fast a key's number rises. Beyond that
-// rate, the holds of up to 4 ms share a number, and the replica accepts their writes in any order.
+// rate, holds within 4 ms share a number, and the replica accepts their writes in any order.
 #pragma once
 
 #include <cstddef>
@@ -33,7 +33,7 @@ class WriteOrder {
     // On the owner: the token for the next write of the key. Never 0.
     std::uint32_t next_token(Time now, std::uint64_t key_hash, std::uint32_t fingerprint);
 
-    // On a replica.
+    // On a replica: decides whether to apply the write that carries this token.
     Verdict begin_write(Time now,
                         std::uint64_t key_hash,
                         std::uint32_t fingerprint,

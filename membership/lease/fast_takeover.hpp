@@ -28,8 +28,8 @@ class FastValidity {
   public:
     void on_extension(Instant now, const Questions::Asked& asked, const Answer& answer);
 
-    // Makes the next writes fast, if all three witnesses have extended lately. The shorter limit
-    // applies from now on, because the watchdog must know it before a candidate reads the record.
+    // Makes the holder's next writes fast, if all three witnesses have extended lately. The shorter
+    // TTL applies at once, because the watchdog must enforce it before a candidate sees the record.
     void enable(Instant now, const Witnesses& witnesses);
 
     // Call this before each write. Returns whether its record is fast.
@@ -43,7 +43,7 @@ class FastValidity {
     // When a quorum last extended the lease. kNever: no fast limit applies.
     [[nodiscard]] Instant ttl_start() const;
 
-    // When the holder must write a record that isn't fast, because it lacks a quorum.
+    // When the holder, lacking a quorum of fresh extensions, must write a record that isn't fast.
     [[nodiscard]] Instant downgrade_at() const;
 
   private:
@@ -83,7 +83,7 @@ class FastGrants {
     [[nodiscard]] std::optional<Instant> quorum_since(const std::string& lease,
                                                       std::uint64_t revision) const;
 
-    // Drops a quorum after kFastGrantTtl, because a witness that restarts forgets its grant.
+    // The candidate drops its grants after kFastGrantTtl: a restarted witness forgets its grant.
     void drop_expired(Instant now);
 
   private:

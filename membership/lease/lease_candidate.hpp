@@ -1,5 +1,5 @@
 // When a candidate may acquire a lease. The safety rule is holder_stopped_at(); priorities, backoff
-// and `move` only add delays to it. lease_machine.hpp describes the functions that it passes on.
+// and `move` only add delays to it. lease_machine.hpp documents the forwarded functions.
 #pragma once
 
 #include <cstdint>
@@ -80,9 +80,9 @@ class LeaseCandidate {
     Instant priority_known_at_;
     std::uint64_t vacancy_ = 0;           // revision of the latest record whose holder has stopped
     Instant vacant_since_;                // when this candidate learned that
-    std::uint64_t measured_vacancy_ = 0;  // the one that `priority_` is for
+    std::uint64_t measured_vacancy_ = 0;  // the vacancy for which `priority_` was measured
     bool must_write_priority_ = false;
-    bool is_ranked_first_ = false;  // among numbers that are all for the present record
+    bool is_ranked_first_ = false;  // and all rivals have measured for the present vacancy
     Duration priority_delay_ = Duration::zero();  // the head start of better candidates
     Duration backoff_ = Duration::zero();         // limit of the random wait after a lost race
     std::int64_t awaited_job_ = 0;    // begin of the job that another holder was seen to run

@@ -32,9 +32,8 @@ class LeaseMachine {
     // Whether this process is a candidate. A holder keeps its lease until release().
     void set_wanted(bool wanted) { is_wanted_ = wanted; }
 
-    // This candidate's number, for `has_priority`. Nothing: it is unknown now, so the last one
-    // counts, unless other candidates have much newer numbers. Its measurement began at
-    // `measured_at`.
+    // Sets this candidate's priority, whose measurement began at `measured_at`. If the priority is
+    // unknown now, the last one still counts, unless other candidates have much newer ones.
     void set_priority(Instant now, std::optional<std::int64_t> number, Instant measured_at) {
         candidate_.set_priority(number);
         if (!held_) {
@@ -42,8 +41,8 @@ class LeaseMachine {
         }
     }
 
-    // For `measures_priority`: the candidates wait for a measurement that begins at this time or
-    // later.
+    // When this candidate learned that the holder has stopped. With `measures_priority`, it waits
+    // for a measurement begun since then, because an earlier one may miss the holder's last writes.
     [[nodiscard]] Instant vacant_since() const { return candidate_.vacant_since(); }
 
     // What this machine reports to the holder; see Standbys.
@@ -55,11 +54,11 @@ class LeaseMachine {
         view_.standbys.set_holder_state(now, state);
     }
 
-    // Whether this candidate asks a holder with a higher priority number to move to it.
+    // Whether this candidate asks a holder with a worse (higher) priority to move the lease here.
     void set_failback(bool is_due) { candidate_.set_failback(is_due); }
 
-    // This candidate gives up. It saves since when each lease has been silent, so that the next
-    // candidate on this machine needn't wait from the start.
+    // Call this when the candidate gives up. The candidate then stores since when each lease has
+    // gone unrenewed, so that the next candidate on this machine needn't wait a whole TTL again.
     void request_silence_note() {
         must_write_note_ = view_.has_read && !view_.options.clock.empty();
     }
@@ -86,7 +85,7 @@ class LeaseMachine {
     // The holder's job has ended by itself. Call this before release().
     void on_job_done() { has_done_job_ = view_.options.once.has_value(); }
 
-    // A holder has done the job, and it isn't due again yet.
+    // True if another holder has finished the job, and the job isn't due again yet.
     [[nodiscard]] bool is_job_done(Instant now) const {
         return !held_ && candidate_.is_job_done(now, view_);
     }
@@ -96,16 +95,16 @@ class LeaseMachine {
     std::optional<Transaction> next_transaction(Instant now);
     void on_store_reply(Instant now, const StoreReply& reply);
     void on_key_changed(Instant now, const std::string& key, const Entry& entry);
-    // The watch may have missed changes, so a candidate must read before it decides.
+    // The store's watch may have missed changes, so a candidate must read again before it decides.
     void on_watch_gap();
-    // Calls one of the three above. `now` must not precede the news, because a candidate counts the
-    // silence of a lease from it.
+    // Dispatches to the three functions above. `now` must not precede the news's arrival: a
+    // candidate counts the holder's silence from `now`, and would take over too early.
     void on_store_news(Instant now, const StoreNews& news);
     [[nodiscard]] Instant wake_at() const;
 
-    // What to ask the witnesses now. A lost question or answer never endangers the invariant.
+    // What to ask the witnesses now. A lost question or answer can never cause two holders.
     std::vector<Question> questions(Instant now);
-    // `now` must not precede the answer.
+    // `now` must not precede the answer's arrival.
     void on_answer(Instant now, const Answer& answer);
 
     // True if the next reply or answer may let this candidate acquire a lease.
@@ -116,7 +115,7 @@ class LeaseMachine {
     // True from the acquisition until the store shows `free` or another holder, also past the TTL.
     [[nodiscard]] bool is_held() const { return held_.has_value(); }
 
-    // The process should not exit yet: a write may be in flight, or it has more to write or tell.
+    // True while the process should not exit: a write or a notice to witnesses is outstanding.
     [[nodiscard]] bool is_busy() const {
         return is_in_flight_ || must_write_note_ || !unnotified_.empty();
     }
@@ -124,12 +123,12 @@ class LeaseMachine {
     [[nodiscard]] bool is_releasing() const { return is_releasing_; }
 
     // When the holder's TTL began; see LeaseValidity::ttl_start(). Never later than `now`, even if
-    // a write is valid for minutes: the next write can shorten that, and a holder that freezes
-    // couldn't tell its watchdog.
+    // a write is valid for minutes: the next write can shorten the lease, and a holder that freezes
+    // then would leave its watchdog with a deadline that is too late.
     [[nodiscard]] Instant ttl_start(Instant now) const;
 
-    // When the holder must ask the command to stop, and when the watchdog must kill it. Tell the
-    // watchdog before next_transaction(), even if the deadline is earlier than before.
+    // When the holder must ask the command to stop, and when the watchdog must kill it. The caller
+    // must pass the deadline to the watchdog before next_transaction(), even if it moves earlier.
     [[nodiscard]] Instant stop_at(Instant now) const;
     [[nodiscard]] Instant kill_at(Instant now) const;
     [[nodiscard]] bool may_start(Instant now) const;
@@ -137,14 +136,14 @@ class LeaseMachine {
     // Why the holder must stop, as a sentence without a full stop.
     [[nodiscard]] std::string stop_reason(Instant now) const;
 
-    // The store doesn't answer, but the witnesses do. A release would reach no candidate.
+    // True if the witnesses answer the holder, but the store doesn't: a release would go unseen.
     [[nodiscard]] bool relies_on_extensions(Instant now) const;
 
     [[nodiscard]] std::uint64_t token() const { return held_ ? held_->token : 0; }
 
     // `memberctl move` or a failback asks the holder to release the lease for another member.
     [[nodiscard]] std::optional<MoveRequest> requested_move() const;
-    // The holder stays, unless a request for another member has replaced that one.
+    // The holder refuses the pending move to `member`. A request for another member is unaffected.
     void refuse_move(const std::string& member);
 
     // The holder has acquired the lease by `memberctl move --force`.
@@ -168,7 +167,7 @@ class LeaseMachine {
 
     [[nodiscard]] bool is_job() const { return view_.options.once.has_value(); }
 
-    // A service has the name of this lock, so the candidate can never acquire it.
+    // True if a service already uses this lock's name. The candidate can then never acquire it.
     [[nodiscard]] bool is_refused() const { return view_.is_refused(); }
 
     // Why this candidate can't acquire a lease, in words. Empty if there is just another holder.
@@ -189,7 +188,7 @@ class LeaseMachine {
         return candidate_.has_live_holder(now, view_);
     }
 
-    // This machine's report in the store, which may be that of an earlier run.
+    // This machine's fitness in the lease store. An earlier supervisor may have written it.
     [[nodiscard]] std::optional<Fitness> reported_fitness() const {
         return fitness_in(view_.entries, view_.options.member);
     }
@@ -213,7 +212,8 @@ class LeaseMachine {
     using Ask =
         std::function<void(Question::Kind kind, const std::string& member, const std::string& key)>;
 
-    // The holder must keep candidates out. After a job, that lasts until the store says `done`.
+    // Whether the holder needs extensions. After a job, it needs them until the store says `done`,
+    // or a candidate would run the job again.
     [[nodiscard]] bool must_keep() const { return !is_releasing_ || has_done_job_; }
 
     void on_entries_changed(Instant now);
@@ -240,7 +240,7 @@ class LeaseMachine {
     bool is_wanted_ = false;
     bool is_releasing_ = false;
     bool has_done_job_ = false;
-    std::uint64_t refused_move_ = 0;  // the revision of that request
+    std::uint64_t refused_move_ = 0;  // the revision of the move request that was refused
     bool must_write_note_ = false;
     bool is_in_flight_ = false;  // a transaction
     bool is_acquiring_ = false;  // The write in flight acquires a lease.

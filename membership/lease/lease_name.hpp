@@ -16,8 +16,8 @@ namespace memberd::failover {
 // What the store and witnesses call the lock. An error says why the name is invalid.
 Result<std::string> lock_in_store(const std::string& name);
 
-// What versions before 0.3 call it, if that is something else: they take a number at the end for a
-// port, so `invoices:17` and `invoices:42` are both `invoices`. Empty: the same, or they refuse it.
+// The lock's name for versions before 0.3, which strip a trailing number as a port: `invoices:17`
+// is their `invoices`. Empty if they use the same name, or refuse the name.
 std::string older_lock_in_store(const std::string& name);
 
 }  // namespace memberd::failover

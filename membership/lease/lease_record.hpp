@@ -41,8 +41,8 @@ inline constexpr const char* kStandbyPrefix = "standby/";
 inline constexpr const char* kInSyncPrefix = "insync/";
 inline constexpr const char* kPriorityPrefix = "wait/";
 inline constexpr const char* kNotePrefix = "seen/";
-// Versions before 0.3 ("legacy") know no witnesses, so they must not acquire a lease that has any.
-// They can't parse a reply that has this key.
+// Versions before 0.3 ("legacy") ask no witness, and would acquire a lease that witnesses still
+// extend. This key locks them out, because they can't parse a reply that contains it.
 inline constexpr const char* kVersionBarrier = "";
 
 }  // namespace keys
@@ -68,7 +68,8 @@ struct LeaseRecord {
     bool is_fast = false;  // the word `quick`; see fast_takeover.hpp
 };
 
-// No agent has these names, so a version that doesn't know `stuck` or markers never gets a grant.
+// A stuck lease or a legacy marker names these witnesses, which don't exist. An older version takes
+// the record for a held lease, never gets a takeover grant, and so never acquires it.
 inline constexpr const char* kFictitiousWitnesses = "+:0,+:1";
 
 inline constexpr const char* kLeasePrefix = "slot/";
@@ -87,7 +88,8 @@ bool has_witnesses_except(const Entries& entries, const std::string& key);
 inline constexpr char kRunMark = '+';
 bool is_of_older_version(const LeaseRecord& value);
 
-// Since 0.4, a run has its machine's id between this and kRunMark, to tell namesakes apart.
+// Since 0.4, LeaseRecord::run has the machine's id between this and kRunMark, so that candidates
+// can tell two machines of the same name apart.
 inline constexpr char kMachineMark = '@';
 bool are_of_two_machines(const std::string& run, const std::string& other_run);
 
@@ -118,11 +120,11 @@ struct MoveRequest {
 MoveRequest parse_move(const std::string& value);
 std::string to_text(const MoveRequest& request);
 
-// Of `--prefer`: the candidate with the lowest number goes first. The defaults mean "none".
+// A candidate's priority (`--prefer`): the lowest number goes first. The defaults mean "none".
 struct Priority {
     std::int64_t number = std::numeric_limits<std::int64_t>::max();
     std::chrono::seconds age = std::chrono::hours(1000);  // since the candidate learned it
-    // Only of a measured number: the revision of the last vacant lease that it was measured for.
+    // For a measured priority: the revision of the vacant record after which it was measured.
     std::optional<std::uint64_t> vacancy = std::nullopt;
 };
 
@@ -131,18 +133,18 @@ std::string to_text(const Priority& priority);
 
 using Priorities = std::map<std::string, Priority>;  // by key
 
-// How many candidates rank before `own`. A number that is much older than the newest doesn't count.
-// All may be old, as when the candidates measure their lag behind a holder that has died.
+// How many candidates rank before `own`. A priority that is much older than the newest ranks last.
+// Ages are relative since all may be old, as when candidates measure their lag to a dead holder.
 int count_before(const std::string& own, const Priorities& priorities);
 
 // When a candidate first saw each revision, for the next candidate on its machine.
 using SilenceNote = std::map<std::uint64_t, Instant>;
 
 std::string to_text(const std::string& clock, const SilenceNote& note);
-// Empty if another clock has measured these times.
+// Empty if the note was written with another clock, as before a reboot.
 SilenceNote parse_silence_note(const std::string& value, const std::string& clock);
 
-// Of `lock --once`. It stays `began` until it is done, also if its holder has died.
+// The record of a `lock --once` job. It says `began` until the job is done, even if a holder dies.
 struct Job {
     std::string state;  // began, done
     std::int64_t began = 0;

@@ -13,8 +13,8 @@ namespace memberd::failover {
 inline constexpr Duration kLeaseTtl = std::chrono::seconds(5);
 // Between two renewals by the holder, and between two of its requests for extensions.
 inline constexpr Duration kRenewInterval = std::chrono::milliseconds(500);
-// The holder starts a command only this early in the TTL. Later, it asks the command to stop, and
-// then the watchdog kills it.
+// Counted from the TTL's start: the holder starts its command only within kStartWithin, and asks it
+// to stop at kStopAfter. The watchdog kills it at kKillAfter, before a candidate may take over.
 inline constexpr Duration kStartWithin = std::chrono::seconds(2);
 inline constexpr Duration kStopAfter = std::chrono::seconds(4);
 inline constexpr Duration kKillAfter = std::chrono::milliseconds(4600);
@@ -24,16 +24,17 @@ constexpr Duration takeover_delay(Duration ttl) {
     return ttl * 11 / 10;
 }
 
-// A candidate waits this long after a write, and a witness refuses grants for as long.
+// A candidate waits this long after the holder's last write, and a witness refuses takeover grants
+// for this long after an extension. By then the holder's watchdog has killed the command.
 inline constexpr Duration kTakeoverDelay = takeover_delay(kLeaseTtl);
 
-// The same three limits for a fast takeover, counted from the extensions of two of three witnesses.
+// The stop, kill and takeover times of a fast lease, counted from its last quorum of extensions.
 inline constexpr Duration kFastStopAfter = std::chrono::milliseconds(1500);
 inline constexpr Duration kFastKillAfter = std::chrono::milliseconds(1700);
 inline constexpr Duration kFastTakeoverDelay = std::chrono::seconds(2);
 static_assert(takeover_delay(kFastKillAfter) <= kFastTakeoverDelay);
 inline constexpr Duration kFastAskInterval = std::chrono::milliseconds(200);
-// With older extensions, the holder starts no command, and writes a record that isn't fast.
+// A holder whose quorum of extensions is older starts no command, and turns fast takeover off.
 inline constexpr Duration kFastQuorumFresh = std::chrono::milliseconds(600);
 // A candidate asks for fast grants once the holder hasn't renewed the lease for this long.
 inline constexpr Duration kFastAskAfter = std::chrono::milliseconds(800);

@@ -1,8 +1,8 @@
 // The holder's account of until when its lease is valid, from its writes and the extensions of its
 // witnesses. It also decides when the holder writes next, and which witnesses that write names.
 //
-// An unanswered write may have been applied, or may be later. So the record that candidates see may
-// be any write since the one that the holder has read back, and the worst of them limits the lease.
+// The store may have applied an unanswered write, or may yet. So candidates may see any write since
+// the last that the holder has read back, and the holder obeys the one that expires first.
 #pragma once
 
 #include <algorithm>
@@ -30,8 +30,8 @@ class LeaseValidity {
     // The holder has read this write of its own back from the store.
     void on_record_read(Instant now, const LeaseRecord& value);
 
-    // The holder is about to write `free` or `stuck`. Earlier writes no longer count, because the
-    // store may apply this one at any time.
+    // Call this before the holder writes `free` or `stuck`. The holder then stops relying on its
+    // earlier writes, because the store may apply the new one at any time.
     void invalidate();
 
     // The process is no longer the holder.
@@ -43,13 +43,12 @@ class LeaseValidity {
     // Whether the latest write allows a fast takeover.
     [[nodiscard]] bool is_fast() const { return is_fast_; }
 
-    // FastValidity::ttl_start()
     [[nodiscard]] Instant fast_start() const { return fast_.ttl_start(); }
 
     // The TTL has passed, or invalidate() was called. Only a new write makes the lease valid again.
     [[nodiscard]] bool has_expired() const { return has_expired_; }
 
-    // After the holder had to stop, an extension would only keep candidates out.
+    // A holder that had to stop its command asks for no extension, which would delay the takeover.
     [[nodiscard]] bool needs_extensions(Instant now) const {
         return now < std::max(ttl_start(), written_at()) + kStopAfter;
     }
@@ -58,8 +57,8 @@ class LeaseValidity {
     [[nodiscard]] std::vector<std::string> members_to_ask() const;
 
     // The time from which the holder's limits count: the later of a write and the oldest extension
-    // of its witnesses, for the worst write that the store may have. With `extra_ttl_alone`, it can
-    // lie in the future. Instant(): the acquisition isn't confirmed, so no command may run.
+    // of its witnesses, for the earliest-expiring write that the store may have. `extra_ttl_alone`
+    // can put it in the future. Instant(): the acquisition isn't confirmed, so no command may run.
     [[nodiscard]] Instant ttl_start() const;
 
     // When the holder sent the latest write that it has read back.
@@ -79,12 +78,12 @@ class LeaseValidity {
     struct Write {
         Instant at;
         Witnesses witnesses;
-        // A witness may have granted a takeover since, so extensions don't prolong this write.
+        // A witness may have granted a takeover since this write, so no extension prolongs it.
         bool has_gap = false;
     };
 
     [[nodiscard]] Witnesses required_witnesses() const;
-    // Like ttl_start(), but a candidate may have written at the same moment.
+    // Like ttl_start(), but ignores that a rival's concurrent write may still undo the acquisition.
     [[nodiscard]] Instant unconfirmed_ttl_start() const;
     [[nodiscard]] Instant ttl_start(const Write& write) const;
     void check_expiry(Instant now);

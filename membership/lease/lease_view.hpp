@@ -21,8 +21,8 @@ struct Once {
     Duration utc;     // UTC is an Instant plus this.
 };
 
-// Whether the job began less than its period ago. A begin that is more than a period in the future
-// doesn't count, so that one wrong clock can't block the job for ever.
+// Whether the job began less than its period ago. A start time that is more than a period in the
+// future doesn't count, so that one wrong clock can't block the job for ever.
 bool is_recent(Instant now, const Job& job, const Once& once);
 
 struct LeaseMachineOptions {

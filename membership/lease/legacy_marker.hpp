@@ -7,7 +7,7 @@
 //     slot/+RUN  "held"    one per process; for them, a lease whose witnesses never grant
 //     (empty)    "..."     the version barrier
 //
-// A marker needs no renewal. That of a killed process stays, and older versions then wait until
+// A marker needs no renewal. The marker of a killed process stays, and blocks older versions until
 // they are upgraded.
 #pragma once
 
@@ -24,7 +24,7 @@ struct LegacyMarker {
     bool needs_barrier = true;  // StoreProperties::has_legacy_clients
 };
 
-// `entries` are those of the older name.
+// `entries` are those under the lock's name for older versions; see older_lock_in_store().
 
 // The transaction that adds the marker. Nothing while an older version holds the lock.
 std::optional<Transaction> add_marker(const LegacyMarker& marker, const Entries& entries);

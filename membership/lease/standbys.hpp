@@ -22,13 +22,13 @@ namespace memberd::failover {
 // What a machine reports about itself.
 enum class Fitness : std::uint8_t {
     Fit,      // Its standby checks pass, or it has none.
-    Unfit,    // One of them fails, or has not passed yet.
-    Failing,  // The failing one is a check of the holder too, so a move would cure nothing.
+    Unfit,    // A standby check fails, or has not passed yet.
+    Failing,  // The holder runs the failing check too, so a move would cure nothing.
     Active,   // It has acquired a lease, and --on-standby has not succeeded since.
     Ended     // Its program doesn't run.
 };
 
-// Nothing: the member has never reported, as a cold standby or a version before 0.5.
+// The member's last report. Nothing for a cold standby or a version before 0.5, which write none.
 std::optional<Fitness> fitness_in(const Entries& entries, const std::string& member);
 
 // What a holder says about its own program.
@@ -46,10 +46,10 @@ struct InSyncSet {
     bool operator==(const InSyncSet&) const = default;
 };
 
-// Nothing if the last holder kept no set: an earlier holder's says nothing about the data.
+// The last holder's in-sync set. Nothing if it kept none: an earlier holder's set may be outdated.
 std::optional<InSyncSet> in_sync_set(const Entries& entries, const std::string& lease);
 
-// Call this for each transaction that writes `free`, which would otherwise void the set.
+// Rewrites the in-sync set. A transaction that writes `free` must do so, or the set becomes void.
 void keep_in_sync_set(const Entries& entries, const std::string& lease, Transaction& transaction);
 
 struct StandbyRules {
@@ -63,7 +63,7 @@ struct StandbyRules {
     Takeover takeover = Takeover::Any;
     // How long the holder may still count as healthy after its program has failed.
     Duration health_lag = std::chrono::seconds(3);
-    bool is_unfit_normal = false;  // The checks pass on one machine only, so that is no fault.
+    bool is_unfit_normal = false;  // Only one machine can pass the checks, so unfit is no fault.
 };
 
 // One machine's part, as a standby and as the holder. All `entries` are the latest known ones.
@@ -73,10 +73,10 @@ class Standbys {
 
     // Call it whenever the store has answered, or its watch has reported a change.
     void on_entries(Instant now, const Entries& entries);
-    // The candidates that a witness lists. Where writes are rare, that shows which ones are alive.
+    // The candidates that a witness lists. On a store with rare writes, only that shows them alive.
     void on_candidates(Instant now, const std::vector<std::string>& candidates);
 
-    // Nothing: this machine leaves its report as it is.
+    // Sets the fitness that this standby reports. Nothing: it leaves its report in the store as is.
     void set_fitness(Instant now, std::optional<Fitness> fitness);
 
     [[nodiscard]] bool is_fit() const { return fitness_ == Fitness::Fit; }
@@ -85,14 +85,14 @@ class Standbys {
 
     // When this standby must write its report next.
     [[nodiscard]] Instant report_at(const Entries& entries) const;
-    // True if the standby must stop asking witnesses. Where writes are rare, its questions are its
-    // sign of life, so the holder would keep it in the set while its report wrongly says `fit`.
+    // True if an unfit standby can't correct its report `fit`, and so must stop asking witnesses.
+    // On a store with rare writes, its questions would make the holder keep it in the in-sync set.
     [[nodiscard]] bool is_report_overdue(Instant now, const Entries& entries) const;
     void add_report(Instant now, Transaction& transaction);
 
     // Whether this candidate may acquire the lease without an operator's decision.
     [[nodiscard]] bool may_take(const Entries& entries, const std::string& lease) const;
-    // Whether a live holder may be stopped for it.
+    // Whether a live holder may be stopped so that this standby takes over.
     [[nodiscard]] bool may_replace(const Entries& entries, const std::string& lease) const;
 
     // True if a service with state has no record yet, so that no machine is known to have its data.
@@ -119,9 +119,8 @@ class Standbys {
     void add_to_renewal(const Entries& entries, const std::string& lease, Transaction& to) const;
     [[nodiscard]] bool has_set_changed(const Entries& entries, const std::string& lease) const;
 
-    // The fitness of a candidate that would take over from this holder. Nothing: it wouldn't. A
-    // candidate that writes no reports would take over, but counts as Unfit, since its state is
-    // unknown.
+    // The fitness of candidate `member`, or nothing if it wouldn't take over from this holder. A
+    // candidate that writes no reports would take over, but counts as Unfit: its state is unknown.
     [[nodiscard]] std::optional<Fitness> successor(const Entries& entries,
                                                    const std::string& lease,
                                                    const std::string& member) const;
@@ -145,15 +144,15 @@ class Standbys {
     std::string run_;
     bool has_frequent_writes_;
     std::map<std::string, Report> reports_;  // by member
-    Instant observed_at_;                    // Time counts against a standby only up to here.
-    Instant observing_since_;                // without a gap
+    Instant observed_at_;      // The holder counts a standby's silence only up to this time.
+    Instant observing_since_;  // without a gap
     std::uint64_t newest_revision_ = 0;
     Instant changed_at_;  // of `newest_revision_`
     std::optional<Fitness> fitness_;
     Instant unfit_since_ = kNever;
     Instant reported_at_;
     std::uint64_t setless_revision_ = 0;  // the newest renewal of a holder that keeps no set
-    bool has_fallen_behind_ = false;      // such a holder
+    bool has_fallen_behind_ = false;      // behind a holder that keeps no in-sync set
     HolderState holder_state_ = HolderState::Changing;
     Instant healthy_since_ = kNever;
     std::optional<std::set<std::string>> confirmed_;  // until this machine serves again

@@ -17,15 +17,16 @@ struct StoreProperties {
     const char* name = "";  // for messages, as in "the lease store is etcd"
     // Without a watch, witnesses pass on the newest revision, so that candidates know when to read.
     bool has_watch = true;
-    // If so, holder and candidates ignore a reply that is older than one that they have had.
+    // If true, holder and candidates ignore a reply whose revision is below one they have seen.
     bool may_return_stale_data = false;
-    // If the store checks a condition first and writes later, the holder confirms its acquisition.
+    // False if the store checks a condition and writes in two steps. Two candidates may then both
+    // succeed, so the holder must confirm its acquisition before it starts the command.
     bool has_atomic_conditions = true;
-    // If so, a candidate that finds no record must assume that a holder still runs.
+    // If the store may lose records, a candidate that finds none must assume that a holder runs.
     bool may_lose_records = false;
     bool has_legacy_clients = true;  // versions before 0.3; see keys::kVersionBarrier
     // The shortest affordable interval of periodic writes. A holder without a remote witness renews
-    // at it, and the TTL of each such write is longer by `extra_ttl_alone`.
+    // at this interval, and the TTL of each such write is longer by `extra_ttl_alone`.
     Duration min_write_interval = kRenewInterval;
     Duration extra_ttl_alone = Duration::zero();
     Duration max_write_interval = kRenewInterval;      // of a holder that has a remote witness
@@ -33,7 +34,8 @@ struct StoreProperties {
     Duration poll_interval = std::chrono::milliseconds(500);  // of a command that awaits a change
     Duration retry_max = std::chrono::milliseconds(400);      // the longest backoff after a failure
 
-    // If not, the holder lives on extensions, and there are no priorities and no fast takeover.
+    // Without frequent writes, the holder relies on its witnesses' extensions instead of renewals,
+    // and priorities and fast takeover are unavailable.
     [[nodiscard]] constexpr bool allows_frequent_writes() const {
         return min_write_interval <= kRenewInterval;
     }
@@ -47,8 +49,7 @@ struct Entry {
 // The keys of one service, without their common prefix.
 using Entries = std::map<std::string, Entry>;
 
-// Writes everything, or nothing unless all conditions hold. Without conditions and writes, it only
-// reads.
+// The store applies all writes if all conditions hold, and otherwise none. An empty one only reads.
 struct Transaction {
     struct Condition {
         std::string key;

@@ -47,22 +47,23 @@ class LeaseWitness {
 
     explicit LeaseWitness(Instant start) : started_at_(start) {}
 
-    // Extends the lease for `holder`, which knows the store up to `revision` (0: it doesn't say).
-    // False if the holder must not rely on it: for a reason above, or after forbid().
+    // Extends the lease for `holder`, which knows the store up to `revision` (0: not stated). False
+    // if the holder must not rely on the extension: its revision is outdated, forbid() applies, the
+    // witness has no room, or the lease is fast and the witness has just started.
     bool extend(Instant now,
                 const LeaseId& lease,
                 const std::string& holder,
                 std::uint64_t revision = 0);
 
-    // True if no extension of the lease can still last. `revision` is that of the record which the
-    // candidate wants to replace. In any case, candidates() lists the candidate from now on.
+    // The witness grants a takeover only if none of its extensions can still last. `revision` is
+    // that of the record to replace. Granted or not, candidates() lists the candidate from now on.
     bool grant_takeover(Instant now,
                         const LeaseId& lease,
                         const std::string& candidate,
                         std::uint64_t revision = 0);
 
-    // Refuses further extensions for kForbidTtl, so that `memberctl move` can oust a holder that
-    // can't read the store. Those given stay. False if there is no room to remember that.
+    // The witness refuses new extensions for kForbidTtl, so that `memberctl move` can oust a holder
+    // that can't read the store. Earlier extensions stay valid. False if the witness has no room.
     bool forbid(Instant now, const LeaseId& lease);
 
     // Returns the highest revision that this witness was told, so that candidates know when to
@@ -85,7 +86,7 @@ class LeaseWitness {
         Instant forbidden_until;
         std::uint64_t newest_write = 0;
         Instant asked_at;                // the latest question about the lease
-        std::uint64_t min_revision = 0;  // A holder that knows only older ones gets no extension.
+        std::uint64_t min_revision = 0;  // A holder must know this revision to get an extension.
         std::map<std::string, Instant> candidates;  // until when each is listed, by member
     };
 

@@ -23,15 +23,15 @@ struct Question {
     std::uint64_t number = 0;  // starts at random, so that answers to an earlier run match nothing
     std::string member;        // the witness; empty: the agent of this machine
     std::string lease;         // a lease key, such as "slot/000"
-    // The newest revision that the sender knows; 0: it doesn't say. The witness passes it on, and
-    // refuses extensions to a holder that knows no later one than a granted candidate did.
+    // The newest revision that the sender knows; 0: not stated. The witness passes it on. After a
+    // takeover grant, it extends only for a holder that knows a later revision than the candidate.
     std::uint64_t newest_write = 0;
     Duration store_silence = Duration::zero();  // how long the store has not answered
-    // For the own agent, which gossips it: "active" for the holder of a service, a Standing for
-    // its candidate, "lock" for a candidate of a lock, or "overdue" for the holder of a job that
-    // is due again. Empty in most questions.
+    // The sender's role, which its agent gossips: "active" for the holder of a service, a Standing
+    // for its candidate, "lock" for a candidate of a lock, or "overdue" for the holder of a job
+    // that is due again. Empty in most questions.
     std::string role = {};
-    // From a candidate, for the own agent: the member that it has just seen renew a lease.
+    // A candidate tells its own agent which member it has just seen renew a lease.
     std::string holder = {};
 };
 

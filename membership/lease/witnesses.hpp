@@ -38,9 +38,9 @@ class Questions {
 // The answering witness, as a record names it.
 std::string witness_id(const Answer& answer);
 
-// Whether an extension had ended, by the witness's clock, when the witness answered again. It may
-// then have granted a takeover, unnoticed by a holder whose clock stood still. Answers may be
-// reordered. A restart of the agent is no gap, because it grants nothing at first; a reboot is one.
+// Whether an extension had expired, by the witness's clock, when the witness answered again. The
+// witness may then have granted a takeover, unnoticed by a holder whose clock stood still. Answers
+// may be reordered. A reboot is a gap, but not a restart: a new agent grants nothing at first.
 bool has_clock_gap(std::uint64_t extended_ms, std::uint64_t answered_ms, Duration lasts);
 
 // The holder's part: which agents have extended its lease, and when.
@@ -64,8 +64,8 @@ class WitnessSet {
     // When the holder must replace one of these witnesses, which is silent or in maintenance.
     [[nodiscard]] Instant replace_at(const Witnesses& witnesses) const;
 
-    // The witnesses for the next write: the holder's own agent and up to two others, the present
-    // ones first. None if they would be fewer than `size_min`.
+    // The witnesses for the next write: the holder's own agent and up to two others, preferring the
+    // current witnesses. None if they would be fewer than `size_min`.
     [[nodiscard]] Witnesses choose(Instant now,
                                    const Witnesses& witnesses,
                                    std::size_t size_min) const;
@@ -88,9 +88,9 @@ class TakeoverGrants {
   public:
     void on_answer(Instant now, const Questions::Asked& asked, const Answer& answer);
 
-    // Whether one of these witnesses has granted a request made at `silent_at` or later. An earlier
-    // grant doesn't count, because the holder's write was still valid. A new write moves
-    // `silent_at`, and so voids all grants.
+    // Whether one of these witnesses has granted a request made at `silent_at` or later. The
+    // candidate ignores an earlier grant, because the holder's write was still valid then. A new
+    // write moves `silent_at`, and so voids all grants.
     [[nodiscard]] bool has_grant(const std::string& lease,
                                  const Witnesses& witnesses,
                                  Instant silent_at) const;
@@ -103,7 +103,7 @@ class TakeoverGrants {
     // The same for the candidate's own agent.
     [[nodiscard]] bool has_own_grant(const std::string& lease, Instant silent_at) const;
 
-    // Until when the latest refusal of the candidate's own agent counts. Instant(): there is none.
+    // Until when the candidate obeys its own agent's refusal of a grant. Instant(): no refusal.
     [[nodiscard]] Instant refused_until(const std::string& lease) const;
 
   private:
