@@ -20,7 +20,6 @@ struct SlowIteration {
 
 class LoopWatch {
   public:
-    // An iteration that takes longer is slow.
     static constexpr Duration kIterationMax = std::chrono::milliseconds(100);
     // Slow iterations are reported at most this often, so that they don't fill the log.
     static constexpr Duration kReportInterval = std::chrono::seconds(10);
@@ -31,7 +30,7 @@ class LoopWatch {
     // Attributes the time from `now` on to `what`.
     void enter(std::string_view what, Instant now);
 
-    // Ends the iteration. Returns it if it was slow and should be logged.
+    // Ends the iteration. Returns a report if the iteration was slow and should be logged.
     std::optional<SlowIteration> end(Instant now, Duration cpu);
 
     [[nodiscard]] std::uint64_t slow_count() const { return slow_count_; }
@@ -40,7 +39,6 @@ class LoopWatch {
     // the load of the machine.
     [[nodiscard]] Duration iteration_cpu_max() const { return iteration_cpu_max_; }
 
-    // The process did not run for a while.
     void note_pause() { ++pause_count_; }
 
     [[nodiscard]] std::uint64_t pause_count() const { return pause_count_; }

@@ -56,7 +56,7 @@ struct AgentResources {
     Profile self = {};  // this member's first profile
 };
 
-// On an error, everything is released again.
+// On an error, closes and unlocks all that was opened so far.
 Result<AgentResources> open_agent_resources(const AgentConfig& config,
                                             const Entropy& entropy,
                                             Instant now,

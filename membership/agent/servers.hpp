@@ -1,4 +1,4 @@
-// What the agent knows of its servers for HTTP, DNS and clients of Consul. They are in
+// The agent's interface to its servers for HTTP, DNS and clients of Consul. They are in
 // membership/servers/, and have threads of their own.
 #pragma once
 

@@ -29,7 +29,7 @@ class SnapshotMaker {
     // Call this once a second.
     void tick();
 
-    // The names of servers that must be looked up now. Returns each once.
+    // The host names of servers that the caller must resolve now. Returns each name once.
     std::vector<HostPort> names_due() { return std::exchange(names_due_, {}); }
 
     // Returns false if the name is not that of a server.
@@ -39,10 +39,9 @@ class SnapshotMaker {
 
     [[nodiscard]] Instant next_deadline() const;
     void on_events(EventBatch events);
-    // Shows the present state. `info` is the answer of the op `info`.
+    // Passes a new snapshot to the servers. `info` is the answer of the op `info`.
     void show(Document info);
 
-    // What the status needs beside the present view.
     ServiceLosses losses();
 
   private:

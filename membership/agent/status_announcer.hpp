@@ -24,7 +24,7 @@ namespace memberd {
 
 class StatusAnnouncer {
   public:
-    // A lease store that was silent for less than this may only be slow, and isn't reported.
+    // The agent reports a silent lease store only after this time, as the store may just be slow.
     static constexpr Duration kStoreSilence = std::chrono::seconds(5);
 
     struct Parts {
@@ -61,7 +61,7 @@ class StatusAnnouncer {
         }
     }
 
-    // Why the configuration file differs from what the agent uses. Empty: it doesn't.
+    // Why the configuration file differs from what the agent uses. Empty if they agree.
     void set_config_problem(std::string problem) { config_problem_ = std::move(problem); }
 
   private:

@@ -30,8 +30,8 @@ enum class LogFormat : std::uint8_t {
 
 // Where one of the agent's servers listens. The agent runs without a server that can't start.
 struct ServerAddress {
-    std::optional<Endpoint> address;  // empty: its name has none yet
-    HostPort name;                    // the host is empty if it is no name
+    std::optional<Endpoint> address;  // empty until the host name is resolved
+    HostPort name;                    // its host is empty for a numeric address
 
     bool operator==(const ServerAddress& other) const {
         return name.host == other.name.host && name.port == other.name.port &&
@@ -44,7 +44,7 @@ struct AgentConfig {
     std::string cluster = "default";
     Endpoint bind;
     std::optional<Endpoint> advertise;  // empty: the address of `bind`
-    bool is_advertise_found = false;    // among the machine's addresses, so it may change
+    bool is_advertise_found = false;    // chosen from the machine's addresses, so it may change
     std::vector<HostPort> seeds;
     Attributes attributes;
     TimingProfile profile = TimingProfile::Lan;
@@ -63,7 +63,7 @@ struct AgentConfig {
     std::optional<ServerAddress> http;
     bool is_http_public = false;
     std::optional<ServerAddress> dns;
-    std::optional<ServerAddress> consul;    // where clients made for Consul ask
+    std::optional<ServerAddress> consul;    // where the agent serves Consul's API
     std::optional<std::string> store;       // of `memberctl run --active`, such as etcd://HOST:2379
     std::optional<std::uint64_t> expected;  // members that the cluster should have
     std::vector<std::string> roster;        // their names
@@ -71,8 +71,8 @@ struct AgentConfig {
     std::vector<std::string> helper;
     std::string service_folder;      // empty: there is no configuration file
     bool has_service_files = false;  // that folder exists
-    bool do_outlier_reports_eject =
-        false;                    // outlier reports of other members make instances unhealthy
+    // Whether the outlier reports of other members make local instances unhealthy.
+    bool do_outlier_reports_eject = false;
     std::string consul_register;  // what clients register through --consul; empty: they only read
     // What this machine doesn't have yet, such as the address of a host name; empty if nothing is
     // missing. The agent must wait for it, but the configuration isn't wrong.
@@ -89,12 +89,11 @@ struct SystemDefaults {
     ResolveFunction resolve = resolve_by_system;  // for host names in addresses to listen on
 };
 
-// Asks the operating system and reads the environment.
 SystemDefaults system_defaults();
 
 // Checks all options. Opens no files and no sockets. Calls `defaults.resolve` for host names other
-// than "localhost". Only what the operator must change is an
-// error.
+// than "localhost". Fails only for a setting that the operator must change; see
+// AgentConfig::missing.
 Result<AgentConfig> make_config(const AgentOptions& options,
                                 const SystemDefaults& defaults,
                                 const Wording& wording = kAgentWording);
@@ -103,8 +102,8 @@ Result<AgentConfig> make_config(const AgentOptions& options,
 // on this machine can reach the member.
 void advertise_loopback_if_offline(AgentConfig& config);
 
-// Returns an Error if other machines could read a server at this address, but mustn't. `setting` is
-// its flag.
+// Returns an Error if other machines could reach a server at this address, although the operator
+// hasn't made it public. `setting` is the server's flag.
 Status check_server(const std::string& setting, const Endpoint& address, bool is_public);
 
 // The first address that other machines could reach: not loopback, link-local or multicast. Prefers

@@ -1,4 +1,4 @@
-// The agent's log: lines on stderr, as text or JSON. Any thread may log, and none waits for it.
+// The agent's log: lines on stderr, as text or JSON. Any thread may log, and logging never blocks.
 #pragma once
 
 #include <memory>

@@ -6,7 +6,7 @@
 namespace memberd {
 
 inline constexpr std::string_view kStoreService = "memberd-store";  // the cluster's own store
-// `memberctl setup --store` offers it as a lock, while it waits to change the store.
+// `memberctl setup --store` registers this service as a lock on changes to the lease store.
 inline constexpr std::string_view kStoreSetupService = "memberd-store-setup";
 
 }  // namespace memberd

@@ -1,5 +1,5 @@
 // All settings of memberd. From this table come the flags and their help, the settings of the file,
-// and what a running agent takes over when it reads the file again.
+// and which settings a reload applies.
 #pragma once
 
 #include <cstdint>
@@ -26,8 +26,8 @@ struct Setting {
 
     std::string_view name;  // in the file
     Value value;
-    // Puts the old value into the new configuration, because it can't change while the agent runs.
-    // Returns true if they differ. Null: it can change.
+    // For a setting that needs a restart: copies the old value into the reloaded configuration, and
+    // returns true if the two differed. Null: a reload applies the setting.
     bool (*keep)(const AgentConfig& old, AgentConfig& config);
     std::string_view flag;           // such as --runtime-dir; empty: only the file has it
     std::string_view help;           // of the flag

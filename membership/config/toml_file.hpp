@@ -17,7 +17,7 @@ namespace memberd {
 // `file` is for the error message.
 Result<toml::table> parse_toml(std::string_view text, const std::string& file);
 
-// Returns the values of settings, and keeps the first error. What is wrong counts as empty.
+// Returns the values of settings, and keeps the first error. An invalid value is read as empty.
 class TomlReader {
   public:
     explicit TomlReader(std::string file) : file_(std::move(file)) {}
@@ -49,7 +49,7 @@ class TomlReader {
 // The name of a setting, in which "-" and "_" are interchangeable.
 std::string setting_name(const toml::key& key);
 
-// The warning for a tag that was probably meant as a setting, and appended to the file.
+// The warning for a tag that the operator probably meant as a setting, but appended below [tags].
 std::string misplaced_setting(std::string_view tag);
 
 }  // namespace memberd

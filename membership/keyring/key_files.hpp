@@ -23,8 +23,8 @@
 
 namespace memberd {
 
-// The group that may read the files, if root makes them and the group exists. The folder belongs to
-// the user of this name, so that the agent can take part in key rotations.
+// If root creates the key files, this group may read them, provided that it exists. The folder
+// belongs to the user of the same name, so that the agent can write it in a key rotation.
 inline constexpr const char* kKeyGroup = "memberd";
 
 // Reads all keys. Errors (BadInput) say what the operator has to do.
@@ -35,26 +35,26 @@ struct UsableKeys {
     std::vector<std::string> left_out = {};  // for each file that can't be used: which one, and why
     std::optional<NextKey> next = {};        // the key that the cluster changes to
     bool can_change = false;                 // This process may write into the folder.
-    bool is_kept = false;                    // It may not, but the agent of this machine does.
+    bool is_kept = false;  // This process can't write the folder, but the machine's agent does.
     Retirements retired = {};
     std::optional<Roster> roster = {};  // nothing if there is no such file
 
     [[nodiscard]] Keyring keyring() const { return {keys.id_in_use(), keys.ids(), next, retired}; }
 
-    // New keys of the cluster get into the folder.
+    // True if a key rotation can write its new key into the folder, by this process or the agent.
     [[nodiscard]] bool are_renewed() const { return can_change || is_kept; }
 };
 
-// Like load_keys(), but tolerates damaged keys other than the one in use: without them, some
-// members may not reach this one, but none would if it didn't start. `retired`, `next` and `roster`
-// must be intact, because they say which keys and members to trust.
+// Like load_keys(), but skips damaged keys other than the one in use: a member that some peers
+// can't reach is better than one that doesn't start. `retired`, `next` and `roster` must be intact,
+// because they say which keys and members to trust.
 Result<UsableKeys> load_usable_keys(const std::string& directory);
 
 // Adds a new key, and makes the folder if it is missing. The first key is used at once, further
 // ones are only accepted. Returns the id.
 Result<std::uint32_t> generate_key(const std::string& directory);
 
-// Adds a key that is only accepted.
+// Adds a key that this machine accepts from peers, but doesn't use itself.
 Status add_key(const std::string& directory, const ClusterKey& key);
 
 // Makes this the key in use. It must be in the folder.
@@ -63,23 +63,23 @@ Status use_key(const std::string& directory, std::uint32_t id);
 // Removes a key. Fails if it is the one in use.
 Status retire_key(const std::string& directory, std::uint32_t id);
 
-// What another machine needs of the folder, by file name: the keys, and the certificates of the
-// cluster's store. Other files stay here.
+// The files of the folder that a new machine needs, by name: the encryption keys, and the
+// certificates of the cluster's lease store. No other file leaves this machine.
 using KeyFolder = std::map<std::string, std::string>;
 Result<KeyFolder> read_key_folder(const std::string& directory);
-// Makes the folder if there is none. Once all files are there, removes all other keys. Refuses
-// files with other names.
+// Writes the files, creating the folder if necessary. Removes the folder's other keys only once all
+// files are written. Refuses file names that don't belong in a KeyFolder.
 Status write_key_folder(const std::string& directory, const KeyFolder& files);
 
-// Reads a file of the folder. Use nothing else for that: the folder belongs to the agent's user, so
-// root must not follow every link in it (untrusted_folder.hpp).
+// Reads a file of the key folder. All readers must use this function: the agent's user owns the
+// folder, and could make root read any file through a symbolic link (untrusted_folder.hpp).
 Result<std::string> read_key_file(const std::string& path, std::size_t bytes_max);
 
 // The same for a file of lines, without its comments. Nothing if there is no such file.
 Result<std::optional<std::vector<TextLine>>> read_key_lines(const std::string& path,
                                                             std::size_t bytes_max);
 
-// For a line that its reader doesn't understand. Never skip such a line: it may retire a key.
+// The error for an unparsable line. A reader must never skip such a line, which may retire a key.
 Error damaged_line(const std::string& path, const TextLine& line, std::string_view example);
 
 // For root: lets the group read the folder's files, and closes them to other users. Leaves out

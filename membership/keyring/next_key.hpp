@@ -18,14 +18,14 @@ namespace memberd {
 struct NextKey {
     std::uint32_t id = 0;
     std::uint64_t began_ms = 0;        // since 1970
-    std::vector<std::string> missing;  // members that are away, and don't use it yet; sorted
-    std::vector<Endpoint> trusted;     // The old key has leaked, so only these may get the new one.
-    Duration waited{};                 // how much of the grace period this member has run
+    std::vector<std::string> missing;  // absent members that don't use the new key yet; sorted
+    std::vector<Endpoint> trusted;     // After a leak, only these addresses may get the new key.
+    Duration waited{};                 // how much of the grace period this member has waited
 
     bool operator==(const NextKey&) const = default;
 
     // Orders concurrent rotations, so that all members follow the same one. A rotation after a leak
-    // wins, because a holder of the leaked key may have begun the other one.
+    // wins, because an attacker with the leaked key may have begun the other one.
     [[nodiscard]] bool is_newer_than(const NextKey& other) const {
         if (trusted.empty() != other.trusted.empty()) {
             return other.trusted.empty();

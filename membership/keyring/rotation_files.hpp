@@ -19,9 +19,9 @@ Status write_roster(const std::string& directory, const Roster& roster);
 
 // Changes the folder from `before` to `after`. `new_key` is the key that `after` adds, if any.
 //
-// The power may fail between two files. So `next` is written before its key, which is never
-// accepted without the rotation's terms. And `retired` is written before a key is removed, and
-// `next` is removed last.
+// The power may fail between two writes, so their order matters. The member writes `next` before
+// the new key, so that it never accepts that key without knowing the rotation and whom it trusts.
+// It writes `retired` before it removes a key, and removes `next` last.
 Status save_keyring(const std::string& directory,
                     const Keyring& before,
                     const Keyring& after,

@@ -55,7 +55,6 @@ struct ClusterMember {
     // Applies pending changes to the view that programs see. Call this before answering a request.
     void settle();
 
-    // The earliest deadline of all parts and the engine.
     [[nodiscard]] Instant next_deadline() const;
 
     AgentCore& core;

@@ -2,11 +2,12 @@
 //
 // The member on which the operator runs the command announces the cordon in its profile. Gossip
 // spreads it, and every member saves it on disk. If no live member announces a cordon any more, the
-// live member with the lowest name takes that over, so that new members still learn of it.
+// live member with the lowest name announces it instead, so that new members still learn of the
+// cordon.
 //
 // Two operators may cordon two members at the same moment, and together leave too few in service.
 // So the announcing member checks again after the cordons have spread. If fewer than half are left,
-// the later cordon is withdrawn, and its request is refused.
+// the member with the later cordon withdraws it, and refuses the operator's request.
 //
 // The announcing member also ends the cordon, so it ends everywhere at once even if clocks differ.
 // An ended cordon stays as a tombstone for an hour, so that a member that missed the end can't
@@ -33,7 +34,7 @@ namespace memberd {
 
 class Cordons {
   public:
-    // All must outlive this object. Shows nothing yet: ViewUpdater::begin() does.
+    // All must outlive this object. Cordons enter the view only with ViewUpdater::begin().
     Cordons(AgentCore& core, OwnProfile& profile, ViewUpdater& view);
 
     // The requests `order` and `order_end`.
@@ -74,7 +75,7 @@ class Cordons {
     // A new cordon that awaits its recheck.
     struct Fresh {
         Cordon cordon;
-        Instant settled_at;                  // After this time, it is no longer withdrawn.
+        Instant settled_at;  // After this time, the member no longer withdraws the cordon.
         std::optional<Requester> requester;  // the program that waits for the outcome
     };
 

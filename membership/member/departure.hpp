@@ -1,7 +1,7 @@
 // How the agent ends: it leaves the cluster, announces a restart, or fails.
 //
 // Before the agent leaves, its member gives up its keys, and programs that use Cluster::keep() hand
-// off their state. The agent waits for that, because a handoff needs it.
+// off their state. The agent keeps running until then, because it gossips their progress.
 #pragma once
 
 #include <cstdint>
@@ -35,9 +35,7 @@ class Departure {
     void on_signal(int signal);
     // Announces a restart, after which the caller creates a new agent in this process.
     void start_again();
-    // Begins to leave the cluster, unless the agent is ending already.
     void leave_unless_stopping();
-    // The request `leave`.
     void serve_leave(const Requester& requester, const local::Request& request);
     // `count` other members have acknowledged that this one leaves or restarts.
     void acknowledged(std::uint64_t count);

@@ -2,7 +2,7 @@
 // changes the members and the ring in AgentCore::recorder accordingly.
 //
 // Recomputing the ring for each of hundreds of members that start at once would cost too much. So
-// after one update of the ring, further changes are collected for a moment and applied together.
+// after one update of the ring, the agent batches further changes for a moment.
 #pragma once
 
 #include <cstddef>
@@ -28,12 +28,12 @@ class ViewUpdater {
     // computed here. `core` and `self_check` must outlive this object.
     ViewUpdater(AgentCore& core, const SelfCheck& self_check, std::shared_ptr<Inbox> inbox);
 
-    // Shows the members that the engine knows from the start.
+    // Adds the members that the engine knows at the start to the view.
     void begin();
 
     void on_change(Change change);
-    // Shows the member again after its cordons have changed. The events about its instances come
-    // first, because programs that follow only services receive no others.
+    // Publishes the member again after its cordons have changed. The events about its instances
+    // come first, because programs that follow only services receive no other events.
     void show_again(const std::string& name);
     // The notices LinkBroken, LinkMended and LinkUnwatched.
     void on_notice(const Notice& notice);
@@ -47,7 +47,7 @@ class ViewUpdater {
     // The members that answer other members, but not this agent.
     [[nodiscard]] std::vector<std::string> broken_links() const { return links_.broken(); }
 
-    // Brings the ring up to date with all changes so far. If it is large, that takes a while.
+    // Applies all pending changes to the ring, which takes a while for a large ring.
     void renew_ring();
 
   private:

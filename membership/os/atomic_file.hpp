@@ -44,13 +44,13 @@ class FileDraft {
     // Removes the draft, unless it was committed.
     ~FileDraft();
 
-    // After an error, all further calls return the same one.
+    // After an error, all further calls return that error.
     Status write(std::string_view text);
     Status commit();
     // Skips fsync(), so after a power failure the file may be the old one, or empty.
     Status commit_without_sync();
 
-    // To change its owner, for example. -1 if it couldn't be opened.
+    // The draft's descriptor, as for changing its owner. -1 if the draft couldn't be opened.
     [[nodiscard]] int fd() const { return fd_; }
 
     [[nodiscard]] const std::string& path() const { return draft_; }

@@ -27,7 +27,6 @@ class OwnedFd {
 
     [[nodiscard]] int get() const { return fd_; }
 
-    // The caller closes it from now on.
     int release() { return std::exchange(fd_, -1); }
 
   private:

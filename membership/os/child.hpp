@@ -18,7 +18,7 @@ struct Ran {
     std::string output;  // stdout and stderr
 };
 
-// Keeps what the program prints. After `limit` it is killed. It reads `input`.
+// Runs the program with `input` on its stdin, and captures its output. Kills it after `limit`.
 Ran run_to_end(const std::vector<std::string>& command,
                std::chrono::seconds limit,
                const std::string& input = "");

@@ -1,8 +1,8 @@
 // Finds out which of some addresses accepts TCP connections, without waiting, and without the
 // server's program noticing.
 //
-// Many servers log a connection that closes without data, and MariaDB blocks the whole machine
-// after 100 of them.
+// A probe must stay unnoticed because many servers log a connection that closes without data, and
+// MariaDB blocks the client's machine after 100 of them.
 #pragma once
 
 #include <chrono>

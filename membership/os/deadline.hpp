@@ -1,7 +1,7 @@
 // The end of something that lasts over restarts, such as a maintenance.
 //
 // While the agent runs, the deadline is on the boot clock, because NTP or an operator may step the
-// wall clock. That time is meaningless after a reboot. So a file also stores UTC, and must be
+// wall clock. Boot time is meaningless after a reboot. So a file also stores UTC, and must be
 // rewritten after each step of the wall clock.
 #pragma once
 
@@ -23,7 +23,7 @@ class Deadline {
 
     [[nodiscard]] Instant at() const { return at_; }
 
-    // Requires that it isn't `never`.
+    // Requires that the deadline isn't kNever.
     [[nodiscard]] WallTime utc(const Moment& now) const { return wall_time_of(at_, now); }
 
     // Call this after a step of the wall clock.
@@ -31,8 +31,8 @@ class Deadline {
 
   private:
     Instant at_ = kNever;
-    // Set for a deadline from before the last boot. The wall clock may be wrong until its first
-    // step after a boot, so `at_` is computed again from this time then.
+    // Set for a deadline from before the last boot. After a boot, the wall clock may be wrong until
+    // it is first stepped, so clock_was_set() then recomputes `at_` from this time.
     std::optional<WallTime> utc_;
 };
 

@@ -39,8 +39,8 @@ class Disk {
 
     [[nodiscard]] Instant next_deadline() const { return failed_.empty() ? kNever : next_try_; }
 
-    // Waits until everything is written, also what has failed before. Returns false if that takes
-    // longer than `timeout`.
+    // Waits until all files are written, including those whose save has failed. Returns false if
+    // that takes longer than `timeout`.
     bool finish(std::chrono::milliseconds timeout);
 
   private:

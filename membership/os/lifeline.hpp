@@ -15,7 +15,7 @@ class Lifeline {
     // Returns an Error (BadInput) if `path` is no FIFO that this process can read.
     static Result<Lifeline> open(const std::string& path);
 
-    // One that never ends, for an agent without --lifeline.
+    // A lifeline that never ends, for an agent without --lifeline.
     Lifeline() = default;
     Lifeline(Lifeline&& other) noexcept;
     Lifeline& operator=(Lifeline&& other) = delete;

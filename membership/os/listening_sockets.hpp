@@ -24,9 +24,9 @@ struct ListeningSocket {
     bool operator==(const ListeningSocket&) const = default;
 };
 
-// Those on these ports, sorted by port. Nothing if the kernel doesn't say it, as in some sandboxes.
-// Also nothing if these ports have more than 16,384 sockets: any local user can open them, and the
-// agent's loop calls this.
+// The listening sockets on these ports, sorted by port. Nothing if the kernel doesn't list them, as
+// in some sandboxes. Also nothing beyond 16,384 sockets: otherwise any local user could stall the
+// agent's loop by opening many.
 std::optional<std::vector<ListeningSocket>> listening_sockets(const std::set<std::uint16_t>& ports);
 
 // The same from the first 16,384 lines of /proc/net/tcp, tcp6, udp or udp6, which is slower.

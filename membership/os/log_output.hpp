@@ -1,7 +1,7 @@
 // Writes the agent's log to stderr on a thread of its own, because its reader may hang.
 //
-// If the reader is too slow, lines are dropped. Their number is written once the reader has taken
-// the lines before them. Any thread may write.
+// If stderr's reader is too slow, the agent drops lines, and logs their number once the reader has
+// caught up. Any thread may write.
 #pragma once
 
 #include <atomic>
@@ -20,7 +20,7 @@ namespace memberd {
 class LogOutput {
   public:
     static constexpr std::size_t kLinesMax = 1024;
-    // Longer lines are cut. A pipe that has any room takes a line of this size at once.
+    // Longer lines are truncated, so that a pipe with any room accepts each line in one write.
     static constexpr std::size_t kLineBytesMax = 4096;
 
     // Makes the line that tells how many were dropped.

@@ -1,5 +1,4 @@
-// Makes `new` wait while the system has no memory left, because that often passes. By default it
-// would end the process.
+// Makes `new` wait instead of ending the process when memory runs out: a shortage often passes.
 #pragma once
 
 namespace memberd {

@@ -1,7 +1,7 @@
-// The IP addresses of this machine, and the one that others should use.
+// The IP addresses of this machine, and the one that peers should use.
 //
-// All code that needs "the" address of this machine asks here. It must be one that the machine
-// keeps, not a virtual IP that Keepalived, Pacemaker or kube-vip adds and removes.
+// All code that needs "the" address of this machine asks here. That address must be one that the
+// machine keeps, not a virtual IP that Keepalived, Pacemaker or kube-vip adds and removes.
 //
 // Addresses come and go: a DHCP lease ends, a virtual IP moves, IPv6 makes temporary ones. So don't
 // cache the results. Nothing here blocks, or sends a packet.
@@ -24,7 +24,7 @@ struct OwnAddress {
     Endpoint address;             // with port 0
     std::uint32_t interface = 0;  // its index
     int network_bits = 0;
-    int rank = 0;             // 0 is the one that the machine keeps most likely
+    int rank = 0;             // 0: the address that the machine is most likely to keep
     bool is_lasting = false;  // it needs no renewal
 
     [[nodiscard]] bool shares_network(const OwnAddress& other) const;
@@ -52,7 +52,7 @@ std::optional<Endpoint> better_address(const Endpoint& present, std::span<const 
 // have it. For a permanent address, some very long time.
 Duration lifetime_of_address(std::span<const std::uint8_t> address);
 
-// Where packets to `other` come from, with port 0. Nothing if there is no way to it.
+// The source address of packets to `other`, with port 0. Nothing if there is no route.
 std::optional<Endpoint> address_towards(const Endpoint& other);
 bool is_own_address(const Endpoint& address);
 // The same for addresses that own_addresses() has returned.

@@ -1,8 +1,8 @@
 // Finds out whether this machine loses packets.
 //
 // TCP retransmits lost packets, so programs see only slowness, but the kernel counts the
-// retransmissions of each connection. Loss toward a few peers may be their fault. So this machine
-// is blamed only if most of its connections retransmit much.
+// retransmissions of each connection. Loss toward a few peers may be their fault. So the agent
+// blames its own machine only if most of its connections retransmit much.
 #pragma once
 
 #include <cstdint>
@@ -24,8 +24,8 @@ struct ConnectionCount {
     std::uint32_t repeated = 0;
 };
 
-// The open TCP connections among the first 4,096 files of this process. A member's loop calls this,
-// and a program that embeds the member may have any number of files.
+// The open TCP connections among this process's first 4,096 descriptors. The limit keeps the
+// member's loop from stalling in a program that embeds it and has very many files.
 std::vector<ConnectionCount> tcp_connections();
 
 class PacketLoss {
@@ -34,7 +34,7 @@ class PacketLoss {
     // the last call. If none has, the machine is partitioned, which is not reported as packet loss.
     void note(std::span<const ConnectionCount> connections, bool is_answered);
 
-    // Begins after three intervals with a high loss, and ends after three without.
+    // Becomes true after three intervals in a row with high loss, and false after three without.
     [[nodiscard]] bool is_high() const { return is_high_; }
 
   private:

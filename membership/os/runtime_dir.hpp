@@ -1,7 +1,7 @@
 // The directory that holds an agent's sockets, and the lock that keeps other agents out of it.
 //
 // Without the lock, libzmq would silently let a second agent take over the sockets of the first.
-// The lock is an flock(2), so it ends with the process in any case. Use from one thread.
+// The lock is an flock(2), so even a crash releases it. Use from one thread.
 #pragma once
 
 #include <string>
@@ -10,12 +10,12 @@
 
 namespace memberd {
 
-// An exclusive lock on a directory and on the file `lock` in it. The file contains the process id
-// of the holder. The directory is locked because programs that clean up /tmp may remove the file.
-// Some of them leave locked directories alone.
+// An exclusive lock on a directory and on its file `lock`, which contains the locking process's id.
+// The agent also locks the directory, because programs that clean up /tmp may remove the file, and
+// some of them skip locked directories.
 //
-// On a read-only disk, this works only if the file exists. Without it, the directory may be the
-// mount point of a disk that isn't mounted yet.
+// On a read-only disk, locking succeeds only if the file `lock` exists. Without that file, the
+// directory may be the mount point of a disk that isn't mounted yet.
 class LockFile {
   public:
     // Returns an Error (Conflict) if another process holds the lock. `what` begins its text:
@@ -26,7 +26,7 @@ class LockFile {
     LockFile& operator=(LockFile&& other) = delete;
     ~LockFile();
 
-    // False if `directory` was removed since, even if there is another one.
+    // False if the locked directory has been removed, even if a new one has the same path.
     [[nodiscard]] bool is_in(const std::string& directory) const;
 
   private:
@@ -41,7 +41,7 @@ class LockFile {
 //
 // The directory may disappear while the agent runs: systemd removes it when a user logs out.
 //
-// Its subdirectory `read` is open to all users. It is never removed, because containers mount it.
+// The subdirectory `read` is open to all users. The agent never removes it: containers mount it.
 //
 // New directories have mode 0750. The default directory in /tmp has mode 0700 and must belong to
 // this user, because any user could have created it.
@@ -58,7 +58,7 @@ class RuntimeDir {
     // True if the directory was removed, and acquire() can make it again.
     [[nodiscard]] bool can_be_made_again() const;
 
-    // Empty if there is none, because the paths of its sockets would be too long.
+    // The subdirectory `read`. Empty if the paths of its sockets would be too long.
     [[nodiscard]] const std::string& readers_path() const { return readers_path_; }
 
   private:

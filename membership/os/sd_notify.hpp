@@ -15,7 +15,6 @@ class ServiceNotifier {
     // Reads $NOTIFY_SOCKET. If it is not set, notifications do nothing.
     ServiceNotifier();
 
-    // A notifier that sends nothing.
     static ServiceNotifier silent() { return ServiceNotifier(std::string()); }
 
     // Sends lines such as "READY=1\nSTATUS=...". Never waits. Errors are ignored.

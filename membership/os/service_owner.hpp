@@ -10,8 +10,8 @@
 namespace memberd {
 
 struct ServiceOwner {
-    pid_t pid = 0;  // 0: unknown, so its connection counts
-    // Its start, in clock ticks since the boot, because its id may be reused. 0: it can't be seen.
+    pid_t pid = 0;  // 0: unknown, so the instance lives as long as its connection
+    // The process's start in clock ticks since boot, which detects a reused pid. 0: unknown.
     std::uint64_t started = 0;
 
     // Whether both may be the same process.

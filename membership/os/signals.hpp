@@ -1,7 +1,7 @@
 // Receives signals through a descriptor, so that the agent's loop can wait for them.
 //
-// Create it before any thread starts (libzmq starts threads with its first socket). Threads inherit
-// the mask that blocks the signals. Use from one thread.
+// Create this object before any thread starts (libzmq starts threads with its first socket), so
+// that every thread inherits the mask that blocks the signals. Use from one thread.
 #pragma once
 
 #include <optional>

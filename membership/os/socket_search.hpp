@@ -24,8 +24,8 @@ class SocketSearch {
     SocketSearch() = default;
     SocketSearch(pid_t process, std::span<const ListeningSocket> wanted);
 
-    // A step reads one entry of /proc. Returns how many were made: this finishes the process that
-    // it has begun, so up to 2 * kEntriesMax more than `steps`.
+    // Reads about `steps` entries of /proc, and returns how many. The search always finishes the
+    // current process, so it may read up to 2 * kEntriesMax more.
     std::size_t advance(std::size_t steps);
 
     [[nodiscard]] bool is_done() const { return missing_.empty() || waiting_.empty(); }

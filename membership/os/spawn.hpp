@@ -11,7 +11,7 @@ namespace memberd {
 
 using Environment = std::vector<std::pair<std::string, std::string>>;
 
-// Of this process. Empty if it isn't set.
+// Empty if the variable isn't set.
 std::string environment_variable(const char* name);
 
 struct CommandLine {
@@ -33,8 +33,8 @@ struct Spawned {
 };
 
 // Returns when the program has been executed, or has failed to. `changed` is set in its
-// environment; an empty value removes the name. It gets `death_signal` when the process that called
-// this dies. `group` is the `cgroup.procs` of a control group that it joins first; -1: none.
+// environment; an empty value removes the name. The program gets `death_signal` when the caller
+// dies. `group` is the `cgroup.procs` of a control group that it joins first; -1: none.
 Spawned spawn(const CommandLine& program,
               const Environment& changed,
               int death_signal,

@@ -1,11 +1,11 @@
 // Waits until the machine has what the agent needs to start, such as its address or its disk.
 //
-// At boot these may come later than the agent. The caller tries to start the agent, and if
+// At boot the agent may start before these exist. The caller tries to start the agent, and if
 // something is missing, calls wait() and retries. Until the agent runs, SIGTERM and SIGINT end the
 // process at once. Use from one thread.
 //
 // A waiting agent would block the boot, `systemctl restart` and apt. So after a few seconds, wait()
-// tells systemd to go on without it.
+// tells systemd that the agent is ready.
 #pragma once
 
 #include <map>
@@ -24,7 +24,7 @@ namespace memberd {
 
 class StartWait {
   public:
-    // Decides what signals do until class Signals takes over.
+    // Sets the signal handlers that apply until class Signals takes over.
     StartWait();
 
     // The addresses of a host name, if they are known. Never waits: the first call for a name
@@ -35,7 +35,7 @@ class StartWait {
     // manager and memberctl what is missing.
     void wait(const std::string& missing, const std::string& runtime_dir, spdlog::logger& log);
 
-    // The agent runs: it waits for nothing any more.
+    // Call this once the agent has started.
     void end() { note_.remove(); }
 
   private:

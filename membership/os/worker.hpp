@@ -1,7 +1,7 @@
 // A thread for work that may take long or get stuck, such as writing to a disk. The agent's loop
 // never waits for it.
 //
-// A task must own everything that it uses: it may still run when all other objects are gone.
+// A task must own all that it uses, because a stuck task may outlive every other object.
 #pragma once
 
 #include <chrono>
@@ -23,7 +23,7 @@ class Worker {
     // left, post() tries again.
     explicit Worker(std::size_t waiting_max);
 
-    // Drops the tasks that wait. Gives the running one a moment to end, then leaves it behind.
+    // Drops the queued tasks. Gives the running task a moment to end, then abandons its thread.
     ~Worker();
 
     Worker(const Worker&) = delete;
@@ -39,11 +39,11 @@ class Worker {
     // Waits until all tasks are done. Returns false if that takes longer than `timeout`.
     bool finish(std::chrono::milliseconds timeout);
 
-    // Does a single task on a thread that ends with it. Returns false if there is no thread.
+    // Runs one task on a new thread. Returns false if the system has no thread left.
     [[nodiscard]] static bool do_apart(Task task);
 
-    // True if a thread of this process was left behind. Leave the process with std::_Exit() then:
-    // the thread could use objects that exit() destroys.
+    // True if a Worker has abandoned a stuck thread. The process must then end with std::_Exit(),
+    // because that thread could use objects that exit() destroys.
     static bool is_one_left_behind();
 
   private:
@@ -59,8 +59,7 @@ class Worker {
 // Returns an Error (Unavailable) if the system has no room for this many more threads.
 Status check_free_threads(std::size_t count);
 
-// For a program that has just begun, and can do nothing without this thread. If there is none, it
-// says so on stderr and ends.
+// Starts a thread that a starting program can't do without. On failure, prints why and exits.
 Thread start_or_exit(std::function<void()> run);
 
 }  // namespace memberd

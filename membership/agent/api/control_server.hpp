@@ -1,8 +1,8 @@
 // The two sockets that answer requests of local programs (LOCAL_API.md section 2): one for users
 // who may give commands, and a read-only one for all users.
 //
-// It receives, checks and replies; the agent does what is requested. It never waits: a client that
-// doesn't read loses its replies. Use from one thread.
+// The server validates requests and sends replies; the agent executes the requests. So that no
+// client can stall the agent, a client that doesn't read loses its replies. Use from one thread.
 #pragma once
 
 #include <cstdint>
@@ -27,7 +27,7 @@ struct ControlCounters {
 
 class ControlServer {
   public:
-    // The queue of replies for one client.
+    // The most replies that are queued for one client.
     static constexpr int kSendQueueMax = 32;
     static constexpr int kReceiveQueueMax = 8;
 
@@ -40,7 +40,8 @@ class ControlServer {
     };
 
     // The next valid request, or nothing. Answers invalid messages with an error where possible.
-    // Returns nothing after kInvalidMax of them in a row, so that the caller's loop goes on.
+    // Returns nothing after kInvalidMax invalid messages in a row, so that a flood can't stall the
+    // agent's loop.
     std::optional<Received> receive();
 
     // Sends the pages under the number of the request.

@@ -1,4 +1,4 @@
-// Tells local programs what has changed: publishes the events, and remembers them.
+// Publishes events to local programs, and records them in the history.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +20,6 @@ class EventFeed {
     // A heartbeat follows the next events. Call this once a second.
     void tick() { is_heartbeat_due_ = true; }
 
-    // The request `history`.
     void serve_history(const Requester& requester, const local::Request& request);
 
     [[nodiscard]] std::uint64_t published_count() const { return publisher_.published_count(); }

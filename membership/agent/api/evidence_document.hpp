@@ -19,7 +19,7 @@ struct WhyAnswer {
     std::string name;                  // the member that the question is about
     std::string agent;                 // the agent that answers; sentences call it "we"
     std::optional<MemberState> state;  // empty if the member is no longer listed
-    std::string cause;                 // that the list of members shows
+    std::string cause;                 // as the member list shows it
     std::vector<SourcedEvidence> evidence;
     std::vector<std::string> asked;     // other members that were asked for evidence
     std::vector<std::string> answered;  // those that answered in time

@@ -25,21 +25,21 @@ namespace memberd {
 class History {
   public:
     static constexpr std::size_t kEventsMax = 10'000;
-    // Fewer events are kept if they are large.
+    // The history keeps fewer than kEventsMax events if they would exceed this size.
     static constexpr std::size_t kBytesMax = std::size_t{16} << 20U;
 
     // Keeps the latest `events_max` events. `directory` must exist and belong to this process
-    // alone. If it is empty, nothing is written.
+    // alone. With an empty path, the history stays in memory.
     History(const std::string& directory,
             std::size_t events_max,
             std::shared_ptr<spdlog::logger> log);
 
-    // Writes what is left. If the disk hangs, this gives up after a moment.
+    // Writes the queued events, but gives up after a moment if the disk hangs.
     ~History();
     History(const History&) = delete;
     History& operator=(const History&) = delete;
 
-    // If the disk is too slow, events are lost.
+    // Drops the events if the disk is too slow, so that the agent's loop never waits.
     void add(std::vector<Event> events);
 
     // The events since this time (RFC 3339, UTC, microseconds), at most the latest `last` of them,

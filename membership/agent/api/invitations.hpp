@@ -4,9 +4,9 @@
 // gossip/zmq/zap.hpp), and fetches the folder of the cluster's encryption keys. After that, it is
 // an ordinary member.
 //
-// All members see each invitation and its outcome as a tag of this member. Only this agent can
-// redeem it, from state that it keeps in memory. So an invitation can't be used twice, its expiry
-// doesn't depend on the wall clock, and a restart of the agent ends it.
+// All members see each invitation and its outcome as a tag of the inviting member. Only the
+// inviting agent can redeem an invitation, from state in its memory. So no invitation is used
+// twice, its expiry doesn't depend on the wall clock, and a restart of the agent cancels it.
 #pragma once
 
 #include <cstddef>
@@ -40,7 +40,7 @@ class Invitations {
     void serve(const Requester& requester, const local::Request& request);
     void serve_end(const Requester& requester, const local::Request& request);
 
-    // What a guest gets: the cluster's keys, or a sentence that says why not.
+    // The reply to an invited machine: the cluster's encryption keys, or why the agent refuses.
     local::Reply answer(const GuestMessage& message);
     // Call this once a second.
     void tick();
@@ -53,15 +53,15 @@ class Invitations {
         Document keys;        // the folder; nil if the cluster has other keys now
         std::string attempt;  // of the guest that has used it
         std::string end;      // "elm has used it"; empty while it is open
-        Instant over_at;      // when it ends, or when it is forgotten
+        Instant over_at;      // when it expires; once it has ended, when it is forgotten
     };
 
     Invitation* find(std::uint32_t id);
     void finish(Invitation& invitation, std::string how);
     [[nodiscard]] const MemberInfo* find_namesake(const std::string& name,
                                                   const Endpoint& guest) const;
-    // Updates the transport's guests and the member's tags. If the tags don't fit, it forgets ended
-    // invitations. Returns false if that isn't enough.
+    // Updates the transport's guests and the member's tags. If the tags don't fit, forgets ended
+    // invitations. Returns false if the tags still don't fit.
     bool announce();
     bool tell();
     // Forgets the oldest ended invitation. Returns false if there is none.

@@ -21,7 +21,7 @@ namespace memberd {
 
 class LeaseRequests {
   public:
-    // Reads the time. AgentCore::now is too old for an extension; see witness.hpp.
+    // The witness needs the current time: from AgentCore::now, an extension would end too early.
     using Clock = Instant (*)();
 
     // `core` must outlive this object. Create it only when no earlier run of this agent can still
@@ -51,13 +51,13 @@ class LeaseRequests {
     // The services whose supervisor runs here, each with the holder that it sees renew the lease.
     [[nodiscard]] std::map<std::string, std::string> supervised() const;
 
-    // How long a program of this machine has waited for a lock, at most. Nothing: none waits.
+    // The longest time that a local candidate has been waiting for a lock. Nothing: none waits.
     [[nodiscard]] std::optional<Duration> wait_for_lock() const;
 
   private:
     struct Open {
         Requester requester;
-        std::string member;  // who is asked
+        std::string member;  // the witness that is asked
     };
 
     // A program of this machine that uses the store.

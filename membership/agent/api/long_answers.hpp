@@ -1,5 +1,5 @@
-// Answers to questions that can take long. They are computed on a thread of their own, from copies,
-// so that the agent's loop goes on meanwhile. Pure functions.
+// Answers to slow requests. They are computed on a thread of their own, from copies, so that the
+// agent's loop goes on meanwhile. Pure functions.
 #pragma once
 
 #include <cstddef>

@@ -21,7 +21,7 @@ namespace memberd {
 class LongRequests {
   public:
     // `core` must outlive this object. `info` makes the answer of the request `info`, and `losses`
-    // says what isn't served any more.
+    // returns the services that have lost instances.
     LongRequests(AgentCore& core,
                  std::shared_ptr<Inbox> inbox,
                  std::function<Document()> info,
@@ -38,7 +38,7 @@ class LongRequests {
     // The requesters of an op whose answer is the same for all.
     struct Audience {
         std::vector<Requester> served;   // get the answer that is being computed
-        std::vector<Requester> waiting;  // came later, so they get the next one
+        std::vector<Requester> waiting;  // asked during that computation, so get the next answer
     };
 
     void serve_ring(const Requester& requester, const local::Request& request);
@@ -54,7 +54,7 @@ class LongRequests {
     std::function<Document()> info_;
     std::function<ServiceLosses()> losses_;
     Worker overviews_;  // what many programs need, such as the list of members
-    Worker questions_;  // all others, so that they don't delay these
+    Worker questions_;  // all other requests, so that they don't delay the overviews
     std::map<std::string, Audience> audiences_;  // by op
 };
 

@@ -1,6 +1,6 @@
 // Asks this agent's own loop through its local socket, for threads that must not touch its state.
 //
-// It sends one request at a time, so that visitors of the web page can't keep the loop busy.
+// The client sends one request at a time, so that HTTP clients can't keep the agent's loop busy.
 #pragma once
 
 #include <mutex>

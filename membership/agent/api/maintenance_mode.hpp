@@ -4,9 +4,9 @@
 // An operator can also cordon this member from another machine; see cordons.hpp. This class then
 // only keeps local jobs from starting.
 //
-// All services here are drained, the member says that it is draining, and `memberctl run --active`
-// starts nothing here. This lasts until its end or `maintenance_off`, also over restarts of the
-// machine. The fact itself is in AgentCore::saved.
+// During maintenance, the agent drains all local instances and announces its member as draining,
+// and `memberctl run --active` starts nothing here. The maintenance is in AgentCore::saved, so it
+// survives reboots, until it expires or the operator sends `maintenance_off`.
 #pragma once
 
 #include <string>
@@ -22,8 +22,8 @@ namespace memberd {
 
 class MaintenanceMode {
   public:
-    // All must outlive this object. In `runtime_dir`, the file `maintenance` is there as long as
-    // the maintenance is. `memberctl run` looks for it.
+    // All must outlive this object. During maintenance, the agent keeps the file `maintenance` in
+    // `runtime_dir`, which `memberctl run` checks.
     MaintenanceMode(AgentCore& core,
                     OwnProfile& profile,
                     OfferedServices& services,
@@ -39,7 +39,7 @@ class MaintenanceMode {
     // Call this after a step of the wall clock.
     void clock_was_set();
 
-    // For the answer of `info`: nil if there is none.
+    // For the answer of `info`: nil if the member isn't in maintenance.
     [[nodiscard]] Document document() const;
 
   private:

@@ -2,10 +2,10 @@
 // that fails is then ejected for all programs of this machine, for DNS and for clients of Consul;
 // see eligibility.hpp. Even without outcomes, the request marks the service as used here.
 //
-// The instance's member gets an outlier report, unless it is this member, and decides whether to
-// eject the instance in the whole cluster (services/outlier_votes.hpp).
+// If the instance is on another member, this agent sends that member an outlier report. That member
+// decides whether to eject the instance in the whole cluster (services/outlier_votes.hpp).
 //
-// A program that lies harms only its own machine, where at most half of a service is ejected.
+// False outcomes harm only the program's own machine, which ejects at most half of a service.
 #pragma once
 
 #include <map>
@@ -31,8 +31,8 @@ class OutcomeReports {
     [[nodiscard]] Instant next_deadline() const;
 
   private:
-    // An outlier report is sent after a random delay, because many machines may find the same
-    // outlier. Once the first reports have made the instance unhealthy, the rest are dropped.
+    // The agent delays an outlier report randomly, because many machines may find the same outlier.
+    // If their reports make the instance unhealthy meanwhile, the agent drops its own.
     struct OutlierReport {
         Instant due;  // kNever: it was sent
         Duration ejection{};

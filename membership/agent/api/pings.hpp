@@ -17,7 +17,7 @@ class Pings {
     void serve(const Requester& requester, const local::Request& request);
     void on_probe_result(const ProbeResult& result);
 
-    // Answers the pings whose time is over. Call this in each iteration.
+    // Answers the pings that have timed out. Call this in each iteration.
     void advance();
 
     [[nodiscard]] Instant next_deadline() const { return pings_.next_deadline(); }

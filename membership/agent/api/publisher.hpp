@@ -2,8 +2,8 @@
 // agent's group, and one for all users.
 //
 // Sending to a thousand subscribers takes a while, so a thread of its own does it. Each subscriber
-// has a bounded queue. If it is full, that subscriber loses events, and notices it by their
-// numbers. Use from one thread.
+// has a bounded queue. A subscriber whose queue is full loses events, and detects that by the gap
+// in their sequence numbers. Use from one thread.
 #pragma once
 
 #include <atomic>
@@ -24,7 +24,7 @@ namespace memberd {
 
 class Publisher {
   public:
-    // The queue of events for one subscriber.
+    // The most events that are queued for one subscriber.
     static constexpr int kQueueMax = 256;
     // At most this many batches of events wait to be sent. More are dropped for all subscribers.
     static constexpr std::size_t kBatchesMax = 256;

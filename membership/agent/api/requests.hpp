@@ -78,7 +78,7 @@ class Requests {
         return failover_.wait_for_lock();
     }
 
-    // Answers the requests that have waited long enough. Call this in each iteration.
+    // Answers the requests that have timed out. Call this in each iteration.
     void advance();
     [[nodiscard]] Instant next_deadline() const;
 

@@ -20,7 +20,7 @@ class WhyRequests {
     void serve(const Requester& requester, const local::Request& request);
     void on_evidence(EvidenceReply reply);
 
-    // Answers the requests for which nothing more is expected. Call this in each iteration.
+    // Answers the requests that are complete or have timed out. Call this in each iteration.
     void advance();
 
     [[nodiscard]] Instant next_deadline() const { return questions_.next_deadline(); }

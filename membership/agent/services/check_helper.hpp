@@ -2,8 +2,8 @@
 // services on services.sock, as other programs do. It also runs the checks of programs that have
 // asked for one.
 //
-// A thread of its own starts the helper, logs what it says, and starts it again if it ends. The
-// helper ends with the agent. Any thread may call everything here.
+// A thread of its own starts the helper, logs its output, and restarts it if it exits. The helper
+// ends with the agent. Any thread may call everything here.
 #pragma once
 
 #include <cstddef>
@@ -18,23 +18,23 @@ namespace memberd {
 
 class CheckHelper {
   public:
-    // Of one service.
+    // The most health checks that one service may have.
     static constexpr std::size_t kChecksMax = 64;
 
     // The first line of a service file that Consul's API has written begins with this.
     static constexpr std::string_view kRegistered = "# Registered through Consul's API: ";
 
-    // A source of the helper's work. When it changes, the helper gets this character on its stdin.
+    // When one of these inputs changes, the agent writes its character to the helper's stdin.
     enum class Source : char {
         Operator = '\n',   // the operator's service files
-        Registered = 'r',  // those of clients made for Consul
+        Registered = 'r',  // the service files that Consul's API has written
         Programs = 'p',    // instances that want a check: services.sock has the list
     };
 
     explicit CheckHelper(std::shared_ptr<spdlog::logger> log);
     CheckHelper(const CheckHelper&) = delete;
     CheckHelper& operator=(const CheckHelper&) = delete;
-    // Lets the helper end. Doesn't wait for it.
+    // Makes the helper process exit, without waiting for it.
     ~CheckHelper();
 
     void start(const std::vector<std::string>& command);

@@ -20,14 +20,14 @@ inline constexpr std::string_view kIdTag = "consul-id";        // its ID in the 
 inline constexpr std::string_view kMetaTag = "consul-meta";    // keys of its metadata: "a,b"
 inline constexpr std::string_view kCheckTag = "consul-check";  // the Name of a check of the machine
 inline constexpr std::string_view kNodeTag = "consul-node";    // its node, if no agent runs there
-// What only clients of Consul need, as JSON: {"Locality": ...}. What has no room in one tag goes on
-// in `consul-more-1`, and so on.
+// Settings that only clients of Consul need, as JSON: {"Locality": ...}. A text that is too long
+// for one tag continues in `consul-more-1`, and so on.
 inline constexpr std::string_view kMoreTag = "consul-more";
 
 // The value of a tag. Empty if there is none.
 std::string_view tag_value(const ServiceInstance& instance, std::string_view key);
 
-// What clients of Consul see.
+// An instance's tags and metadata, as clients of Consul see them.
 std::vector<std::string> tags_for_clients(const ServiceInstance& instance);
 Document tag_list(const ServiceInstance& instance);
 Document meta_of(const ServiceInstance& instance);
@@ -38,7 +38,7 @@ Document more_of(const ServiceInstance& instance);
 void add_more(const ServiceInstance& instance, const std::string& prefix, Document& entry);
 
 // The tags of an instance for a registration (consul_service_file.hpp). `more` is what only clients
-// of Consul need. Refuses what has no room.
+// of Consul need. Fails if they exceed the limits for tags.
 Result<std::vector<std::pair<std::string, std::string>>> tags_of(const Document& registration,
                                                                  const Document& more);
 

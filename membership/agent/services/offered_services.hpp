@@ -40,10 +40,8 @@ class OfferedServices {
 
     void on_complaint(const HeardComplaint& complaint) { offers_.on_complaint(complaint); }
 
-    // The request `service_set`.
     void serve_set(const Requester& requester, const local::Request& request);
 
-    // The request `reported`.
     void serve_reported(const Requester& requester, const local::Request& request);
 
     // The answer to the request `checks`.
@@ -69,7 +67,7 @@ class OfferedServices {
   private:
     void start_helper();
     void note_changes();
-    // Tells the helper if programs want other checks than before.
+    // Notifies the helper process if the health checks that programs request have changed.
     void follow_checks();
     void save();
 

@@ -1,8 +1,8 @@
 // Outlier ejection for this machine, from the request outcomes that its programs report
 // (LOCAL_API.md, `answers`). An ejected instance gets no requests from this machine for a while.
 //
-// An instance is an outlier only in comparison with its peers in the service. If they fail too, the
-// cause is on this machine or common to all, and ejecting one wouldn't help.
+// The agent ejects an instance only if it fails more often than the service's other instances. If
+// all fail, the cause is on this machine or common to them, and an ejection wouldn't help.
 //
 //     a failed request --> suspicion: count the outcomes of this instance and of its peers
 //     it is an outlier --> it is ejected for 5 s; if it fails again, for 10, 20, 40 and 60 s

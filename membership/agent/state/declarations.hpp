@@ -1,6 +1,6 @@
-// What a member announces so that every agent can compare it with what it observes: what is
-// declared on the member, and what the member has found wrong on its own machine. Both travel as
-// JSON in tags, which older agents pass on (PROTOCOL.md, "Status tags"). Pure functions.
+// A member announces its declaration, and the faults that it has found on its own machine, so that
+// every agent can compute the cluster's status. Both travel as JSON in tags, which older agents
+// pass on (PROTOCOL.md, "Status tags"). Pure functions.
 #pragma once
 
 #include <cstddef>
@@ -20,12 +20,12 @@ namespace memberd {
 
 using MemberTags = std::map<std::string, std::string>;
 
-// A document is cut into pieces, whose keys are one of these and a number from 1.
+// A member splits a document over several tags, each named by such a prefix and a number from 1.
 inline constexpr std::string_view kDeclaresTag = "memberd-declares-";
 inline constexpr std::string_view kRelaysTag = "memberd-relays-";
 inline constexpr std::string_view kFindingsTag = "memberd-findings-";
 
-// What the service files of one member say should be there.
+// What the service files of one member say should run there.
 struct Declaration {
     // Orders the declarations of one member, and rises with each change: milliseconds since 1970,
     // or one more than the version before.
@@ -42,8 +42,7 @@ struct Declaration {
         return services.empty() && failover.empty() && store.empty();
     }
 
-    // Compares the end itself, because an absent member can't announce that its maintenance
-    // expired.
+    // Each agent checks the expiry itself: an absent member can't announce its maintenance's end.
     [[nodiscard]] bool may_be_absent(WallTime now) const {
         return is_in_maintenance &&
                (maintenance_ends == 0 || now.nanoseconds / 1'000'000'000 < maintenance_ends);
@@ -54,7 +53,7 @@ struct Declaration {
 using Declarations = std::map<std::string, Declaration, std::less<>>;
 
 Document to_document(const Declaration& declaration);
-// Leaves out what has an unknown form.
+// Ignores malformed fields.
 Declaration declaration_in(const Document& document);
 
 // A fact that only one member can observe. status/differences.cpp makes faults of them.
@@ -92,8 +91,8 @@ inline constexpr const char* kDataDir = "data-dir";    // can't be written
 // No subject.
 inline constexpr const char* kConfig = "config";    // a change of memberd.toml isn't applied
 inline constexpr const char* kServer = "server";    // for HTTP, DNS or Consul's API doesn't run
-inline constexpr const char* kRemoved = "removed";  // repeatedly, so the member owns no keys
-inline constexpr const char* kCrowded = "crowded";  // its tags have no room for all of this
+inline constexpr const char* kRemoved = "removed";  // declared dead repeatedly, so owns no keys
+inline constexpr const char* kCrowded = "crowded";  // the status doesn't fit into its tags
 
 }  // namespace finding
 
@@ -102,7 +101,7 @@ Document to_document(const MemberFinding& finding);
 std::vector<MemberFinding> findings_in(const Document& list);
 std::vector<MemberFinding> findings_in_tags(const MemberTags& tags);
 
-// JSON in ASCII, which may be cut anywhere.
+// JSON in pure ASCII, so that splitting it over tags can't break a UTF-8 character.
 std::string compact_text(const Document& document);
 void add_pieces(std::string_view prefix, const Document& document, TagList& tags);
 // Null if there are no such tags, or if they aren't JSON.

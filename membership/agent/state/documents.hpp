@@ -9,14 +9,12 @@
 
 namespace memberd {
 
-// The answer of the op `version`.
 Document version_document();
 
 // The maps `counters` and `transport` in the answer of the op `info`.
 Document to_document(const EngineCounters& counters);
 Document to_document(const TransportCounters& counters);
 
-// The answer of the op `ring`.
 Document ring_document(const Ring& ring, double agreement);
 
 // Which fraction of the live members has the same ring as this agent. Counts only members heard

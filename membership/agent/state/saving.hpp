@@ -17,15 +17,15 @@ namespace memberd {
 
 class Saving {
   public:
-    // Without a `file`, nothing is saved. `error` says why the file can't be written, if that is
-    // known already. `core` must outlive this object.
+    // Without a `file`, the agent saves nothing. `error` says why the file can't be written, if
+    // that is known already. `core` must outlive this object.
     Saving(AgentCore& core,
            std::shared_ptr<Inbox> inbox,
            std::shared_ptr<StateFile> file,
            std::string error);
 
-    // Call this at the end of each iteration. Begins to save if that is due, and replies to those
-    // whose changes are on the disk.
+    // Call this at the end of each iteration. Begins to save if that is due, and replies to the
+    // requesters whose changes are on the disk.
     void advance();
     [[nodiscard]] Instant next_deadline() const;
 
@@ -36,7 +36,7 @@ class Saving {
     [[nodiscard]] const std::string& error() const { return error_; }
 
   private:
-    // A change that is applied in memory. Its requester is answered when it is on the disk.
+    // A change that is applied in memory. The agent replies only once the change is on the disk.
     struct Change {
         Requester requester;
         Document answer;

@@ -1,4 +1,4 @@
-// What the agent's loop shows to the agent's other threads, for HTTP and DNS.
+// The agent's state, as its loop publishes it to the threads that serve HTTP and DNS.
 //
 // The loop makes a new Snapshot from time to time, and never changes it afterwards. Other threads
 // read the latest one for as long as they like, so neither they nor the loop ever wait.
@@ -53,7 +53,7 @@ struct KeyMismatch {
     bool operator==(const KeyMismatch&) const = default;
 };
 
-// What the status compares the view with. StatusKeeper makes it.
+// The expected state of the cluster, from StatusKeeper. A view that differs from it has a fault.
 struct Expectations {
     // Of all members, also absent ones. Shared by all Expectations until one changes.
     std::shared_ptr<const Declarations> declared = std::make_shared<const Declarations>();
@@ -63,7 +63,7 @@ struct Expectations {
     std::vector<KeyMismatch> key_mismatches = {};
 };
 
-// What the status needs beside the view. Shared with the threads that answer requests.
+// The status's inputs other than the view. Shared with the threads that answer requests.
 struct ServiceLosses {
     std::shared_ptr<const LostServices> lost = std::make_shared<const LostServices>();
     std::shared_ptr<const MissingServices> unserved = std::make_shared<const MissingServices>();
@@ -97,7 +97,7 @@ class SnapshotBoard {
     // then retries in the next iteration.
     bool post(std::shared_ptr<const Snapshot> snapshot);
 
-    // Nullptr before the first one.
+    // Nullptr before the first snapshot.
     [[nodiscard]] std::shared_ptr<const Snapshot> latest() const;
 
   private:
@@ -105,7 +105,6 @@ class SnapshotBoard {
     std::shared_ptr<const Snapshot> latest_;  // shared with the threads that still read it
 };
 
-// The answer of the op `members`.
 Document members_document(const View& view, const Observations& observations);
 
 }  // namespace memberd

@@ -1,8 +1,8 @@
 // Saves what must survive a restart of the agent: its generation, the addresses of other members,
 // the operator's overrides, and the latest restarts.
 //
-// It is one small file in the data directory. A checksum detects a file that the disk has damaged.
-// The caller then ignores it and finds the cluster through its seeds.
+// The state is one small file in the data directory. If the file's checksum is wrong, the agent
+// ignores the file, and finds the cluster through its seeds.
 //
 // The maintenance, the directory's id, weight corrections and cordons are in files of their own,
 // because older agents refuse a state file with unknown lines. Use from one thread at a time.
@@ -45,13 +45,13 @@ class StateFile {
     // The saved id, or 0 if there is none. Errors as above.
     Result<std::uint64_t> load_id();
 
-    // Skips what can't be read; a lost correction only moves a few keys.
+    // Skips unreadable entries: a lost weight correction only moves a few keys.
     WeightCorrections load_corrections();
 
-    // Skips what can't be read; other members announce the cordons again.
+    // Skips unreadable entries: other members announce the cordons again.
     std::vector<KnownCordon> load_cordons();
 
-    // The text of declarations_path(). Empty if there is none: then other agents relay them.
+    // The saved declarations. Empty without the file: the agent then learns them from its peers.
     std::string load_declarations();
 
     // After a failure, the old file is intact, or the new one if only the final sync has failed.
@@ -59,7 +59,7 @@ class StateFile {
 
     [[nodiscard]] const std::string& path() const { return path_; }
 
-    // The id that is surely on the disk, or 0.
+    // The data directory's id if it is known to be on the disk, else 0.
     [[nodiscard]] std::uint64_t id() const { return id_; }
 
   private:

@@ -38,8 +38,7 @@ struct StatusTags {
     // The services whose lease this member holds, and those for which it is a candidate.
     std::vector<std::string> held_leases = {};
     std::vector<std::string> waits = {};
-    std::string store_silent_since =
-        {};  // RFC 3339, UTC, in seconds. Empty: it answers, or isn't used
+    std::string store_silent_since = {};  // RFC 3339, UTC; empty if it answers, or isn't used
     // Services for which a supervisor runs here, but wouldn't take over; see failover::Standing.
     std::vector<std::string> unfit = {};
     std::vector<std::string> stale = {};
@@ -49,7 +48,7 @@ struct StatusTags {
     bool operator==(const StatusTags&) const = default;
 };
 
-// Leaves out what has no room.
+// Leaves out the facts that don't fit into the tags.
 TagList tags_of(const StatusTags& facts);
 StatusTags status_tags_in(const std::map<std::string, std::string>& tags);
 

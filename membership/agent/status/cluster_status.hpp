@@ -1,5 +1,5 @@
-// The result of the one function that judges the cluster. The status document and the metrics only
-// present it, so they can't disagree.
+// The cluster's faults and services, as cluster_status() computes them. The status document and the
+// metrics are both made from this result, so they can't disagree.
 #pragma once
 
 #include <vector>

@@ -3,7 +3,7 @@
 // A member that is on the ring announces its own declaration, which is authoritative. For an absent
 // member, the highest version wins, whether it comes from the member's last profile, the saved
 // file, or another agent's relay (relays.hpp). Only a tombstone of a higher version ends a
-// declaration, so an agent that missed `memberctl forget` can't bring it back.
+// declaration, so an agent that missed `memberctl forget` can't bring the declaration back.
 //
 // No clock, socket, thread or file.
 #pragma once
@@ -22,15 +22,15 @@ namespace memberd {
 
 class DeclarationLedger {
   public:
-    // Beyond this many members, the oldest tombstones are dropped first.
+    // Beyond this many members, the ledger drops the oldest tombstones first.
     static constexpr std::size_t kMembersMax = 4096;
 
     DeclarationLedger(std::string self, std::string cluster)
         : self_(std::move(self)),
           cluster_(std::move(cluster)) {}
 
-    // Takes over what saved() returned in an earlier run, unless that was in another cluster.
-    // Returns false if the text is damaged.
+    // Loads what saved() returned in an earlier run, unless that was in another cluster. Returns
+    // false if the text is damaged.
     bool restore(std::string_view text, WallTime now);
     [[nodiscard]] std::string saved() const;
 
@@ -38,7 +38,7 @@ class DeclarationLedger {
     void declare(Declaration own, WallTime now, bool is_new_run);
     // Reads the declarations in the profiles of the other members. O(members).
     void read(const Members& members);
-    // Another agent relays this about a member that is not on the ring.
+    // Merges the declaration that another agent relays for an absent member.
     void adopt(const std::string& member, Declaration declaration);
     // Ends the member's declaration. Returns false if it had none.
     bool forget(const std::string& member, WallTime now);

@@ -14,8 +14,8 @@ void find_absent_members(const StatusSources& sources, std::vector<Fault>& fault
 // What members have found on their own machines, such as a wrong service file.
 void find_reported_faults(const StatusSources& sources, std::vector<Fault>& faults);
 
-// Services that are served, but not by each member that declares them. Leaves out what `faults`
-// explains already, so call it last.
+// Services that are served, but not by each member that declares them. Skips the cases that an
+// entry of `faults` explains already, so call this after the other functions.
 void find_missing_instances(const ServiceStatuses& services, std::vector<Fault>& faults);
 
 }  // namespace memberd

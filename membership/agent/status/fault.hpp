@@ -1,4 +1,4 @@
-// One thing that is wrong, as a sentence with the next command. Plain values.
+// A fault of the cluster: a description, and the command that the operator should run next.
 #pragma once
 
 #include <cstddef>
@@ -24,7 +24,7 @@ inline constexpr std::size_t kNamesInFault = 4;
 struct Fault {
     FaultLevel level = FaultLevel::Warning;
     std::string text;  // whole sentences
-    std::string next;  // what to type now
+    std::string next;  // the command that the operator should run
     std::string service = {};
     std::vector<std::string> members = {};
     std::string since = {};  // RFC 3339, UTC; may be empty

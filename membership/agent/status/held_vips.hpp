@@ -1,6 +1,6 @@
 // Which service holds which virtual IP, in the whole cluster. Each holder's agent announces its
-// addresses in a tag. Each agent writes what it sees to a file, where supervisors look before they
-// add an address. No clock, socket, thread or file.
+// addresses in a tag. Each agent writes all announced addresses to a file, which supervisors check
+// before they add an address. No clock, socket, thread or file.
 #pragma once
 
 #include <array>

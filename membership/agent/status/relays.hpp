@@ -1,10 +1,10 @@
-// Spreads what agents know about absent members, which can't announce it themselves. An agent that
-// has restarted or joined since then needs it to reach the same status as the others.
+// Agents relay the declarations and crashes of absent members, which can't announce their own.
+// Otherwise an agent that has restarted or joined since would compute a different status.
 //
 // One carrier for each item is enough. So an agent puts an item into its tags only after no other
-// member has for a while, and takes it out if a member with a lower name carries it too. The wait
-// grows with the agent's rank for this item, so the number of agents that are due doubles every
-// two seconds, and usually only the first one sends. A cluster without absent members relays
+// member has carried it for a while, and takes it out if a member with a lower name carries it too.
+// The wait grows with the agent's rank for this item, so the number of agents that are due doubles
+// every two seconds, and usually only the first one sends. A cluster without absent members relays
 // nothing.
 //
 // No clock, socket, thread or file.
@@ -29,12 +29,12 @@ class Relays {
   public:
     // The limit for all items that one member carries; the largest declaration fits.
     static constexpr std::size_t kBytesMax = 3900;
-    // The shortest wait before an item is relayed. A member that only restarts is back by then.
+    // An agent waits at least this long before it relays, so that a mere restart causes no relay.
     static constexpr Duration kFirstWait = std::chrono::seconds(3);
 
     struct Item {  // NOLINT(bugprone-exception-escape): moving a Document doesn't throw
         Document document;
-        bool is_urgent = false;  // Only this agent knows it, so it doesn't wait.
+        bool is_urgent = false;  // No other agent knows the item, so it is relayed at once.
     };
 
     // Both by a key that identifies the item.

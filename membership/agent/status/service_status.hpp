@@ -24,12 +24,12 @@ struct ServiceStatus {
     std::vector<std::string> starts;
     std::vector<std::string> waits;           // candidates for its lease
     std::vector<std::string> unfit;           // hot standbys whose standby check fails
-    std::vector<std::string> stale;           // They wait for a machine with newer data.
+    std::vector<std::string> stale;           // standbys that wait for a machine with newer data
     std::map<std::string, std::string> lost;  // members that died with an instance, and when
     std::vector<std::string> declared;        // have a service file for it
     std::vector<std::string> absent;          // of these: not on the ring
     std::vector<std::string> missing;  // of these: have had no instance or candidate for too long
-    // Gossip doesn't reach them, but a candidate sees them renew the lease.
+    // Holders that gossip doesn't reach, although a candidate sees them renew the lease.
     std::vector<std::string> unreachable_holders;
 
     // Numbers of instances.
@@ -44,9 +44,9 @@ struct ServiceStatus {
     };
 
     std::vector<Trouble> unhealthy;
-    std::vector<Trouble> doubted;       // It runs, but other members report it as an outlier.
+    std::vector<Trouble> doubted;       // running instances that are reported as outliers
     std::vector<Trouble> shared_ports;  // Workers of keep() that a client can't tell apart.
-    std::vector<Trouble> hung;          // It was told to stop, and its process doesn't end.
+    std::vector<Trouble> hung;          // instances whose process doesn't exit after a stop
 
     struct Failure : FailureTag {
         std::string member;

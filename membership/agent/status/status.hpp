@@ -1,11 +1,11 @@
 // What is wrong in the cluster now, the worst first, and what runs where. `memberctl` prints it,
-// the web page shows it, and /v1/status serves it. Everything comes from what this agent knows, so
-// it asks no other member.
+// the web page shows it, and /v1/status serves it. The agent computes the status from its own
+// state, and asks no other member.
 //
-// A fault is a difference between what is declared and what is observed, and it ends when the
-// difference does. Service files declare: see declarations.hpp. An instance that a program has
-// registered itself may end in order, but not crash. A transition, such as a start or a move, is no
-// fault for a bounded time.
+// A fault is a difference between the declarations (declarations.hpp) and what agents observe, and
+// ends when the difference does. An instance that a program has registered itself has no
+// declaration: its crash is a fault, but its orderly stop is not. A transition, such as a start or
+// a move, is no fault for a bounded time.
 #pragma once
 
 #include "membership/agent/state/snapshot.hpp"

@@ -1,6 +1,6 @@
-// Everything that the status needs and that one view doesn't show: what all members declare, what
-// dead members offered, and since when a service has no ready instance. It also makes the tags by
-// which this member contributes to the status of all others.
+// Tracks the status's inputs that a single view lacks: what all members declare, what dead members
+// offered, and since when a service has no ready instance. Also makes this member's status tags,
+// from which the other agents compute their status.
 //
 // No clock, socket, thread or file, so the simulator runs it too.
 #pragma once
@@ -26,12 +26,12 @@ namespace memberd {
 
 // What the agent observes on its own machine.
 struct LocalFacts {
-    // What the service files say. Nothing: they have not been read in this run yet.
+    // This member's declaration. Nothing: the service files have not been read in this run yet.
     std::optional<Declaration> declared = {};
     bool is_in_maintenance = false;
     StatusTags programs = {};
-    // The services whose supervisor runs here, in any role. With each: the other member that it has
-    // just seen renew the lease, or an empty text.
+    // The services whose supervisor runs here, in any role. Each maps to the other member that the
+    // supervisor has just seen renew the lease, or to an empty text.
     std::map<std::string, std::string> supervised = {};
     std::vector<MemberFinding> findings = {};
     std::uint32_t maintenance_ends = 0;  // as in Declaration
@@ -47,7 +47,7 @@ class StatusKeeper {
 
     // See DeclarationLedger.
     bool restore(std::string_view text, WallTime now);
-    // The text for restore(), once after each change.
+    // The text to save for restore(). Nothing if no declaration has changed since the last call.
     std::optional<std::string> take_unsaved();
 
     // Call this with the present view before losses() and tags(). O(instances) if it has changed.
@@ -57,22 +57,21 @@ class StatusKeeper {
 
     void set_key_mismatches(std::vector<KeyMismatch> mismatches);
 
-    // The tags that this member should have, and then smaller sets for a profile that has no room
-    // for them. Call this once a second.
+    // This member's status tags: first the complete set, then smaller fallbacks in case the profile
+    // is too full. Call this once a second.
     std::vector<TagList> tags(LocalFacts facts, const Moment& now);
 
     // True if the holder of a lease for which this member is a candidate has left the ring since
-    // the last tags(). Call tags() at once then: a holder that can still send refutes its death
-    // within a second. O(failover services).
+    // the last tags(). The agent must then call tags() at once, or it may miss the death: a holder
+    // that can still send refutes it within a second. O(failover services).
     [[nodiscard]] bool has_lost_holder(const View& view) const;
 
-    // The operator removes an absent member. Returns false if it declares nothing.
+    // `memberctl forget`: ends an absent member's declaration. Returns false if there is none.
     bool forget(const std::string& member, const Moment& now);
 
-    // This member leaves for good, so it declares nothing any more.
+    // Withdraws this member's declaration, because the member leaves for good.
     void retire() { is_retired_ = true; }
 
-    // The members that declare something.
     [[nodiscard]] std::vector<std::string> declaring_members() const;
 
   private:

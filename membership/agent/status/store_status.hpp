@@ -31,7 +31,6 @@ struct StoreStatus {
 
     [[nodiscard]] std::size_t quorum() const { return machines.empty() ? 0 : voters() / 2 + 1; }
 
-    // True if a quorum of its members run.
     [[nodiscard]] bool may_work() const {
         return machines.size() - count(MemberHealth::Down) >= quorum();
     }

@@ -2,8 +2,8 @@
 //
 // A machine may have several networks, and only a connection shows which one leads to the cluster:
 // the connection's local address is the one to advertise. Until there is a connection, the address
-// is a guess. After that, it changes only if the machine loses it, if no other member reaches this
-// one, or if it turns out to be a floating address.
+// is a guess. After that, the member changes its address only if the machine loses it, if no peer
+// reaches the member, or if the address turns out to be a virtual IP.
 #pragma once
 
 #include <cstdint>
@@ -37,7 +37,7 @@ class AdvertiseAddress {
     // Warns once if the cluster uses no encryption keys and a member has joined from the internet,
     // which shows that any stranger could join. Call this with each message and its changes.
     void warn_if_open_to_internet(const Received& message, std::span<const Change> changes);
-    // Warns if another member advertises an address of this agent, which makes it unreachable.
+    // Warns if a peer advertises an address of this agent, so that this agent can't reach the peer.
     void on_change(const Change& change) const;
 
     // True if a message to `endpoint` comes back to this agent.

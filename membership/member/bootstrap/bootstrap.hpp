@@ -1,5 +1,5 @@
-// Finds the cluster: contacts the seeds, keeps their addresses up to date, and follows what local
-// programs ask for with `memberctl join`.
+// Finds the cluster: contacts the seeds, keeps their addresses up to date, and serves `memberctl
+// join`.
 //
 // The caller resolves the names of names_due(), and passes the results to on_resolved().
 #pragma once
@@ -29,7 +29,7 @@ class Bootstrap {
 
     // Asks all seeds to let this member in. The engine keeps trying.
     void contact();
-    // Takes over the seeds of the configuration, with those that were set by command.
+    // Reloads the seeds: those of the configuration, and those that `memberctl join` has added.
     void renew();
 
     [[nodiscard]] std::vector<HostPort> names_due() { return seeds_.due(core_.now); }
@@ -40,10 +40,10 @@ class Bootstrap {
     void on_notice(const Notice& notice);
     // Notes why the agent at `from` refuses this one, or that no process listens there.
     void note_refusal(const Endpoint& from, const std::string& reason);
-    // `from` has closed a connection in the key handshake. It sends no reason, so this guesses one.
+    // A peer has closed a connection in the key handshake, which carries no reason. Guesses one.
     void note_key_refusal(const Endpoint& from);
     // True if the message is a refusal from a foreign cluster that only `memberctl join` has named.
-    // The engine must not see it: it would conclude that its own cluster refuses it, and stop.
+    // The caller must drop it, or the engine would take it for its own cluster's refusal, and stop.
     [[nodiscard]] bool is_foreign_refusal(const Received& message);
 
     // The requests `join` and `join_forget`.
@@ -55,17 +55,17 @@ class Bootstrap {
     // Warns now and then if no seed answers. Call this once a second.
     void warn_if_alone();
     // Makes this member ready once its only peer has been unreachable for 30 s. Kubernetes keeps
-    // the pod of a lost node in the headless Service's name, so its replacement would wait for
-    // ever. Call this once a second.
+    // the pod of a lost node in the headless Service's name, so the replacement pod would otherwise
+    // wait for that seed for ever. Call this once a second.
     void watch_lost_peer();
     [[nodiscard]] Instant next_deadline() const;
 
     // True if this member has seeds, but none has ever admitted it.
     [[nodiscard]] bool waits_for_seed() const;
 
-    // True from the first moment at which this member has found its cluster, or all its seeds are
-    // itself and a lost peer. It stays true: otherwise a network partition would take every pod out
-    // of service.
+    // True once this member has found its cluster, or has no seeds but itself and a lost peer. The
+    // member stays ready, because otherwise a network partition would take every pod out of
+    // service.
     [[nodiscard]] bool is_ready() const { return was_ready_ || !waits_for_seed(); }
 
     // Why a seed can't admit this agent, without a full stop. Empty if no reason is known.
@@ -73,7 +73,6 @@ class Bootstrap {
 
     // True if a live member has this address.
     [[nodiscard]] bool is_member(const Endpoint& endpoint) const;
-    // The list `seeds` in answers.
     [[nodiscard]] Document seeds_document() const;
 
     [[nodiscard]] bool has_seeds() const { return !seeds_.seeds().empty(); }

@@ -1,5 +1,4 @@
-// Follows one join that a local program asked for, to answer it as soon as all its addresses have
-// refused.
+// Tracks one `memberctl join`, so that the agent can answer as soon as all its seeds have refused.
 #pragma once
 
 #include <string>
@@ -19,7 +18,7 @@ class JoinAttempt {
     // this attempt did not ask.
     void note_refusal(const Seeds& seeds, const Endpoint& from, const std::string& reason);
 
-    // True if every address has refused, or has turned out to have no address.
+    // True if each seed of this attempt has refused, or has a name that doesn't resolve.
     [[nodiscard]] bool is_refused(const Seeds& seeds) const;
 
     // The addresses to which the asked names resolve.

@@ -1,6 +1,6 @@
-// Saves the addresses of the other members in AgentCore::saved, so that the next run finds the
-// cluster. After a power cut of the whole cluster, they also show which members haven't returned.
-// That is why dead members are saved too: no running member would remember them.
+// Saves the peers' addresses in AgentCore::saved, so that the agent's next run finds the cluster.
+// After a power cut of the whole cluster, the addresses also show which members haven't returned.
+// So the agent saves dead members too, which no running member would then remember.
 #pragma once
 
 #include <cstdint>

@@ -1,7 +1,7 @@
 // Decides whether a new agent must exit because its seeds refuse it.
 //
-// An agent that has just started exits when all seeds have refused it, or when one says that its
-// name is taken, because retrying won't help. An agent that has run for longer keeps running.
+// A newly started agent exits if all seeds refuse it, or if one seed says that the agent's name is
+// taken, because retrying won't help. An agent that has run for longer keeps running.
 #pragma once
 
 #include <span>

@@ -32,7 +32,7 @@ class Seeds {
     static constexpr Duration kRetry = std::chrono::seconds(30);
     static constexpr Duration kStart = std::chrono::minutes(1);
 
-    // Local programs can't add seeds beyond this. The caller checks it.
+    // The caller must refuse a `memberctl join` that would exceed this many seeds.
     static constexpr std::size_t kSeedsMax = 256;
 
     // `known_peers` are the addresses that were saved by the last run.
@@ -58,7 +58,6 @@ class Seeds {
     // The addresses of one seed. Empty if it is not resolved, or no seed.
     [[nodiscard]] std::vector<Endpoint> addresses_of(const HostPort& name) const;
 
-    // Why the seed's name can't be resolved, if that is so.
     [[nodiscard]] std::optional<std::string> error_of(const HostPort& name) const;
 
     [[nodiscard]] const std::vector<Seed>& seeds() const { return seeds_; }

@@ -18,7 +18,7 @@ namespace memberd {
 struct Situation {
     std::string name;  // of this member
     EngineStatus status;
-    bool is_in_doubt = false;  // now, or within the last seconds
+    bool is_in_doubt = false;  // Local health is poor, or was within the last seconds.
     QuorumCount majority;
     std::optional<LossWatch::Loss> loss;
     std::string returns_at;  // if the cluster has removed this member: when it tries to return
@@ -27,14 +27,14 @@ struct Situation {
     bool waits_for_seed = false;     // it has seeds, but none has ever answered
     std::string obstacle;            // why it can't ask a seed
     std::string lost_address;        // the agent's address, if the machine has lost it
-    std::string silent_seed;         // it accepts connections, but its answers don't arrive
+    std::string silent_seed;         // a seed that accepts connections, but never answers
     Wording wording = kAgentWording;
 };
 
 // How many members other than `name` are silent; see is_silent(). O(members).
 std::uint64_t count_silent(const std::string& name, const Members& members);
 
-// What to say of Situation::silent_seed, without a full stop.
+// The warning about Situation::silent_seed, without a full stop.
 std::string text_of_silence(const std::string& seed);
 
 // The most important problem, if there is any. O(members).

@@ -1,5 +1,5 @@
-// Tells the cluster about this member's links: which members it can't reach, and whether most
-// members can't reach it. In the second case it gives up its keys, because clients can't get to it.
+// Announces this member's broken links, and whether most members can't reach it. A member that most
+// can't reach gives up its keys, because clients couldn't reach their owner.
 //
 // Invariant: fewer members give up their keys than keep a weight. A member first announces that it
 // is poorly reached. It gives up its keys only after it has seen for 10 probe periods that

@@ -1,10 +1,9 @@
-// Decides when the agent announces that its link to a member is broken or mended.
+// Decides when the agent announces that its link to a member is broken or restored.
 //
-// A flapping link is announced as broken at most once in kBrokenInterval. Subscribers know the true
-// condition at most kBrokenInterval after the last change.
+// The agent announces a flapping link as broken at most once in kBrokenInterval. Subscribers learn
+// the link's true condition at most kBrokenInterval after its last change.
 //
-// Bounded: if more than kLinksMax links are broken, the others are not announced. Plain values,
-// without locks.
+// The agent announces at most kLinksMax broken links. Plain values, without locks.
 #pragma once
 
 #include <cstddef>

@@ -28,8 +28,8 @@ struct QuorumRule {
 
 struct QuorumCount {
     Majority state = Majority::NotSet;
-    std::uint64_t alive = 0;     // of those that count
-    std::uint64_t expected = 0;  // at least as many as there are
+    std::uint64_t alive = 0;     // with a roster, only of its members
+    std::uint64_t expected = 0;  // without a roster, at least the number of live members
 };
 
 // Majority if more than half of the expected members are alive. Minority if that is false even with
@@ -37,13 +37,13 @@ struct QuorumCount {
 // O(members).
 QuorumCount count_majority(const QuorumRule& rule, const Members& members, bool is_in_doubt);
 
-// True if the member was declared dead for silence, and so may only be partitioned. A death is not
-// silent if the member's machine has refused the connection, which proves that the network works.
+// True if the member was declared dead for silence, and so may only be partitioned. False if the
+// member's machine has refused the connection, which proves that the network works.
 bool is_silent(const MemberInfo& member);
 
-// Notices that half of the members, or more, have fallen silent within a minute. With exactly half,
-// neither side can know whether the other one goes on. Members that the operator has told the
-// cluster to forget are gone for good, so they no longer count.
+// Detects that at least half of the members have fallen silent within a minute, as in a partition.
+// Exactly half counts, because neither side can then know whether the other goes on. Members that
+// the operator has removed with `memberctl forget` don't count.
 class LossWatch {
   public:
     struct Loss {
@@ -55,7 +55,6 @@ class LossWatch {
 
     static constexpr Duration kWindow = std::chrono::minutes(1);
 
-    // `self` is the name of this member.
     explicit LossWatch(std::string self) : self_(std::move(self)) {}
 
     // Call this about once a second. O(members).

@@ -25,7 +25,7 @@ class SelfCheck {
           profile_(profile),
           losses_(core.config.name) {}
 
-    // Call this in each iteration, after the engine. While the cluster holds this member dead,
+    // Call this in each iteration, after the engine. While the cluster considers this member dead,
     // local programs see it as dead too, so that they compute the same owners as all other members.
     // Returns the change that begins or ends this.
     [[nodiscard]] std::optional<Change> watch_removal();
@@ -49,9 +49,8 @@ class SelfCheck {
     // Adds to the answer of the op `info`.
     void add_to(Document& info) const;
 
-    // Poor local health is reported to programs until it has been over for this long. That keeps
-    // the warning of an agent that is short of CPU time from flickering, and gives its peers time
-    // to see it alive again.
+    // The agent reports poor local health to programs until it has been healthy for this long. So
+    // an overloaded agent's warning doesn't flicker, and its peers have time to see it alive again.
     static constexpr Duration kCalm = std::chrono::seconds(5);
 
   private:
@@ -63,8 +62,8 @@ class SelfCheck {
     LossWatch losses_;
     bool is_removed_ = false;
     bool is_ready_ = false;
-    std::optional<Instant> doubted_at_;  // the last time; empty if that is over for kCalm
-    std::uint64_t checked_seq_ = 0;      // the number of the last event at the last look
+    std::optional<Instant> doubted_at_;  // when local health was last poor; empty after kCalm
+    std::uint64_t checked_seq_ = 0;      // the number of the last event at the last check
     Instant next_check_ = Instant::min();
 };
 

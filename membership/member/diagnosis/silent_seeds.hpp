@@ -12,13 +12,13 @@ namespace memberd {
 
 class SilentSeeds {
   public:
-    // Looks now and then at the connections of this machine, as long as no seed has answered. Sets
+    // Periodically checks the connections of this machine, as long as no seed has answered. Sets
     // AgentCore::silent_seed. Call this once a second.
     void tick(AgentCore& core, const Bootstrap& bootstrap);
 
   private:
     Instant next_check_ = Instant::min();
-    std::vector<Endpoint> connected_;  // at the last look
+    std::vector<Endpoint> connected_;  // at the last check
 };
 
 }  // namespace memberd

@@ -13,7 +13,7 @@ namespace memberd {
 
 class UsedPeers {
   public:
-    // A service counts as used for this long. A long poll of Consul's API may take 10 minutes.
+    // A service counts as used for this long after a query: Consul's long polls take up to 10 min.
     static constexpr Duration kUseLasts = std::chrono::minutes(12);
 
     // `core` must outlive this object.

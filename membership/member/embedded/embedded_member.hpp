@@ -35,8 +35,8 @@ class EmbeddedMember {
         Moment at;
     };
 
-    // `services` has the program. `inbox` as for ViewUpdater. The transport must outlive this
-    // object.
+    // `services` is connected to the program. `inbox` as for ViewUpdater. The transport must
+    // outlive this object.
     EmbeddedMember(Beginning beginning,
                    Transport& transport,
                    LocalServices services,
@@ -53,7 +53,7 @@ class EmbeddedMember {
     // Begins to leave the cluster. The peers have learned of it when has_ended() is true.
     void leave();
 
-    // It has left, or can't be a member any more: AgentCore::failure says why.
+    // True if the member has left or failed. AgentCore::failure has the reason for a failure.
     [[nodiscard]] bool has_ended() const { return member.departure.exit_code().has_value(); }
 
     // The new encryption keys that peers have sent since the last call.

@@ -1,8 +1,8 @@
 // The source of a ClusterCore whose member runs in this process. The member has its own thread, so
 // it answers probes while the application is busy. A driven member runs in work() instead.
 //
-// After fork(), the child has neither this thread nor those of libzmq. It keeps the last answers,
-// and touches nothing else.
+// After fork(), the child has neither the member's thread nor those of libzmq. So the child answers
+// from the last view, and never touches the member.
 #pragma once
 
 #include <atomic>
@@ -32,8 +32,8 @@ class JoinedSource final : public ClusterSource {
   public:
     using OnLog = std::function<void(LogLevel, std::string_view)>;
 
-    // Listens, and starts the member. If the port is in use, it takes one of `other_ports`. If the
-    // configuration has no name, it makes one up. Errors are sentences for the user.
+    // Binds a port, and starts the member. Falls back to `other_ports` if the port is in use, and
+    // generates a name if the configuration has none. Errors are sentences for the user.
     static Result<std::unique_ptr<JoinedSource>> create(AgentConfig config,
                                                         UsableKeys keys,
                                                         std::vector<std::uint16_t> other_ports,
@@ -41,7 +41,7 @@ class JoinedSource final : public ClusterSource {
                                                         bool is_driven);
     ~JoinedSource() override;  // NOLINT(bugprone-exception-escape)
 
-    // True once a seed has let the member in, or if it has none. Any thread may ask.
+    // True once a seed has admitted the member, or if there are no seeds. Any thread may call this.
     [[nodiscard]] bool is_in() const { return is_in_; }
 
     Batch poll() override;

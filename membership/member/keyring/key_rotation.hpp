@@ -25,19 +25,18 @@ class KeyRotation {
           rules_(keys.rules()),
           last_tick_(core.now) {}
 
-    // The request `keys_rotate`. If a rotation is under way, it only shows that one, unless the
-    // request has `trusted`.
+    // The request `keys_rotate`. During a rotation, the agent begins another only after a leak
+    // (`trusted`); otherwise it reports the one under way.
     void serve(const Requester& requester, const local::Request& request);
 
     void on_key(const HeardKey& heard);
 
-    // True if a rotation would wait for this member, which the member list may no longer have.
+    // True if a rotation would wait for member `name`, which the member list may no longer have.
     [[nodiscard]] bool knows(const std::string& name) const {
         return rules_.roster().contains(name);
     }
 
-    // Makes rotations on all members stop waiting for this member. Requires that it is no longer in
-    // the member list.
+    // Makes rotations on all members stop waiting for `name`, which must have left the member list.
     void forget(const std::string& name);
 
     void tick();

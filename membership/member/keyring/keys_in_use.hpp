@@ -20,7 +20,7 @@
 
 namespace memberd {
 
-// Sets the attributes about encryption keys for a member that starts with these.
+// Sets the attributes by which a starting member announces its encryption keys.
 void describe_keys(Attributes& attributes, const UsableKeys& usable);
 
 class KeysInUse {
@@ -33,7 +33,7 @@ class KeysInUse {
               std::shared_ptr<Inbox> inbox,
               UsableKeys keys);
 
-    // Reads the folder again. If it can't be used, the agent goes on with the keys that it has.
+    // Reloads the key folder. If the folder is unusable, the agent keeps its current keys.
     Status reload();
 
     using Change = std::function<Status(const std::string& directory)>;  // on another thread
@@ -60,8 +60,7 @@ class KeysInUse {
     // True if the member list or the keys have changed since observe_members().
     [[nodiscard]] bool have_members_changed() const;
 
-    // True if this process may write to the folder. Otherwise it follows what other processes
-    // write.
+    // True if this process may write the key folder. If not, it loads what other processes write.
     [[nodiscard]] bool can_change() const { return usable_.can_change; }
 
     // Checks periodically that a restart could still load the key files. Call this once a second.

@@ -48,7 +48,7 @@ struct KeyHolder {
     }
 };
 
-// What a member announces before it has looked at any other member.
+// The keyring report that a member announces before it has observed any peer.
 KeyringReport first_keyring_report(const Keyring& keyring);
 
 // One object for each run of a member.
@@ -62,8 +62,8 @@ class RotationRules {
         roster_.erase(self_);
     }
 
-    // Takes the other members of the member list. `has_joined` is false while no seed has let this
-    // member in. The questions below answer from the latest call.
+    // Records the peers in the member list. `has_joined` is false while no seed has let this member
+    // in. The functions below decide by the latest call.
     void observe(const Keyring& keyring, std::vector<KeyHolder> listed, bool has_joined);
     // Adds `elapsed` to the time for which this member has followed the rotation.
     void pass_time(const Keyring& keyring, Duration elapsed);
@@ -77,7 +77,7 @@ class RotationRules {
     [[nodiscard]] std::string refusal(const std::optional<std::vector<std::string>>& trusted) const;
     // `memberctl keys rotate`. `next.began_ms` is the time of day.
     [[nodiscard]] Keyring begin(Keyring keyring, NextKey next) const;
-    // The message new-key.
+    // Handles the message new-key.
     [[nodiscard]] Keyring on_key(Keyring keyring, const std::string& sender, NextKey next) const;
     // Call this once a second.
     [[nodiscard]] Keyring step(Keyring keyring) const;
@@ -87,17 +87,16 @@ class RotationRules {
     [[nodiscard]] std::vector<std::string> recipients(const Keyring& keyring) const;
     // The absent members for which the rotation waits, because they don't use the new key.
     [[nodiscard]] std::vector<std::string> missing(const Keyring& keyring) const;
-    // The members for which the rotation waits although they use the new key: they aren't ready.
+    // The members that use the new key, but haven't yet reported that no peer needs the old one.
     [[nodiscard]] std::vector<std::string> unready(const Keyring& keyring) const;
     // The content of the file `roster`.
     [[nodiscard]] Roster roster_to_save(const Keyring& keyring) const;
-    // Null if the member list doesn't have it.
     [[nodiscard]] const KeyHolder* find(const std::string& name) const;
 
     [[nodiscard]] const Roster& roster() const { return roster_; }
 
-    // False while this member has neither joined nor a saved roster. Its empty roster then doesn't
-    // mean that no member needs the old key.
+    // False while this member has neither joined nor loaded a saved roster. Its roster is then
+    // empty from ignorance, so the member must not conclude that no peer needs the old key.
     [[nodiscard]] bool is_informed() const { return is_informed_; }
 
     // How long this member has followed the present rotation.

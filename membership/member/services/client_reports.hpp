@@ -14,13 +14,13 @@
 
 namespace memberd {
 
-// Such a check fails with this reason before the first report.
+// A check that a client reports itself fails with this reason until the first report.
 inline constexpr std::string_view kNoReport = "the service has not reported yet";
 
 class ClientReports {
   public:
-    // `problems` has a text for each such check of this service file, empty if it passes. Without
-    // any, the file is forgotten.
+    // `problems` has a text for each client-reported check of the service file `source`, empty if
+    // the check passes. An empty list removes the file's entry.
     void set(const std::string& source, std::vector<std::string> problems);
 
     // Why the first reported check in the helper's `report` about a service file fails

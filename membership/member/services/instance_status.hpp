@@ -73,7 +73,7 @@ struct InstanceStatus {
     RequestedState by_program;
     RequestedState by_operator;
     std::string complaints;  // the outlier reports of other members, as OutlierVotes::reason()
-    bool do_outlier_reports_count = false;  // If false, they are shown but don't make it unhealthy.
+    bool do_outlier_reports_count = false;  // If false, they are shown, but eject nothing.
     RequestedCheck check;
     std::string reported;           // why a check fails that a client reports; see ClientReports
     std::vector<Endpoint> listens;  // as stated in the registration; empty if it states none
@@ -83,10 +83,10 @@ struct InstanceStatus {
     // If the program has a network of its own that other machines reach: its addresses there.
     std::vector<Endpoint> pod;
     bool has_listened = false;  // ListenProbe has seen it listen before
-    // While it is starting, it is shown as ready; see LocalServices::presume_readiness().
+    // The agent announces this starting instance as ready; see LocalServices::presume_readiness().
     bool is_presumed_ready = false;
 
-    // True if `listens` leaves open where the program is. In a pod, a wildcard address does that.
+    // True if `listens` doesn't determine the program's address, like a wildcard address in a pod.
     [[nodiscard]] bool lacks_address() const;
 
     [[nodiscard]] bool is_silent() const { return lacks_address() && seen && seen->empty(); }
@@ -122,7 +122,7 @@ inline constexpr std::string_view kCheckFails = "its check fails: ";
 inline constexpr std::string_view kDoesNotRun = "it doesn't run: ";
 
 // True if an instance of `member` whose health check fails should announce weight 0, and so lose
-// its keys. All instances may fail for a common cause, and each key needs an owner. So at most half
+// its keys. All instances may fail for a common cause, but each key needs an owner. So at most half
 // of a service's instances lose their keys: the unhealthy ones with the lowest names.
 bool gives_up_keys(const View& view, std::string_view member, const ServiceInstance& instance);
 

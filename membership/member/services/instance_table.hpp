@@ -47,17 +47,17 @@ class InstanceTable {
     [[nodiscard]] ServiceInstance announced(const RegisteredService& registered) const;
     [[nodiscard]] Document reply_to(const RegisteredService& registered) const;
     [[nodiscard]] Document wanted_checks() const;
-    // Adds the results of the checks that programs have requested.
     void add_check_reports(std::vector<Document>& reports) const;
 
     // Decides which starting instances count as ready. Returns those for which that has changed.
     //
     // The libraries of 0.3.0 and 0.4.0 register with the same request, but expect different things.
     // Up to 0.3.0, a program is ready at once, and pick() fails if no instance is ready. In 0.4.0,
-    // a starting instance gets requests only if no instance is ready. This rule serves both.
+    // a starting instance gets requests only if no instance is ready. To serve both, the agent
+    // presumes a starting instance ready while its service has no ready instance.
     //
-    // A presumed instance keeps the reason "it is starting", and doesn't count as ready here.
-    // Otherwise two of them would each see the other as ready, and both would flap.
+    // An instance that is presumed ready keeps the reason "it is starting", and this rule doesn't
+    // count it as ready. Otherwise two such instances would each yield to the other, and flap.
     std::vector<const RegisteredService*> presume_readiness(const View& view);
 
     std::vector<RegisteredService> all;

@@ -5,11 +5,11 @@
 // registration, then with backoff, and every 2 s once the program listens. One query serves all
 // programs.
 //
-// A socket counts as the program's if it belongs to the program's user or to root, as that of a
-// proxy does. Sockets of other users never count.
+// The agent attributes a socket to the program only if it belongs to the program's user or, like a
+// proxy's, to root. Otherwise any local user could redirect the program's requests.
 //
-// The loop reads only a bounded part of /proc in each pass. Until the search for a program's own
-// sockets has found one, all sockets of its user count as its own.
+// So as not to stall, the agent reads a bounded part of /proc in each iteration. Until it has found
+// one of a program's own sockets, it attributes all sockets of that user to the program.
 //
 // A working program may never have a listening socket: a firewall can redirect its port, or it may
 // bypass the kernel. So after 10 s without a listener, the program counts as ready.
@@ -34,7 +34,7 @@ namespace memberd {
 
 class ListenProbe {
   public:
-    // How long a program may take until it listens.
+    // A program that hasn't listened within this time counts as ready anyway.
     static constexpr Duration kStartMax = std::chrono::seconds(10);
 
     // Probes only the port of a program that has just registered or changed its port. `member` is
@@ -52,7 +52,7 @@ class ListenProbe {
 
     [[nodiscard]] Instant next_deadline() const { return next_; }
 
-    // What all instances share in one pass of the loop.
+    // What all instances share in one iteration of the loop.
     struct Pass {
         std::size_t steps = 0;                // of SocketSearch
         std::vector<OwnAddress> addresses{};  // of this machine; read when first needed

@@ -3,9 +3,9 @@
 //
 // A program connects to services.sock and registers; it sends no heartbeats (LOCAL_API.md section
 // 6). Its instances live as long as its process. A pidfd reports the exit at once; without one,
-// this class polls every second. If the process is in another container and can't be seen, the open
-// connection stands for it. After a restart, the agent restores the instances of processes that
-// still run.
+// this class polls every second. If the process is in another container and can't be seen, its
+// instances live as long as its connection. After a restart, the agent restores the instances of
+// processes that still run.
 //
 // ServiceSocket has the connections, and instance_status.hpp derives what is announced. The caller
 // passes the resulting changes to the engine. Nothing here blocks. Use from one thread.
@@ -38,7 +38,7 @@
 
 namespace memberd {
 
-// A change for the engine. An instance that is Ended without a hold is to be removed.
+// Changes for the engine, which removes an Ended instance unless that retains its keys (`hold`).
 using ServiceChanges = std::vector<ServiceInstance>;
 
 class LocalServices {
@@ -52,7 +52,7 @@ class LocalServices {
     LocalServices& operator=(LocalServices&&) = delete;
     ~LocalServices();
 
-    // For simulated machines: all programs listen where they say.
+    // For simulations: the agent probes no ports, and believes where programs say they listen.
     void have_no_ports() { listen_probe_.reset(); }
 
     // Readable when advance() has something to do.
@@ -60,7 +60,7 @@ class LocalServices {
 
     [[nodiscard]] Instant next_deadline() const;
 
-    // Handles requests and ended processes, and ends holds and drains that are over.
+    // Handles requests and exited processes, and expires key retentions and drains.
     void advance(Instant now, ServiceChanges& changes);
 
     // Applies the operator's state to all local instances of a service, also to future ones.
@@ -81,7 +81,7 @@ class LocalServices {
                      const WeightCorrections& corrections,
                      ServiceChanges& changes);
 
-    // What must survive a restart of the agent, as text. restore() takes it back, and reports the
+    // What must survive a restart of the agent, as text. restore() loads that text, and reports the
     // instances whose processes still live.
     [[nodiscard]] std::string saved(const Moment& now) const;
     void restore(const Moment& now, std::string_view saved, ServiceChanges& changes);
@@ -103,7 +103,6 @@ class LocalServices {
     // The programs' reports alone, by connection.
     [[nodiscard]] const std::map<int, Document>& program_reports() const { return reports_.all(); }
 
-    // Which programs should serve here, and don't.
     [[nodiscard]] std::vector<FailedProgram> failures() const { return reports_.failures(); }
 
     [[nodiscard]] const std::vector<EndedJob>& jobs() const { return reports_.jobs(); }
@@ -111,7 +110,7 @@ class LocalServices {
     // What the helper says about the operator's service files. Null before it has read them.
     [[nodiscard]] const Document* declared() const { return declared_.get(); }
 
-    // The checks that programs have asked for. The helper runs them, and tells what it finds.
+    // The health checks that programs have requested, for the helper process to run.
     [[nodiscard]] Document wanted_checks() const { return table_.wanted_checks(); }
 
     // See ClientReports::set().
@@ -119,7 +118,7 @@ class LocalServices {
                            std::vector<std::string> problems,
                            ServiceChanges& changes);
 
-    // Decides again which instances with a failing check lose their keys, by asking `gives_up`.
+    // Re-evaluates `gives_up` to decide which instances with a failing check lose their keys.
     void move_keys(const std::function<bool(const ServiceInstance&)>& gives_up,
                    ServiceChanges& changes);
 

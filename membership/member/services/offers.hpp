@@ -48,7 +48,7 @@ class Offers {
     bool put(const ServiceInstance& instance);
 
     AgentCore& core_;
-    Instant decide_at_;  // which instances are ejected, or lose their keys
+    Instant decide_at_;  // when to decide again which instances are ejected, or lose their keys
     OutlierVotes votes_;
     WeightCorrections unreached_;  // the weight 0, for instances that most members can't reach
 };

@@ -4,8 +4,8 @@
 //     enough members report it at the same time --> it is ejected for 30 s
 //     again within a minute                     --> for 60 s, and after that for 120 s
 //
-// Reports that arrive during an ejection are ignored, because they concern earlier requests. So
-// after the ejection, the instance gets a fresh trial.
+// The instance's member ignores reports that arrive during an ejection, because they concern
+// earlier requests. Otherwise they could eject the instance again as soon as it is readmitted.
 //
 // This class has no clock, no socket and no thread.
 #pragma once
@@ -50,7 +50,7 @@ class OutlierVotes {
     struct Known {
         std::map<std::string, Instant> until;  // by member
         std::string reason;
-        Instant ends = Instant::min();  // of the ejection; later, of its memory
+        Instant ends = Instant::min();  // of the ejection; afterwards, of its backoff
         Duration length{};              // of the latest ejection
     };
 

@@ -1,9 +1,9 @@
 // What programs on this machine report about themselves: the results of their health checks, which
 // `memberctl checks` shows, and why they can't serve, which is announced to all members.
 //
-// A failed program may never be restarted. So its failure outlives its connection, until the
-// service works again, is stopped in order, or kFailureLasts has passed. This class has no clock,
-// no socket and no thread.
+// A failed program may never be restarted. So the agent reports its failure even after its
+// connection has closed, until the service works again, is stopped in order, or kFailureLasts has
+// passed. This class has no clock, no socket and no thread.
 #pragma once
 
 #include <cstdint>
@@ -46,8 +46,8 @@ class ProgramReports {
     static constexpr Duration kFailureLasts = std::chrono::hours(1);
     static constexpr std::size_t kFailuresMax = 64;
     static constexpr std::size_t kJobsMax = 256;
-    // A job is forgotten when it hasn't ended here for three periods and for this long, because it
-    // was probably removed or has moved.
+    // The agent forgets a job that hasn't finished here for three of its periods, and at least for
+    // this long, because the job was probably removed or has moved.
     static constexpr Duration kJobLastsMin = std::chrono::hours(24);
 
     // The report of the program at the other end of a connection; see LOCAL_API.md section 6.
@@ -69,7 +69,7 @@ class ProgramReports {
 
     [[nodiscard]] const std::map<int, Document>& all() const { return reports_; }
 
-    // The service file that a connection speaks for. Empty: a program.
+    // The service file that a connection has registered. Empty for a program's own connection.
     [[nodiscard]] std::string source_of(int connection) const;
 
   private:

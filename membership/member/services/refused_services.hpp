@@ -1,8 +1,8 @@
 // The registrations that the agent has refused, so that `memberctl checks` can show them. They may
 // come from a service file, a client of Consul's API, or a program.
 //
-// Programs retry a refused registration. An entry lasts until the agent accepts it, or the retries
-// stop. This class has no clock, no socket and no thread.
+// Programs retry a refused registration. An entry lasts until the agent accepts the registration,
+// or the retries stop. This class has no clock, no socket and no thread.
 #pragma once
 
 #include <cstdint>
@@ -29,7 +29,7 @@ class RefusedServices {
     void accept(const std::string& service, std::uint32_t port);
     void expire(Instant now);
 
-    // Adds them to the answer of the op `checks`. They replace what the same sources report.
+    // Adds the refusals to the answer of the op `checks`, replacing the same sources' reports.
     void add_to(std::vector<Document>& reports) const;
 
   private:

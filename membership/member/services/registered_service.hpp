@@ -25,8 +25,8 @@ struct ProbedPort {
     std::uint32_t user = 0;                // of the program, when `sockets` last changed
     std::vector<ListeningSocket> sockets;  // of that user and of root
     SocketSearch search;                   // which of them the program's processes have
-    std::vector<Endpoint> own;             // where the program listens, or its user
-    std::vector<Endpoint> of_proxies;      // where other processes of its user or of root listen
+    std::vector<Endpoint> own;         // the program's sockets; until one is found, all of its user
+    std::vector<Endpoint> of_proxies;  // where other processes of its user or of root listen
     Instant begun_at{};
     Instant silent_since{};  // when a listener was last seen, or `begun_at`
     // For a program in a pod: the connection attempts in progress. Shared only by copies of this.
@@ -40,19 +40,19 @@ struct RegisteredService {
     std::vector<Endpoint>
         addresses;       // of the program's network interfaces, as it says; with port 0
     ServiceOwner owner;  // the process that serves; unknown if its `pid` is 0
-    // Another process has registered the instance. It then lives only while both the serving
-    // process, if known, and a connection that claims it exist.
+    // A process other than the server has registered the instance. The instance then lives only
+    // while the server, if known, runs and a registering process is connected.
     bool is_for_other = false;
-    // The helper that follows service files has registered it.
+    // The helper process has registered the instance from a service file.
     bool is_from_file = false;
-    // It is never presumed ready; see LocalServices::presume_readiness().
+    // The agent never presumes this instance ready; see LocalServices::presume_readiness().
     bool has_strict_readiness = false;
-    // New owners would have to fetch its keys from it, so it keeps them in a partial partition.
+    // The instance keeps its keys in a partial partition: new owners could fetch them nowhere else.
     bool has_only_copy = false;
-    int connection = -1;            // that claims it; else set only if the owner is unknown
-    int pid_fd = -1;                // readable when the process has exited; -1: poll it
+    int connection = -1;  // of the registering process, if `is_for_other` or no owner is known
+    int pid_fd = -1;      // readable when the process has exited; -1: poll it
     Instant hold_ends = kNever;     // set once the process has ended
-    Instant silence_ends = kNever;  // set while it needs a connection, and has none
+    Instant silence_ends = kNever;  // when the instance ends, unless a connection returns
     ProbedPort port;
 
     [[nodiscard]] bool has_ended() const { return hold_ends != kNever; }
@@ -67,8 +67,8 @@ struct RegisteredService {
     // Applies what a request of the program says about its health, its drain and its addresses.
     void apply_status(Instant now, const Document& request);
 
-    // The instance as it is announced; `member` is the advertised address. `maintenance` drains it
-    // with that reason, unless it is draining already.
+    // The instance as it is announced; `member` is the advertised address. `maintenance` drains the
+    // instance with that reason, unless it is draining already.
     [[nodiscard]] ServiceInstance shown(
         const Endpoint& member, const std::optional<std::string>& maintenance = std::nullopt) const;
 
@@ -76,7 +76,7 @@ struct RegisteredService {
     [[nodiscard]] Document saved(const Moment& now,
                                  const std::string& member_name,
                                  const Endpoint& member) const;
-    // Empty if it can't be used, or if its process has ended.
+    // Nothing if the saved entry is invalid, or if the instance's process has exited.
     static std::optional<RegisteredService> from_saved(const Moment& now, const Document& saved);
 };
 

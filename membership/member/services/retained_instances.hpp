@@ -17,7 +17,7 @@ class RetainedInstances {
 
     // Call this when the state of a member has changed.
     void renew(const std::string& member);
-    // Releases the instances whose time is over.
+    // Removes the instances whose retention time has expired from the ring.
     void advance();
     [[nodiscard]] Instant next_deadline() const;
 

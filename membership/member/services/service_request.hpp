@@ -18,7 +18,7 @@ std::vector<Endpoint> listens_in(const Document& request);
 // The first eight IP addresses of the list `addresses`, with port 0.
 std::vector<Endpoint> addresses_in(const Document& request);
 
-// True if the request has no check, or one that needs no program: "tcp", "grpc" or a path for HTTP.
+// True if the request has no health check, or one that runs no command: tcp, grpc or an HTTP path.
 bool has_valid_check(const Document& request);
 
 // True if the request has no time limit, or one that is a number of seconds.

@@ -1,8 +1,8 @@
 // The socket on which programs register services (LOCAL_API.md section 6): each line is a request,
 // and gets one line as its reply. Also watches the processes of these programs.
 //
-// A line that is too long is refused, and changes nothing. A program is disconnected if its line
-// doesn't end, or if it doesn't read its replies. Use from one thread. Nothing here blocks.
+// The agent refuses an overlong line without effect. It disconnects a program whose line never
+// ends, or that doesn't read its replies. Use from one thread. Nothing here blocks.
 #pragma once
 
 #include <cstddef>
@@ -34,7 +34,7 @@ class ServiceSocket {
     // Readable when advance() has something to do.
     [[nodiscard]] int fd() const { return epoll_fd_; }
 
-    // What advance() calls. A connection is known by a number that is not used twice at a time.
+    // The callbacks of advance(). A connection's number is unique only while it is open.
     struct Calls {
         std::function<Document(int connection, const Document& request)> answer;
         std::function<void(int connection)> has_closed;
@@ -44,7 +44,7 @@ class ServiceSocket {
     // Answers a bounded number of lines, one from each connection in round robin.
     void advance(const Calls& calls);
 
-    // The descriptor of a process, from watch_process(). Returns false if it can't be watched.
+    // Watches a pidfd from watch_process(). Returns false if that fails.
     bool watch(int process_fd);
 
     // The process that has opened the connection.

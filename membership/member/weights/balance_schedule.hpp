@@ -1,8 +1,8 @@
 // Schedules when a member, or an instance of a service, checks and corrects its share of the keys.
 //
-// Corrections follow only a join, because keys move then anyway. After a departure, only the
-// departed member's keys may move, so corrections stop until the next join. Members check at
-// different times within 30 s, so that corrections rarely overlap. No clock, no random numbers.
+// A member corrects its weight only after a join, because keys move then anyway. After a departure,
+// only the departed member's keys may move, so corrections stop until the next join. Members check
+// at different times within 30 s, so that corrections rarely overlap. No clock, no random numbers.
 #pragma once
 
 #include <cstdint>
@@ -20,8 +20,8 @@ using RingWeights = std::map<std::string, std::uint32_t, std::less<>>;
 
 class BalanceSchedule {
   public:
-    // `name` is the member or instance that checks its share. `known` were on the ring before it,
-    // and so don't count as joins.
+    // `name` is the member or instance that checks its share. The names in `known` were on the ring
+    // earlier, and so don't count as joins.
     explicit BalanceSchedule(std::string_view name, RingWeights known = {});
 
     // Call this when the ring may have changed.

@@ -15,7 +15,7 @@ namespace memberd::consul {
 // text in `Written`. `node_address` is the default for a registration without one; empty means this
 // machine.
 //
-// A local program's `Address` becomes empty, because memberd finds out itself where it listens.
+// A local program's `Address` becomes empty, because the agent detects where the program listens.
 Status settle_address(Document& registration, const std::string& node_address);
 
 }  // namespace memberd::consul

@@ -1,10 +1,10 @@
-// The latest answer to each question of clients made for Consul, with its index.
+// Caches the latest answer to each query of Consul's API, with its index.
 //
 // An index is the time in milliseconds at which the answer last changed. So it grows only with a
 // change, and a restart of the agent doesn't make it smaller.
 //
-// A change of the cluster recomputes only the answers that it concerns, so a client that follows
-// 500 services costs one of them. A blocked query takes a few hundred bytes.
+// After a change of the cluster, the agent recomputes only the affected answers: one, even if a
+// client follows 500 services. A blocked query takes a few hundred bytes.
 #pragma once
 
 #include <cstddef>
@@ -21,7 +21,7 @@
 
 namespace memberd::consul {
 
-// What the answers of /v1/.../service/web and /v1/.../node/ash are about.
+// The Question::subject of /v1/.../service/web and /v1/.../node/ash.
 std::string subject_of_service(std::string_view name);
 std::string subject_of_node(std::string_view name);
 
@@ -62,7 +62,7 @@ class Answers {
 
     Scope scope_;
     std::int64_t minute_ = 0;  // when `scope_` was made: after an hour, the dead are left out
-    // What the answers are about. Kept to see what changes next.
+    // The state from which the cached answers were made, to compare with the next snapshot.
     std::shared_ptr<const View> view_;
     std::shared_ptr<const LostServices> lost_services_;
     std::map<std::string, Entry> entries_;  // by the text of the question

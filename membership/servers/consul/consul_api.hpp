@@ -1,8 +1,8 @@
 // Answers clients made for Consul, on the address of --consul.
 //
 // Clients follow a list with blocking queries: they pass the index of the answer that they have,
-// and get the next answer when it differs. An unsupported feature is refused by name, because a
-// client that got a wrong answer would fail later, and obscurely.
+// and get the next answer when it differs. The agent refuses an unsupported feature by name,
+// because a client that got a wrong answer would fail later, and obscurely.
 #pragma once
 
 #include <memory>

@@ -32,11 +32,11 @@ struct Choice {
 
 struct Node {
     std::string name;
-    const MemberInfo* member;  // itself, or the one whose agent keeps it
+    const MemberInfo* member;  // the node itself, or the member that has registered it
     bool has_agent = true;
     // What was registered about a node without an agent. Nullptr if that isn't known.
     const ServiceInstance* record = nullptr;
-    // Clients can register a check of the machine. To memberd it is a service without a port.
+    // The node-level checks that clients have registered. Each is a service without a port.
     std::vector<const ServiceInstance*> checks = {};
     std::vector<const ServiceInstance*> services = {};
 };
@@ -50,7 +50,7 @@ bool is_listed(const MemberInfo& member, const Scope& scope);
 // What the member offers, or offered when it died.
 const std::vector<ServiceInstance>& services_of(const LostServices& lost, const MemberInfo& member);
 
-// By name. Valid as long as the snapshot. With a `service`, those without it may be missing.
+// The nodes, by name; valid as long as the snapshot. May omit nodes that lack a given `service`.
 std::vector<Node> nodes_in(const Snapshot& snapshot,
                            const Scope& scope,
                            std::string_view service = {});
@@ -68,7 +68,7 @@ std::vector<ShownInstance> chosen(const std::vector<Node>& nodes,
 // 0 for the member itself, 1 for others in its zone, 2 for all else.
 int distance(const Node& node, const MemberInfo& from);
 
-// Names and tags are the same in upper and lower case.
+// Compares names or tags, ignoring letter case.
 bool is_same_name(std::string_view a, std::string_view b);
 
 }  // namespace memberd::consul

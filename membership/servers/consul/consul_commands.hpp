@@ -1,5 +1,4 @@
-// The requests of Consul's API that change something: they register services, and say how these
-// are.
+// The requests of Consul's API that write: they register services, and report their health.
 #pragma once
 
 #include <functional>
@@ -12,7 +11,7 @@
 
 namespace memberd::consul {
 
-// What the cluster knows now. Each function takes the name of a node, or nothing for this machine.
+// Queries of the current view. Each takes the name of a node, or nothing for this machine.
 struct OwnDocuments {
     using Query = std::function<Document(const std::string&)>;
 
@@ -21,7 +20,7 @@ struct OwnDocuments {
     Query checks;       // of /v1/agent/checks
     Query node;         // of /v1/catalog/node
     Query node_checks;  // of /v1/health/node
-    Query keeper;       // the member that keeps the node
+    Query keeper;       // the member that has registered the node
 };
 
 // Nothing if the request is none of these commands. `registrations` is nullptr if clients may not

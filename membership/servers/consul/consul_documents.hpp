@@ -43,7 +43,7 @@ Document keeper(const Snapshot& snapshot, const Scope& scope, const Choice& choi
 Document agent_self(const Snapshot& snapshot, const Scope& scope, const Choice& choice = {});
 Document agent_members(const Snapshot& snapshot, const Scope& scope, const Choice& choice = {});
 Document agent_services(const Snapshot& snapshot, const Scope& scope, const Choice& choice = {});
-// Without the check whether the agent lives, as in Consul.
+// Omits the check of the agent's own liveness, as Consul does.
 Document agent_checks(const Snapshot& snapshot, const Scope& scope, const Choice& choice = {});
 
 // /v1/status/peers: the addresses of all live members, since each can answer queries.

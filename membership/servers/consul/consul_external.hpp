@@ -1,9 +1,10 @@
 // External nodes, which have no agent, such as a managed database: /v1/catalog/register and
 // deregister.
 //
-// The agent that got the request keeps them. The node is a registration (consul_service_file.hpp)
-// of the service kNodesService, and each of its services is another one; both have the additional
-// key Node. So all agents see them, and they survive restarts. Pure functions.
+// The agent that got the request stores the node. The node is a registration
+// (consul_service_file.hpp) of the service kNodesService, and each of its services is another one;
+// both have the additional key Node. So all agents see them, and they survive restarts. Pure
+// functions.
 #pragma once
 
 #include <string>
@@ -15,19 +16,19 @@
 
 namespace memberd::consul {
 
-// One instance of it stands for each node. It has no port.
+// Each external node is one instance of this service, without a port.
 inline constexpr std::string_view kNodesService = "consul-nodes";
 
-// Both return the files that must change, given those that are there. Null: the file must go.
-// `body` is that of the request.
+// Both return the service files that the request with this `body` changes, given the `known` ones.
+// A null document means that the file must be removed.
 Result<RegisteredByFile> register_external(const Document& body, const RegisteredByFile& known);
 Result<RegisteredByFile> deregister_external(const Document& body, const RegisteredByFile& known);
 
 // True for a node without an agent, and for its services.
 bool is_on(const Document& registration, const std::string& node);
 
-// True if clients read of a node what is registered there. `node` and `checks` are the answers of
-// /v1/catalog/node and /v1/health/node.
+// True once queries show an external node as it was registered. `node` and `checks` are the answers
+// of /v1/catalog/node and /v1/health/node.
 bool is_external_shown(const RegisteredByFile& registered,
                        const Document& node,
                        const Document& checks);

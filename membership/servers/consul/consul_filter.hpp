@@ -2,7 +2,7 @@
 //
 //     ServiceMeta.version == 2 and not ("canary" in ServiceTags or Node == ash)
 //
-// Whatever isn't supported is refused in a sentence. Safe on any input. Pure functions.
+// The parser refuses unsupported syntax with a reason. Safe on any input. Pure functions.
 #pragma once
 
 #include <cstdint>
@@ -20,8 +20,7 @@ class Filter {
   public:
     static Result<Filter> parse(std::string_view text);
 
-    // What is wrong with the filter for a list whose entries look like `sample`, as a sentence:
-    // they may lack a field that it names.
+    // The error if the filter doesn't fit entries like `sample`, as when it names an unknown field.
     [[nodiscard]] std::optional<std::string> problem_with(const Document& sample) const;
 
     [[nodiscard]] bool accepts(const Document& entry) const;

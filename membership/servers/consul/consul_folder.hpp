@@ -20,7 +20,7 @@ class Folder {
     // Each id maps to a distinct file name.
     static std::string service_file(const std::string& id);
     static std::string check_file(const std::string& id);
-    // Of a node without an agent, and of a service there. Upper and lower case are the same.
+    // The file names of an external node, and of a service on it. Letter case is ignored.
     static std::string node_file(const std::string& node);
     static std::string external_file(const std::string& node, const std::string& id);
 
@@ -30,7 +30,7 @@ class Folder {
     // Succeeds too if there is no such file.
     [[nodiscard]] Status remove(const std::string& name) const;
 
-    // Null if there are none.
+    // The saved results of client-reported checks. Null if there are none.
     [[nodiscard]] Document reports() const;
     void save_reports(const Document& reports) const;
 

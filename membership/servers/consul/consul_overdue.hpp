@@ -14,8 +14,7 @@ namespace memberd::consul {
 
 class Overdue {
   public:
-    // The files of these services. Call it now and then. `reports` is the answer of the op
-    // `checks`.
+    // The files of the overdue services. Call this periodically, with the answer of op `checks`.
     std::vector<std::string> find(Instant now,
                                   const RegisteredByFile& registrations,
                                   const Document& reports);

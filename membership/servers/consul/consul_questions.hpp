@@ -14,14 +14,14 @@ namespace memberd::consul {
 
 struct Question {
     std::string text;     // distinguishes its answer from others
-    std::string subject;  // only changes of this change the answer (consul_answers.hpp); empty: all
+    std::string subject;  // the service or node that the answer depends on; empty: all
     std::function<Document(const Snapshot&, Scope)> answer;
     // Applies the client's filter to a document that comes from another source.
     std::function<Document(Document)> choose;
     int status = 200;
 };
 
-// `self` is the name of this member. What memberd doesn't support is refused in a sentence.
+// `self` is the name of this member. Returns an error response for an unsupported query.
 std::variant<Question, HttpResponse> read_question(const HttpRequest& request,
                                                    const std::string& self);
 

@@ -40,11 +40,11 @@ class Registrations {
                   std::shared_ptr<CheckHelper> files,
                   std::shared_ptr<spdlog::logger> log);
 
-    // The ID of the service that is now different, or no text if none is.
+    // The ID of the service that has changed; empty if none has.
     using Changed = Result<std::string>;
 
-    // The bodies of the requests. A service that is registered again keeps the checks that came
-    // separately, unless `checks` is Replace.
+    // `json` is the request's body. A service that is registered again keeps its separately
+    // registered checks, unless `checks` is Replace.
     enum class Checks {
         Keep,
         Replace
@@ -53,9 +53,9 @@ class Registrations {
     Changed put_check(std::string_view json);
     Changed remove_service(const std::string& id);
     Changed remove_check(const std::string& id);
-    // Confirms the latest change; call it once the cluster has had time to show it. If the agent
-    // has refused it, as it does a machine's 257th service, this rolls it back and returns why.
-    // `files` are those of the registrations.
+    // Confirms the latest change to these service files; call this once the cluster has had time to
+    // show the change. If the agent has refused the change, as it does a machine's 257th service,
+    // this restores the previous registration, and returns the reason.
     Status settle(const std::vector<std::string>& files, bool is_shown);
 
     // Changes what is known of nodes without an agent: see consul_external.hpp. Returns false if
@@ -63,14 +63,12 @@ class Registrations {
     using ChangeExternal = Result<RegisteredByFile> (*)(const Document& body,
                                                         const RegisteredByFile& known);
     Result<bool> change_external(std::string_view json, ChangeExternal change);
-    // What is registered here about such a node.
+    // This agent's registrations for an external node.
     RegisteredByFile external(const std::string& node);
 
-    // What the cluster should show of a service: its Port, Tags and, if that is known, Status.
-    // Null: nothing.
+    // The Port, Tags and, if known, Status that queries should show. Null: the service is gone.
     Document expected(const std::string& id);
 
-    // The file of a service of this machine.
     [[nodiscard]] static std::string file_of(const std::string& id) {
         return Folder::service_file(id);
     }
@@ -99,7 +97,6 @@ class Registrations {
         std::string status;  // passing, warning or critical
         std::string output;
 
-        // Empty if all is well.
         [[nodiscard]] std::string problem() const;
     };
 
@@ -127,13 +124,13 @@ class Registrations {
     Overdue overdue_;  // only for remove_overdue()
     // By file: the previous registration, which settle() restores after a refusal. Null: none.
     std::map<std::string, Document> replaced_;
-    std::mutex telling_;  // guards the next one, while the agent is told; taken before mutex_
+    std::mutex telling_;  // guards the next field; locked before mutex_
     // What the agent was last sent, by file. Nothing: it didn't answer, so its state is unknown.
     std::map<std::string, std::optional<std::vector<std::string>>> told_;
     std::mutex mutex_;                               // guards the next three, never for long
     std::map<std::string, Document> registrations_;  // by file
     std::map<std::string, Report> reports_;          // by CheckID
-    Moment saved_at_;                                // the reports
+    Moment saved_at_;                                // when the reports were last saved
     const std::shared_ptr<CheckHelper> files_;       // shared with the agent's loop
     LoopbackClient questions_;
 };

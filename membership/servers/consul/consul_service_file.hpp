@@ -21,7 +21,7 @@ Result<Document> check_registration(const Document& body);
 // Adds checks to a registration. They replace those with the same CheckID.
 void put_checks(Document& registration, const Document& checks);
 
-// The service file begins with the registration, so that it can be read again.
+// The service file begins with the registration, so that the agent can reload it after a restart.
 Result<std::string> service_file_of(const Document& registration);
 // Null if the file wasn't made by service_file_of().
 Document registration_in(std::string_view service_file);

@@ -16,12 +16,12 @@ namespace memberd {
 
 class DnsFollowers {
   public:
-    // Call it for each query. True if the client has asked the same from the same port within the
-    // last minute. At most 1000 clients are remembered.
+    // Call this for each query. True if the client has sent the same query from the same port
+    // within the last minute. At most 1000 clients are remembered.
     bool knows(Instant now, const Endpoint& client, const DnsQuery& query);
 
   private:
-    std::map<std::pair<Endpoint, DnsBytes>, Instant> asked_;  // when: the last time
+    std::map<std::pair<Endpoint, DnsBytes>, Instant> asked_;  // when each query last arrived
 };
 
 }  // namespace memberd

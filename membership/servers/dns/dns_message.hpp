@@ -1,7 +1,7 @@
 // Reads DNS queries and writes answers (RFC 1035, 2782 and 6891), as far as a small authoritative
 // server needs it.
 //
-// Safe on any input. Nothing that it writes is longer than the limit that it is given.
+// Safe on any input. No answer exceeds the caller's size limit.
 #pragma once
 
 #include <cstddef>
@@ -50,7 +50,7 @@ struct DnsQuery {
     std::optional<std::uint16_t> udp_length;  // if it has EDNS: the longest answer over UDP
 };
 
-// Returns nothing if it must not be answered at all: it is too short, or an answer itself.
+// Returns nothing for a message that the server must ignore: one that is too short, or a response.
 std::optional<DnsQuery> parse_dns_query(std::span<const std::uint8_t> bytes);
 
 // "Web.Service.Prod" -> {"web", "service", "prod"}. Returns nothing if it is no DNS name.

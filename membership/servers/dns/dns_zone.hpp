@@ -10,8 +10,8 @@
 // _SERVICE._tcp.service.CLUSTER is the same as the first, and so on. Many programs ask for SRV
 // records only under such names (RFC 2782). There, A and AAAA are all instances.
 //
-// CLUSTER.memberd.internal is the same as CLUSTER. A resolver should forward only that: if it
-// forwarded a cluster's plain name, such as `dev`, it would hide that domain of the internet.
+// CLUSTER.memberd.internal is the same as CLUSTER. A resolver should forward only this long form:
+// forwarding a cluster's plain name, such as `dev`, would hide that domain of the internet.
 //
 // For clients of Consul, `consul`, CLUSTER.consul and CLUSTER.dc.consul are the same too, and
 // `node` is `member`. TAG.SERVICE and _SERVICE._TAG are the instances with a tag that has no value.
@@ -19,7 +19,7 @@
 // The NS record of a zone is ns.ZONE, which is this agent. The reverse name of a member's address,
 // such as 7.2.0.192.in-addr.arpa, gives MEMBER.node.CLUSTER.consul.
 //
-// Other zones are refused. An unknown name is denied for one second.
+// The server refuses other zones. Resolvers may cache its NXDOMAIN for one second.
 #pragma once
 
 #include <cstddef>
@@ -61,7 +61,7 @@ struct DnsSource {
     int network_bits = 0;  // of an IPv4 address, such as 24; 0 if that isn't known
 };
 
-// Returns it for an instance at this address. Nothing if it isn't known.
+// Returns the client's source address towards an instance at this address. Nothing if unknown.
 using DnsClient = std::function<std::optional<DnsSource>(const Endpoint&)>;
 
 class DnsZone {
@@ -86,13 +86,12 @@ class DnsZone {
     [[nodiscard]] std::vector<DnsInstance> near(std::vector<DnsInstance> instances) const;
 
     ServiceUses* uses_;
-    std::vector<DnsName> zones_;  // Those that are part of another one come first.
+    std::vector<DnsName> zones_;  // A subzone precedes its parent zone.
     DnsName consul_;              // CLUSTER.consul
     std::uint32_t serial_ = 0;
     std::optional<Endpoint> here_;  // the address of this member
     std::string own_zone_;          // the zone of this machine, such as a data centre
-    // By name in lower case, without the part that all have in common. Those with a tag are also at
-    // SERVICE/TAG.
+    // By lower-case name, without the zone's suffix. Tagged instances are also under SERVICE/TAG.
     std::map<std::string, DnsService> services_;
     std::map<std::string, Endpoint> members_;
 };

@@ -23,7 +23,7 @@ namespace memberd {
 class EventStream {
   public:
     // For a client that knows everything up to event `seen`: the events since then, or a heartbeat
-    // if there are none. If some of them are no longer kept, or `seen` is 0, it gets the whole
+    // if there are none. If some are no longer kept, or `seen` is 0, the client gets the whole
     // membership.
     SharedText events_after(std::uint64_t seen, const Snapshot& snapshot);
 
@@ -49,7 +49,7 @@ class EventStream {
 
 // Sends each event, and a line at least every second.
 HttpWait follow_events(std::shared_ptr<EventStream> stream);
-// Sends where the service is, after each change and every second.
+// Sends the service's instances after each change, and every second.
 HttpWait follow_service(std::shared_ptr<EventStream> stream, std::string service);
 
 }  // namespace memberd

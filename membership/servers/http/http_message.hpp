@@ -40,7 +40,6 @@ std::optional<std::uint64_t> number_in(const HttpRequest& request, const char* k
 // the name of a file.
 std::string percent_encoded(std::string_view text);
 
-// The value of a header Host without the port, in lower case.
 std::string host_name(std::string_view value);
 
 // Shared by all responses that have the same body.
@@ -65,7 +64,7 @@ HttpResponse http_text(int status, std::string sentence);
 HttpResponse http_error(int status, std::string_view sentence);
 
 // Protects against DNS rebinding, by which a web site makes a visitor's browser read this machine's
-// private pages. That needs the site's own host name, so only addresses and `localhost` pass.
+// private pages. Such a request has the site's Host, so only addresses and `localhost` pass.
 bool is_local_host_name(std::string_view host);
 
 }  // namespace memberd

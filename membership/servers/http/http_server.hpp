@@ -29,7 +29,7 @@ struct evhttp_request;
 
 namespace memberd {
 
-// Makes an answer that takes a while, on another thread. It must own everything that it uses.
+// Computes a slow response on another thread. The function must own everything that it uses.
 using HttpWork = std::function<HttpResponse()>;
 
 // An answer that waits for a change of the cluster.
@@ -45,7 +45,7 @@ using HttpReply = std::variant<HttpResponse, HttpWork, HttpWait>;
 
 class HttpServer {
   public:
-    // Runs on the server's thread, so it must be quick.
+    // A handler runs on the server's only thread, so a slow one delays all clients.
     using Handler = std::function<HttpReply(const HttpRequest&)>;
 
     // `board` must outlive the server. `setting` begins the error message.

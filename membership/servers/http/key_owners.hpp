@@ -18,7 +18,7 @@ namespace memberd {
 
 class KeyOwners {
   public:
-    // Takes a while if the service has changed.
+    // Rebuilds the service's ring if the service has changed, which takes a while.
     HttpResponse answer(const Snapshot& snapshot, const HttpRequest& request);
 
   private:

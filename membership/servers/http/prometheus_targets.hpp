@@ -1,4 +1,4 @@
-// What Prometheus should ask for metrics, in the format of its `http_sd_configs`.
+// Prometheus's scrape targets, in the format of its `http_sd_configs`.
 //
 // Dead members stay in these lists until `memberctl forget`. Otherwise Prometheus would drop their
 // targets at once, and no alert would ever fire.
@@ -22,7 +22,7 @@ Document agent_targets(const Snapshot& snapshot,
 // metrics are on another port.
 Document service_targets(const Snapshot& snapshot);
 
-// Those of the targets that one machine's Prometheus should ask, if several share the work.
+// The targets that one machine's Prometheus should scrape, if several share the work.
 Document share_of(const Document& targets, const ServiceShare& share);
 
 }  // namespace memberd

@@ -1,8 +1,8 @@
 // What the agent serves over HTTP: metrics, the documents of memberctl as JSON, a stream of events,
 // and a web page. LOCAL_API.md section 7 describes it.
 //
-// It only reads. It answers from the latest snapshot. Only /v1/why and past events need the agent's
-// loop, and ask it through the local socket as any other program does.
+// The site is read-only, and answers from the latest snapshot. Only /v1/why and past events need
+// the agent's loop, which the site asks through the local socket as any other program does.
 #pragma once
 
 #include <cstdint>
@@ -42,7 +42,7 @@ class Site {
     const SnapshotBoard& board_;
     std::shared_ptr<LoopbackClient> questions_;  // shared with the threads that wait for answers
     std::shared_ptr<EventStream> stream_;        // shared with the requests that follow it
-    std::shared_ptr<KeyOwners> owners_;          // shared with the threads that look there
+    std::shared_ptr<KeyOwners> owners_;          // shared with the threads that look up owners
     Endpoint address_;
     bool is_public_;
 };
