@@ -90,10 +90,10 @@ enum class By : std::uint8_t {
 // For example, pick({.near = true}).
 struct PickOptions {
     By by = By::Requests;
-    // The same instance for the same key, as pick(key) says. Then `by` doesn't count.
+    // The same instance for the same key, as pick(key) says. Overrides `by`.
     std::optional<std::string_view> key = std::nullopt;
-    // Only instances in the zone of this machine, as long as it has at least half of its fair share
-    // of the ready ones.
+    // Picks only instances in this machine's zone, as long as that zone has at least half of its
+    // fair share of the ready instances. Fewer would be overloaded.
     bool near = false;
 };
 
@@ -106,7 +106,7 @@ class Registration {
 
     // The instance wants no new requests, but keeps its keys until it ends. Becomes ready again
     // after `limit`, if there is one. Like the next four, this returns when the agent knows, after
-    // 5 s at most. If no agent is there, it is told later.
+    // 5 s at most. If the agent is down, the library tells it later.
     void drain(const std::string& reason = "",
                std::optional<std::chrono::seconds> limit = std::nullopt);
     // Ends drain() and unhealthy(), but not `memberctl drain`.
@@ -115,10 +115,10 @@ class Registration {
     // Replaces the tags, such as a version or a load: 4 KiB at most. Other members see them within
     // milliseconds.
     void set_tags(const std::map<std::string, std::string>& tags);
-    // Its share of keys and requests, relative to other instances.
+    // Sets this instance's share of keys and requests, relative to other instances.
     void set_weight(double weight);
-    // Also waits until on_moved() has reported the keys that leave, 5 s at most. So call this
-    // before the program ends, if it hands over its keys.
+    // Ends the instance, and waits at most 5 s until on_moved() has reported the outgoing keys. A
+    // program that hands off its keys in on_moved() must call this before it exits.
     void stop();
     // Like stop(), but the instance retains its keys for `hold`, whatever ServeOptions::hold says.
     // With 0, other instances get them at once.
@@ -158,14 +158,14 @@ class Keeping : public Registration {
     //
     //     if (const auto held = me.hold(player)) { ... }
     //
-    // False if another instance has the key. Waits while it is on its way to this process, or
-    // another thread holds it, at most for `wait`; if the cluster is driven, it never waits.
+    // False if another instance owns the key. Waits at most `wait` while the key is being handed
+    // off to this process, or another thread holds it. In a driven cluster, hold() never waits.
     [[nodiscard]] Held hold(std::string_view key,
                             std::chrono::milliseconds wait = std::chrono::seconds(5)) const {
         return hold(key, 0, wait);
     }
 
-    // For a change that the owner of the key has sent, together with its token: see Held.
+    // On a replica: admits a write that the key's owner has sent with this token. See Held.
     [[nodiscard]] MEMBERD_ABI Held
     hold(std::string_view key,
          std::uint32_t token,
@@ -175,7 +175,7 @@ class Keeping : public Registration {
     // fetches them in its KeepOptions::take.
     [[nodiscard]] bool has(std::string_view key) const;
 
-    // Its share of the keys, relative to other instances. The keys that move are handed off.
+    // Sets this instance's relative share of the keys. The keys that move are handed off.
     void set_weight(double weight);
 
     // True if no keys are moving: all instances have all their keys. In a rolling restart, wait for
@@ -201,14 +201,14 @@ class Keeping : public Registration {
 // A service of the cluster. Cheap to copy. Any thread may use it.
 class Service {
   public:
-    // Those that run, sorted by name, whatever their state.
+    // The running instances, sorted by name, whatever their state.
     [[nodiscard]] MEMBERD_ABI std::vector<Instance> instances() const;
 
     // The owner of a key; an empty Instance if the service has none. An owner that is draining
     // still has its keys. One in state Ended has just stopped, and is expected back.
     [[nodiscard]] MEMBERD_ABI Instance owner(std::string_view key) const;
-    // The instances that should keep copies of the key, the owner first. No two are on one member,
-    // and they are in different zones as far as possible. Fewer than `count` if there aren't more.
+    // The key's replica set, the owner first. No two are on one member, and they are in different
+    // zones as far as possible. Fewer than `count` if there aren't more.
     [[nodiscard]] MEMBERD_ABI std::vector<Instance> owners(std::string_view key,
                                                            std::size_t count) const;
 
@@ -216,8 +216,8 @@ class Service {
     // instance has a weight. Each instance gets its share by weight, rounded up or down. The same
     // items, in any order, give the same answer on every machine that sees the same instances.
     //
-    // It is no lock: while a change spreads, and in a network partition, two instances can have the
-    // same item.
+    // The assignment is no lock: while a change spreads, and in a network partition, two instances
+    // can have the same item.
     [[nodiscard]] MEMBERD_ABI std::map<std::string, Instance> assign(
         const std::vector<std::string>& items) const;
 
@@ -244,8 +244,8 @@ class Service {
     // Chooses an instance that is ready; the result is false if there is none. Ejects an instance
     // for a while when requests to it fail; see Picked.
     [[nodiscard]] MEMBERD_ABI Picked pick(By by = By::Requests) const;
-    // The same instance for the same key, as long as it isn't busier than the others: it gets at
-    // most 1.25 times its fair share of the requests in flight.
+    // The same instance for the same key, unless that instance is overloaded: no instance gets more
+    // than 1.25 times its fair share of the requests in flight.
     [[nodiscard]] MEMBERD_ABI Picked pick(std::string_view key) const;
     [[nodiscard]] MEMBERD_ABI Picked pick(const PickOptions& options) const;
 
@@ -265,9 +265,9 @@ class Service {
 
 using ViewCopy = View;  // the earlier name of what Cluster::view() returns
 
-// The connection to the agent, or a member of the cluster in this process. When it is destroyed,
-// the instances of this process end and the answers no longer change. An embedded member leaves,
-// which its peers learn within milliseconds. To return, join() again.
+// The connection to the agent, or a member of the cluster in this process. When the Cluster is
+// destroyed, the instances of this process end and the answers no longer change. An embedded member
+// leaves, which its peers learn within milliseconds. To return, join() again.
 class Cluster {
   public:
     // See connect().
@@ -279,10 +279,10 @@ class Cluster {
     // Waits for functions given to on_moved() that are running.
     ~Cluster();  // NOLINT(bugprone-exception-escape)
 
-    // Registers this process as an instance of a service. If it keeps something by key, use shard()
-    // or keep() instead, which hand it off. Returns when the agent has done so.
-    // Throws ClusterError if it refuses or doesn't answer for 10 s. After a restart of the agent,
-    // the instance is registered again by itself.
+    // Registers this process as an instance of a service, and waits for the agent's confirmation.
+    // For state by key, use shard() or keep() instead, which hand it off. Throws ClusterError if
+    // the agent refuses or doesn't answer for 10 s. After a restart of the agent, the library
+    // registers the instance again.
     [[nodiscard]] MEMBERD_ABI Registration serve(const std::string& service,
                                                  std::uint16_t port,
                                                  const ServeOptions& options = {});
@@ -307,10 +307,10 @@ class Cluster {
     //     auto me = cluster.keep("game", 7000, {.give = write, .forget = forget});
     //     if (const auto held = me.hold(player)) { ... }  // for each request; false: ask the owner
     //
-    // The keys come when the program listens on its port. They leave with stop(), with the last
-    // handle (see Keeping), with the Cluster, at SIGTERM if that has no handler and isn't blocked,
-    // and at exit() if the main thread calls both keep() and exit(). Throws ClusterError if an
-    // option is out of range.
+    // The instance gets its keys once the program listens on its port. It hands them off with
+    // stop(), with the last handle (see Keeping), with the Cluster, at SIGTERM if that has no
+    // handler and isn't blocked, and at exit() if the main thread calls both keep() and exit().
+    // Throws ClusterError if an option is out of range.
     [[nodiscard]] MEMBERD_ABI Keeping keep(const std::string& service,
                                            std::uint16_t port,
                                            const KeepOptions& options);
@@ -329,18 +329,18 @@ class Cluster {
     // and changes of problem(). If the function is too slow, Batch::resynced tells it to read
     // view(), as it does in the first call. Otherwise as Service::on_moved(). follow.hpp has Batch.
     void on_events(std::function<void(const Batch&)> function);
-    // False if the agent has been silent for 5 s. The answers are then as old as that.
+    // False if the agent has been silent for 5 s. Queries then answer from the last view.
     [[nodiscard]] bool is_current() const;
     // Why the answers may be stale: `kind` for programs, `text` for logs and users. False if there
     // is no reason to doubt them.
     [[nodiscard]] Problem problem() const;
 
     // Only with JoinOptions::driven. When this descriptor is readable, call turn(), from the thread
-    // that calls all other functions too. It never waits. All your functions run in it, except that
-    // Registration::stop() also reports the keys that leave, and the destructor the end of the log.
-    // What they throw comes out of it.
+    // that makes all other calls. turn() never waits, runs your callbacks, and propagates their
+    // exceptions. Callbacks also run in Registration::stop(), for the outgoing keys, and in the
+    // destructor, for the last lines of the log.
     //
-    // Call it within about a second, or the other members declare this one dead.
+    // Call turn() within about a second, or the other members declare this one dead.
     [[nodiscard]] int fd() const;
     void turn();
 
@@ -370,7 +370,7 @@ struct JoinOptions {
     // For other members, as "ADDRESS:PORT". Empty: port 7748 of all addresses, or the next free one
     // from 7800 on. The agent of this machine has port 7747.
     std::string listen = {};
-    std::string advertise = {};       // where they reach it, if that differs, as in a container
+    std::string advertise = {};       // where peers reach it, if not `listen`, as in a container
     std::string cluster = "default";  // clusters with other names never merge with this one
     // A copy of the cluster's folder /etc/memberd/keys. Empty: any host that reaches the port can
     // join.
@@ -387,8 +387,8 @@ struct JoinOptions {
 // and problem() says so. Throws ClusterError for what a retry can't fix: a wrong option, or a port
 // or name that is in use. Link the target memberd::member.
 //
-// A thread of its own answers probes. So the other members see a process that hangs as alive,
-// unless it is `driven`.
+// The library answers probes on its own thread. So peers consider a hung application alive, unless
+// the member is `driven`.
 Cluster join(const JoinOptions& options = {});
 
 }  // namespace memberd

@@ -31,8 +31,8 @@ struct Batch {
 
 class Follow {
   public:
-    // At most this many events are kept while a snapshot is on its way. If more arrive, all are
-    // dropped, and another snapshot is needed.
+    // The client buffers at most this many events while it awaits a snapshot. Beyond that, it drops
+    // them all, and needs another snapshot.
     static constexpr std::size_t kKeptMax = 65'536;
 
     // While true, the caller should request snapshots, one at a time.

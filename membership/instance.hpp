@@ -28,7 +28,7 @@ class ServiceLoad {
   public:
     using Clock = std::chrono::steady_clock;
 
-    // True if an answer took much longer than others. Call it for each good answer.
+    // True if a request took much longer than usual. Call this for each successful request.
     bool is_slow(Clock::duration took);
 
     // Reports request outcomes to the agent for a while from now on. Call it when a request fails.
@@ -75,11 +75,10 @@ class InstanceLoad {
           service_(service),
           told_(std::move(told)) {}
 
-    // A request begins, or ends.
     void begin();
     void end();
 
-    // A request is done. `key` is the hash of what it was about, or 0.
+    // Records a request's outcome. `key` is the hash of the request's shard key, or 0.
     void answered(bool is_good, Clock::duration took, Clock::time_point now, std::uint64_t key);
 
     // The numbers of successes and failures since the last call, for the agent.
@@ -108,13 +107,13 @@ class InstanceLoad {
 
     // Requests in flight of this process.
     std::atomic<std::uint64_t> of_instance = 0;
-    // Of all instances of the service. Shared, because each of them counts in it.
+    // This process's requests in flight to the whole service. All its instances share the counter.
     const std::shared_ptr<std::atomic<std::uint64_t>> of_service;
 
   private:
     std::atomic<std::uint32_t> failures_ = 0;  // in a row
     std::atomic<Clock::duration> rests_until_{Clock::duration::zero()};
-    std::atomic<Clock::duration> rest_{Clock::duration::zero()};  // the latest one
+    std::atomic<Clock::duration> rest_{Clock::duration::zero()};  // length of the last ejection
     const std::shared_ptr<const Bell> bell_;
     const std::shared_ptr<ServiceLoad> service_;  // shared by its instances; may be nullptr
     const std::shared_ptr<RequestsTold> told_;    // shared only because its type is incomplete here
@@ -143,7 +142,7 @@ struct InstanceInfo {  // Older programs need this order of the fields.
     std::string reason;                  // why it is draining or unhealthy
     bool is_reachable = false;           // its member is alive, and not suspected
     std::shared_ptr<InstanceLoad> load;  // survives updates of the instance
-    bool has_broken_link = false;        // its member answers others, but not this machine
+    bool has_broken_link = false;        // its member answers other peers, but not this machine
     bool rests = false;                  // ejected as an outlier on this machine
 
     // Compares all but the load.
@@ -152,8 +151,8 @@ struct InstanceInfo {  // Older programs need this order of the fields.
 
 MEMBERD_ABI InstanceInfo instance_info(const MemberInfo& member, const ServiceInstance& instance);
 
-// An instance, or none. Cheap to copy. It is a snapshot: ask again for updates. The texts that it
-// returns are valid as long as it, or a copy of it.
+// An instance, or none. Cheap to copy. An Instance is a snapshot, and never updates. The strings
+// that it returns are valid as long as any copy of the Instance exists.
 class Instance {
   public:
     Instance() = default;  // no instance
@@ -189,7 +188,7 @@ class Instance {
 
     [[nodiscard]] const std::string& reason() const MEMBERD_BORROWED { return info().reason; }
 
-    // The same instance, whatever has changed about it.
+    // Compares only the names, so two snapshots of one instance are equal.
     bool operator==(const Instance& other) const { return name() == other.name(); }
 
   private:
@@ -209,14 +208,14 @@ struct InstanceChange {
 // The instance that a picker has chosen. It counts as one request in flight until this object is
 // destroyed, so keep it as long as the request takes.
 //
-// If an exception destroys it, the request has failed. Otherwise say so with failed(), also if the
-// answer is an error such as HTTP's 500. Pickers avoid an instance for a while after three failed
-// requests in a row, or when it fails for other programs of this machine.
+// If an exception destroys this object, the request counts as failed. Report other failures with
+// failed(), including errors such as HTTP's 500. Pickers eject an instance for a while after three
+// failed requests in a row, or when it fails for other programs of this machine.
 class Picked {
   public:
     Picked() = default;  // no instance is ready
 
-    // `key` is the hash of the key that the request is about, if it was chosen by that.
+    // `key` is the hash of the request's shard key, if the picker chose the instance by key.
     MEMBERD_ABI explicit Picked(std::shared_ptr<const InstanceInfo> info, std::uint64_t key = 0);
     Picked(Picked&& other) noexcept;
     Picked& operator=(Picked&& other) noexcept;
@@ -229,9 +228,9 @@ class Picked {
 
     const Instance* operator->() const MEMBERD_BORROWED { return &instance_; }
 
-    // The request is done, and went well unless failed() was called.
+    // Ends the request as a success, unless failed() was called.
     void finish();
-    // The request has failed or took too long. It is done.
+    // Ends the request as a failure. Also call this after a timeout.
     void failed();
 
   private:
@@ -239,7 +238,7 @@ class Picked {
 
     Instance instance_;
     InstanceLoad* counted_ = nullptr;  // belongs to the instance; nullptr if the request is done
-    int exceptions_ = 0;               // under way when it was chosen
+    int exceptions_ = 0;               // uncaught exceptions at the time of the pick
     std::uint64_t key_ = 0;
     InstanceLoad::Clock::time_point began_;
 };

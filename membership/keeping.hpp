@@ -19,8 +19,8 @@
 
 namespace memberd {
 
-// The callbacks run on a thread of their own, one after the other. If one throws, it is called
-// again. None gets a key that a request holds: such keys follow in further calls.
+// The callbacks run one at a time, on their own thread. The library retries a callback that throws.
+// No callback gets a key that a request holds: such keys follow in later calls.
 struct KeepOptions {
     // Flush these outgoing keys, usually to your database. The new owners wait until this returns.
     std::function<void(const Keys&)> give = {};
@@ -47,7 +47,7 @@ class HandoffDriver;
 // milliseconds.
 class Held {
   public:
-    Held() = default;  // elsewhere
+    Held() = default;  // The key isn't held.
     Held(Held&& other) noexcept = default;
     MEMBERD_ABI Held& operator=(Held&& other) noexcept;
     MEMBERD_ABI ~Held();

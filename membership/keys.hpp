@@ -11,7 +11,7 @@
 
 namespace memberd {
 
-// All keys that come or leave at a time.
+// The incoming or outgoing keys of one handoff callback.
 class Keys {
   public:
     // The hashes from `first` to `last`.
@@ -31,7 +31,6 @@ class Keys {
         : ranges_(std::move(ranges)),
           sources_(std::move(sources)) {}
 
-    // Whether this key is one of them.
     [[nodiscard]] MEMBERD_ABI bool contains(std::string_view key) const;
 
     // For KeepOptions::take: the instances that may have these keys, each with the keys to fetch

@@ -29,9 +29,9 @@ struct LeaseOptions {
     // is_held() is still true. Not called after release(). The text says why. Runs on a thread of
     // its own, and must not destroy the lease.
     std::function<void(const std::string&)> on_end = {};
-    // For a job that several processes start, and only one does. If it began less than this time
-    // ago, the lease comes back without being held. It counts as done after release(), not if the
-    // process dies.
+    // For a job that several processes start, but only one must run. If the job began less than
+    // this time ago, lease() returns a Lease that isn't held. The job counts as done after
+    // release(), but not if its holder dies.
     std::optional<std::chrono::milliseconds> once = std::nullopt;
 };
 
@@ -39,7 +39,7 @@ struct LeaseState;
 
 class Lease {
   public:
-    // Blocks until it has the lease. Use Cluster::lease() instead: it knows the agent.
+    // Blocks until the lease is acquired. Prefer Cluster::lease(), which supplies `runtime_dir`.
     MEMBERD_ABI static Result<Lease> take(const std::string& name,
                                           const std::string& runtime_dir,
                                           const LeaseOptions& options);
@@ -48,14 +48,14 @@ class Lease {
     Lease& operator=(Lease&&) = delete;
     ~Lease();
 
-    // Grows with every holder. Send it with each write, and let the receiver refuse lower ones.
+    // The fencing token. Send it with each write, and let the resource refuse lower tokens.
     [[nodiscard]] std::uint64_t token() const;
 
-    // If false, another process may acquire the lease. Then it never becomes true again. Never
+    // Once this is false, another process may acquire the lease, and the result stays false. Never
     // waits. Any thread may call it.
     [[nodiscard]] bool is_held() const;
 
-    // Returns when the next holder can acquire it. The destructor does the same.
+    // Releases the lease, and returns when a candidate can acquire it. So does the destructor.
     void release();
 
   private:

@@ -28,7 +28,7 @@ constexpr std::string_view to_string(Majority majority) {
     return "";
 }
 
-// A state that only a later version knows is Unknown.
+// Parses a state that only a later version knows as Unknown.
 constexpr Majority parse_majority(std::string_view text) {
     return text.empty()         ? Majority::NotSet
            : text == "majority" ? Majority::Majority

@@ -20,19 +20,18 @@
 
 namespace memberd {
 
-// Its connections closed or were refused, so its process has ended.
+// The member's connections closed or were refused, so its process has ended.
 inline constexpr std::string_view kCauseProcessEnded = "process ended";
-// It is silent, but no connection closed: it is frozen, overloaded or cut off.
+// The member is silent, but no connection has closed: it is frozen, overloaded or partitioned.
 inline constexpr std::string_view kCauseNoAnswer = "no answer";
-// The two use different encryption keys, and one doesn't accept that of the other.
+// The member and the agent use different encryption keys, and one doesn't accept the other's.
 inline constexpr std::string_view kCauseOtherKey = "key not accepted";
-// It has announced a restart and is not back yet. It counts as alive until its grace period ends.
+// The member has announced a restart, and counts as alive until its grace period ends.
 inline constexpr std::string_view kCauseRestarting = "restarting";
 
-// Reported by the member itself: TCP retransmits much to most of its peers. It works, but slowly.
+// The member reports many TCP retransmissions to most of its peers. It works, but slowly.
 inline constexpr std::string_view kCauseLosesPackets = "loses many packets";
-// Reported by the member itself: it reaches its peers, but none reaches it, so they declare it
-// dead.
+// The member reports that it reaches its peers but none reaches it, so they declare it dead.
 inline constexpr std::string_view kCauseUnreached = "isn't reached by others";
 
 struct MemberInfo {  // Older programs need this order of the fields.
@@ -46,39 +45,37 @@ struct MemberInfo {  // Older programs need this order of the fields.
     std::uint32_t weight_milli = kRingWeightMilliOne;
     std::map<std::string, std::string> tags;
     Health health = Health::Ready;
-    // What it offers, sorted by service and number. A member that is dead or has left has only
-    // instances that are held after their end.
+    // The member's instances, sorted by service and number. A member that is dead or has left has
+    // only ended instances that retain their keys.
     std::vector<ServiceInstance> services;
     std::string since;  // when it entered `state` in this agent's view; RFC 3339, UTC, microseconds
-    // Why it isn't well, as far as that agent knows: one of the causes above, or empty. Further
-    // causes may come.
+    // What is wrong with the member, as far as this view's agent knows: one of the causes above, or
+    // empty. Later versions may add causes.
     std::string cause;
     std::uint32_t restarts = 0;  // how often that agent saw it restart
     // Measured by the agent that this view comes from, at the time when this value was made.
     // Empty if that agent has no measurement.
     std::optional<double> phi;
     std::optional<double> rtt_ms;
-    // It answers other members, but not the agent that this view comes from.
+    // The member answers its other peers, but not the agent that this view comes from.
     bool has_broken_link = false;
     // The configured weight, if `weight_milli` differs from it to even out the shares of keys
     // (RING.md). 0: they are the same.
     std::uint32_t set_weight_milli = 0;
-    // The names of its instances that are ejected as outliers on the machine of that agent.
+    // The names of the member's instances that this view's agent has ejected as outliers.
     std::set<std::string> resting = {};
 
     bool operator==(const MemberInfo&) const = default;
 
-    // Members that are alive or suspect are on the ring.
     [[nodiscard]] bool is_on_ring() const {
         return state == MemberState::Alive || state == MemberState::Suspect;
     }
 
-    // True if the instance is one of `resting`.
+    // True if this view's agent has ejected the instance as an outlier.
     [[nodiscard]] MEMBERD_ABI bool rests(const ServiceInstance& instance) const;
 };
 
 MEMBERD_ABI Document to_document(const MemberInfo& member);
-// An instance of this member.
 MEMBERD_ABI Document to_document(const MemberInfo& member, const ServiceInstance& instance);
 MEMBERD_ABI Result<MemberInfo> member_from_document(const Document& document);
 MEMBERD_ABI RingMember ring_member(const MemberInfo& member);

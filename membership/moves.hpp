@@ -16,8 +16,8 @@
 
 namespace memberd {
 
-// A range of keys that came to this process or left it. With copies: this process now has to keep a
-// copy, or no longer has to.
+// A range of keys that came to this process or left it. With replicas: this process has entered or
+// left their replica set.
 //
 // What this process still has of incoming keys may be stale, even if it owned them just before.
 // While its agent is down or partitioned, other instances own its keys. When the agent is back, the
@@ -32,8 +32,8 @@ struct Move {
     Instance to;  // the instance that gets them
     // True: the keys came to this process; fetch them from `from`. False: they left it for `to`.
     bool is_mine = false;
-    // All that have the keys, as far as they still run. With copies, there may be several. The
-    // first is the best to fetch from; if it doesn't answer, ask the next.
+    // The running instances that have the keys; with replicas, there may be several. Fetch from the
+    // first, and ask the next if that one doesn't answer.
     std::vector<Instance> holders = {};
 
     [[nodiscard]] bool contains(std::string_view key) const;
@@ -42,12 +42,12 @@ struct Move {
 // Compares the ring of a service with what it was at the last call.
 class MoveTracker {
   public:
-    // `copies` is the number of instances that keep each key.
+    // `copies` is the number of replicas of each key.
     explicit MoveTracker(std::size_t copies = 1) : copies_(copies) {}
 
-    // `mine` names the instances of this process. For one that is new here, all its keys are
-    // reported: a process that has just started has none of them, even if it took over the place
-    // of an earlier one. An instance that has stopped counts until it leaves the ring.
+    // `mine` names the instances of this process. All keys of a new instance are reported as
+    // incoming: a process that has just started has none, even if it has an earlier instance's
+    // name. An instance that has stopped counts until it leaves the ring.
     std::vector<Move> update(const ServiceTable& table, const std::set<std::string>& mine);
 
     // Call this if other instances have owned this process's keys, though no table showed it. The
@@ -55,7 +55,7 @@ class MoveTracker {
     void forget_mine() { mine_.clear(); }
 
   private:
-    // The instances that keep copies of the same keys, the owner first.
+    // A replica set, the owner first.
     using Keepers = std::vector<const RingMember*>;
 
     [[nodiscard]] std::vector<Move> owner_moves(const Ring& before,

@@ -1,7 +1,7 @@
-// An instance that a program offers: what the agent should know of it, and what it knows already.
+// An instance that a program registers: its desired state, and the state that the agent has.
 //
-// Speaks the lines of services.sock (LOCAL_API.md section 6), but has no thread, socket or clock:
-// send next_line(), and give the reply to take(). Part of the client package.
+// Speaks the protocol of services.sock (LOCAL_API.md section 6), but has no thread, socket or
+// clock: send next_line(), and give the reply to take(). Part of the client package.
 #pragma once
 
 #include <chrono>
@@ -25,12 +25,12 @@ struct Offer : ServiceInstance {
     std::optional<Time> until;         // when it is ready again
     std::vector<std::string> listens;  // such as "10.0.0.9:8080"; empty: as the agent knows it
     std::optional<pid_t> server;       // the process that serves, if it isn't this one; 0: unknown
-    bool only_if_known = false;        // from an earlier process like this one
+    bool only_if_known = false;  // The agent may only update an instance that it lists already.
 
     bool operator==(const Offer&) const = default;
 };
 
-// Change the fields as you like: they are what the agent should know.
+// The caller sets the fields to the desired state; next_line() brings the agent up to date.
 class OfferedInstance : public Offer {
   public:
     OfferedInstance() { number = 0; }  // The agent chooses it.
@@ -38,7 +38,7 @@ class OfferedInstance : public Offer {
     // The next request to send to the agent, or nothing.
     std::optional<std::string> next_line(Time now);
 
-    // The agent's reply. If it refuses, the next line registers the instance again.
+    // Handles the agent's reply. After a refusal, the next request registers the instance again.
     Result<Document> take(const std::string& reply);
 
     // Call this for each new connection. The agent may have forgotten the instance.
@@ -47,12 +47,12 @@ class OfferedInstance : public Offer {
     // True if the agent has confirmed on this connection that it lists the instance.
     [[nodiscard]] bool is_told() const { return told_.has_value(); }
 
-    // True if there is nothing to tell.
+    // True if the agent has the desired state.
     [[nodiscard]] bool is_settled() const {
         return is_wanted ? told_ == wanted() : !may_be_listed_;
     }
 
-    // What the library itself adds to the program's offer, which stays as it is.
+    // A tag that the library adds to the registration, without changing the program's own tags.
     std::optional<std::pair<std::string, std::string>> library_tag;
     std::vector<std::string> addresses;  // of this process's network interfaces, such as "10.0.0.9"
 
@@ -61,7 +61,7 @@ class OfferedInstance : public Offer {
 
     struct Obstacle {
         std::string reason;        // If set, the instance is unhealthy.
-        bool is_off_ring = false;  // It has the weight 0.
+        bool is_off_ring = false;  // The instance announces weight 0.
 
         bool operator==(const Obstacle&) const = default;
     };
@@ -74,8 +74,8 @@ class OfferedInstance : public Offer {
     Document serve();
 
     std::optional<Offer> told_;
-    Offer asked_;  // by the line that waits for its reply
-    // The agent may list it. That doesn't end with the connection, only with the process.
+    Offer asked_;  // in the request that awaits its reply
+    // The agent may list the instance, even after a disconnect: it watches the process itself.
     bool may_be_listed_ = false;
 };
 

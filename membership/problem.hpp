@@ -10,12 +10,12 @@ namespace memberd {
 
 enum class ProblemKind : std::uint8_t {
     None,
-    Silent,     // the agent itself says nothing; only the client library can tell
-    Removed,    // the cluster has removed this member; the answers are what the others hold
-    Doubt,      // this agent may be cut off or overloaded
-    Alone,      // it reaches no other member, but there may be some
-    Minority,   // it sees at most half of its cluster
-    Unreached,  // others can't reach it, so they will remove it
+    Silent,     // the agent doesn't answer; only the client library reports this
+    Removed,    // the cluster has declared this member dead; the view shows it as its peers do
+    Doubt,      // poor local health: the agent may be partitioned or overloaded
+    Alone,      // the agent reaches no peer, although there may be some
+    Minority,   // the agent sees at most half of its cluster
+    Unreached,  // the peers can't reach the agent, so they will declare it dead
     Other,      // one that only a later version knows
 };
 

@@ -19,7 +19,7 @@
 
 namespace memberd {
 
-// A small number for each thread. Threads with different numbers don't slow each other down.
+// A number for each thread, which selects its counter, so that readers rarely share a cache line.
 inline std::size_t reader_slot() {
     static std::atomic<std::size_t> next = 0;
     static thread_local const std::size_t slot = next.fetch_add(1, std::memory_order_relaxed);
@@ -67,7 +67,7 @@ class Published {
         return old_.size();
     }
 
-    // For a child after fork(), which has no copies of the threads that were reading.
+    // A forked child must call this: the parent's reading threads don't exist there to finish.
     void forget_readers() {
         for (Counter& counter : counters_) {
             counter.readers = 0;

@@ -1,7 +1,7 @@
 // Registers this process as an instance of services, and keeps it registered: after the agent has
-// restarted, it registers again by itself and gets the same number.
+// restarted, the registrar registers each instance again under the same number.
 //
-// Speaks the lines of services.sock (LOCAL_API.md section 6). One thread calls turn(), whenever
+// Speaks the protocol of services.sock (LOCAL_API.md section 6). One thread calls turn(), whenever
 // fd() is readable and at next_turn(). All other functions may be called from any thread. Part of
 // the client package; applications use Cluster::serve().
 #pragma once
@@ -32,16 +32,15 @@ namespace memberd {
 class LocalRequests;
 class LocalStream;
 
-// What an instance offers.
 struct ServeOptions {
     double weight = 1.0;  // its share of keys and requests, relative to other instances
     std::map<std::string, std::string> tags = {};
     // How long the instance keeps its keys after its end. If it restarts within this time, no key
     // moves.
     std::chrono::milliseconds hold{0};
-    // Called if the agent refuses to take the instance back, is away for long, or is too old to
-    // check it. The text is a sentence. Runs on the library's thread, so it must be quick. By
-    // default, the sentence goes to stderr.
+    // Called if the agent refuses to register the instance again, is down for long, or is too old
+    // to run its health check. The text is a sentence. Runs on the library's thread, so it must be
+    // quick. By default, the sentence goes to stderr.
     std::function<void(const std::string&)> on_problem = {};
     // The health check that the agent runs: "/health" asks for this path over HTTP, "grpc" for the
     // server's health, and "tcp" only connects. After three failures in a row, or about 10 s, the
@@ -50,8 +49,8 @@ struct ServeOptions {
     std::string check = {};
     // Where the program listens, such as "10.0.0.9:7000"; "0.0.0.0:7000" is each address of the
     // machine. Use it if a firewall sends the requests to another port. Empty: the agent asks the
-    // kernel, and clients send requests when and where this process listens. If it never does, they
-    // begin after 10 s: if it needs longer, give it a `check`.
+    // kernel, and clients send requests when and where this process listens. Without a listener,
+    // requests begin after 10 s; a slower program needs a `check`.
     std::vector<std::string> listens = {};
 };
 
@@ -70,9 +69,9 @@ struct RegisteredInstance : OfferedInstance {
 
     Published<InstanceId> id;
     const ServeOptions options;
-    const pid_t process = ::getpid();  // whose instance it is
+    const pid_t process = ::getpid();  // that registered the instance
 
-    bool has_ended = false;  // the agent has removed it, or never took it
+    bool has_ended = false;  // the agent has removed the instance, or never accepted it
     std::chrono::steady_clock::time_point retry_at{};
     std::string problem;       // why it isn't registered, or why the last change was refused
     bool lacks_order = false;  // the agent is too old for Cluster::keep()
@@ -97,8 +96,8 @@ class Registrar {
     // Waits until the agent has registered the instance, at most for `patience`.
     Result<std::shared_ptr<RegisteredInstance>> serve(
         const std::shared_ptr<RegisteredInstance>& place, Milliseconds patience);
-    // Each waits until the agent knows, at most for `patience`. If no agent is there, it is told as
-    // soon as it is back.
+    // Each waits at most `patience` for the agent to confirm the change. If the agent is down, the
+    // registrar sends the change when the agent is back.
     Status change(RegisteredInstance& place,
                   ServiceState state,
                   std::optional<std::chrono::seconds> limit,
@@ -107,7 +106,7 @@ class Registrar {
     Status set_tags(RegisteredInstance& place,
                     const std::map<std::string, std::string>& tags,
                     Milliseconds patience);
-    // The same for anything else that it offers.
+    // The same for any other field of the registration.
     Status change_offer(RegisteredInstance& place,
                         const std::function<void(Offer&)>& change,
                         Milliseconds patience);
@@ -135,7 +134,7 @@ class Registrar {
     // refused. No thread may call turn() any more.
     void end();
 
-    // Reads and sends what it can. Returns true if the names of the instances have changed.
+    // Reads and sends without blocking. Returns true if the names of the instances have changed.
     bool turn();
 
     // The connection to the agent, or -1.
@@ -143,7 +142,7 @@ class Registrar {
 
     [[nodiscard]] Clock::time_point next_turn() const;
 
-    // For fork(): nothing may change meanwhile. In the child, the instances stay its parent's.
+    // Freezes the registrar's state during fork(). The instances stay with the parent.
     void lock() { mutex_.lock(); }
 
     void unlock() { mutex_.unlock(); }
@@ -171,7 +170,7 @@ class Registrar {
     // Only the thread that calls turn() uses these.
     const std::unique_ptr<LocalRequests> requests_;
     LocalStream& stream_;                       // that of the requests
-    std::shared_ptr<RegisteredInstance> sent_;  // whose line waits for its reply
+    std::shared_ptr<RegisteredInstance> sent_;  // whose request awaits its reply
     bool has_new_names_ = false;
     Clock::time_point connected_at_;  // when the agent was last there
     bool is_absence_reported_ = false;

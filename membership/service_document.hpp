@@ -16,7 +16,7 @@ Document to_document(const ServiceInstance& instance,
                      std::string_view address);
 
 Document to_document(const KeyReport& keys);
-// What the map says with the key `keys`. All numbers are 0 if that is missing.
+// The handoff state in the field `keys`. All numbers are 0 if that field is missing.
 KeyReport key_report_in(const Document& document);
 
 // Returns nothing if the map is not a valid instance.

@@ -1,7 +1,7 @@
 // The ring of one service: its instances share the keys among themselves.
 //
-// An instance that is draining, unhealthy or held after its end keeps its place, so its keys stay
-// where they are. Copies of a key are never on the same member. Part of the client package.
+// An instance that is draining, unhealthy or retained after its end stays on the ring, so its keys
+// don't move. No two replicas of a key are on the same member. Part of the client package.
 #pragma once
 
 #include <string_view>
@@ -11,7 +11,6 @@
 
 namespace memberd {
 
-// The place of an instance on the ring of its service.
 RingMember ring_member(const MemberInfo& member, const ServiceInstance& instance);
 
 // Builds the ring of a service. Its members are instances, named as instance_name() says. Build it

@@ -24,8 +24,8 @@ class ServiceTable {
   public:
     using Entry = std::shared_ptr<const InstanceInfo>;
 
-    // A service without instances. `bell` rings when one is ejected; see InstanceLoad. `machine`
-    // has the requests of other programs.
+    // A service without instances. `bell` rings when an instance is ejected; see InstanceLoad.
+    // `machine` has the requests of other programs.
     explicit ServiceTable(std::shared_ptr<const Bell> bell = nullptr,
                           std::shared_ptr<MachineRequests> machine = nullptr);
 
@@ -36,15 +36,14 @@ class ServiceTable {
     // True if nothing that a caller can see differs.
     [[nodiscard]] bool is_same(const ServiceTable& other) const;
 
-    // How the requests to the instances went since the last call, for the agent: [name, good, bad].
-    // Empty if it needn't know.
+    // The request outcomes since the last call, as [name, good, bad] for each instance. Empty while
+    // the agent needs none for outlier ejection.
     [[nodiscard]] Document take_answers() const;
 
     // True if the set of ejected instances has changed since the table was made.
     [[nodiscard]] bool has_new_rests() const;
 
-    // All instances with a place on the ring, sorted by name. Includes those that have ended but
-    // keep their place.
+    // All instances on the ring, sorted by name, including ended ones that retain their keys.
     [[nodiscard]] const std::vector<Entry>& entries() const MEMBERD_BORROWED { return entries_; }
 
     [[nodiscard]] const Ring& ring() const MEMBERD_BORROWED { return ring_; }
@@ -55,19 +54,19 @@ class ServiceTable {
     [[nodiscard]] Entry owner(std::uint64_t key_hash) const;
     [[nodiscard]] std::vector<Entry> owners(std::uint64_t key_hash, std::size_t count) const;
 
-    // The pickers choose among the instances that are ready and have a weight above 0. Those on
-    // suspected members are used only if there are no others, and then those that don't listen yet.
-    // At most half of the instances are ejected: if more fail, the cause is probably elsewhere. The
-    // pickers return nullptr if no instance is eligible. `random` is any random number, `turn`
-    // counts the calls.
+    // The pickers choose among the instances that are ready and have a weight above 0. Lacking
+    // others, they fall back to instances on suspected members, then to those that don't listen
+    // yet. At most half of the instances are ejected: if more fail, the cause is probably
+    // elsewhere. The pickers return nullptr if no instance is eligible. `random` is any random
+    // number, `turn` counts the calls.
 
-    // The same table for requests that should stay near: its pickers choose only instances in the
-    // zone of this machine. If there are too few, it is this table; see eligibility.hpp.
+    // A table whose pickers choose only instances in this machine's zone. If that zone has too few
+    // to carry its load, returns the whole table; see eligibility.hpp.
     [[nodiscard]] const ServiceTable& near() const MEMBERD_BORROWED {
         return near_ == nullptr ? *this : *near_;
     }
 
-    // Each instance in turn.
+    // Round robin.
     [[nodiscard]] Entry pick_in_turn(std::uint64_t turn) const;
     // Twice the weight means twice as many requests. O(log n).
     [[nodiscard]] Entry pick_by_weight(std::uint64_t random) const;
@@ -81,7 +80,7 @@ class ServiceTable {
   private:
     [[nodiscard]] std::vector<Entry> find_ready() const;
     [[nodiscard]] std::shared_ptr<InstanceLoad> new_load(const std::string& instance) const;
-    // What other programs of this machine have in flight.
+    // Reads the requests that other programs of this machine have in flight.
     void look_at_others() const;
     void choose();
     void choose_from(std::vector<Entry> ready);
@@ -98,7 +97,7 @@ class ServiceTable {
     std::shared_ptr<const ServiceTable> near_;  // shared by copies of this table; may be nullptr
 };
 
-// What differs between two tables of a service. Those that have ended don't count as instances.
+// The instances that differ between two tables of a service. An ended instance counts as absent.
 std::vector<InstanceChange> instance_changes(const ServiceTable& before, const ServiceTable& after);
 
 }  // namespace memberd

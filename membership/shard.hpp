@@ -32,7 +32,7 @@
 
 namespace memberd {
 
-// This process can't serve the key now, and nothing has changed.
+// Thrown if this process can't serve the key now. The request has changed nothing.
 class Elsewhere : public ClusterError {
   public:
     MEMBERD_ABI Elsewhere(const std::string& text, Instance owner);
@@ -44,7 +44,7 @@ class Elsewhere : public ClusterError {
     Instance owner_;
 };
 
-// The database may have the change of this hold or not. To repeat the request may apply it twice.
+// Thrown if the database may or may not have this hold's change. A retry may apply it twice.
 class UnknownOutcome : public ClusterError {
   public:
     using ClusterError::ClusterError;
@@ -58,7 +58,8 @@ class NotSaved : public ClusterError {
 };
 
 // ShardOptions::save throws this if the database has refused the write, because the row no longer
-// has the old row version. The holds get Elsewhere, so no attempt of this call may have committed.
+// has the old row version. Throw it only if no attempt of this call has committed: the holds get
+// Elsewhere, which tells their callers that a retry is safe.
 class Stale : public ClusterError {
   public:
     Stale() : ClusterError("the row has another version") {}
@@ -76,7 +77,7 @@ struct ShardOptions {
         const std::string& key, const T& value, std::int64_t old_version, std::int64_t new_version)>
         save = {};
     // 0 is write-through. Otherwise write-behind: a change is saved after this time, or at a
-    // handoff, and a crash loses the changes that weren't.
+    // handoff, and a crash loses the unsaved changes.
     std::chrono::milliseconds save_after = {};
     // An entry is evicted this long after it was last loaded or saved.
     std::chrono::milliseconds idle = std::chrono::seconds(60);
@@ -126,10 +127,10 @@ class UntypedShard : public Keeping {
     std::shared_ptr<ShardCore> shard_;
 };
 
-// Cluster::shard() gives it. Any thread may use it, and copies stand for the same instance.
+// The result of Cluster::shard(). Any thread may use it, and copies stand for the same instance.
 //
-// Destroying the last copy does what stop() does, unless the cluster is driven. So declare it after
-// everything that `load` and `save` use.
+// Destroying the last copy does what stop() does, unless the cluster is driven. So declare the
+// Shard after everything that `load` and `save` use.
 template <class T>
 class Shard : public UntypedShard {
     static_assert(std::is_copy_constructible_v<T>,

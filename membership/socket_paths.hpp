@@ -26,8 +26,8 @@ Status check_runtime_dir_length(const std::string& runtime_dir);
 // The runtime directory of an agent that this user starts: $MEMBERD_RUNTIME_DIR if it is set, else
 // /run/memberd for root, else $XDG_RUNTIME_DIR/memberd, else /tmp/memberd-UID.
 std::string default_runtime_dir();
-// The directory of the agent to talk to. The same, unless there is no agent in it, and the machine
-// has one in /run/memberd.
+// The directory of the agent to talk to: default_runtime_dir(), or /run/memberd if an agent is only
+// there.
 std::string find_runtime_dir();
 
 }  // namespace memberd::local

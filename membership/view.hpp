@@ -34,10 +34,10 @@ enum class EventType : std::uint8_t {
     Majority,  // the agent now sees the majority of the cluster, or not
     Ring,
     Service,  // an instance of a service has started, changed or ended
-    Link,     // a live member doesn't answer the agent, though it answers others; or it does again
+    Link,     // the agent's link to a live member has broken, or works again
     Other,    // from a later version of the API; the view stays the same
-    Problem,  // the agent's answers may now be wrong for another reason, or for none
-    Keys,     // an instance has handed over keys, or has taken them
+    Problem,  // the reason why the view may be stale has changed or ended
+    Keys,     // an instance's handoff state has changed
 };
 
 std::string_view to_string(EventType type);
@@ -100,7 +100,7 @@ struct Event {
 MEMBERD_ABI Document to_document(const Event& event);
 MEMBERD_ABI Result<Event> event_from_document(const Document& document);
 
-// An instance of a service and its member, or twice nullptr.
+// An instance of a service and its member. Both are nullptr if there is no such instance.
 struct FoundInstance {
     const MemberInfo* member = nullptr;
     const ServiceInstance* instance = nullptr;
@@ -159,7 +159,7 @@ class View {
 
     void set_agent(std::string name) { agent_ = std::move(name); }
 
-    // While a network is split, this tells whether the agent is on the larger side. NotSet if its
+    // In a network partition, this tells whether the agent is on the larger side. NotSet if its
     // configuration has neither `expected` nor `roster`.
     [[nodiscard]] Majority majority() const { return majority_; }
 

@@ -7,13 +7,13 @@
 //     world.kill("m0");
 //     assert(world.run_until([&] { return !second.view().find("m0")->is_on_ring(); }, 3s));
 //
-// Time passes only in run_for() and run_until(), so join() doesn't wait for a seed. All functions
-// given to on_...() run in these, so a test needs no locks. The same seed gives the same run. Link
-// the target memberd::testing.
+// Time passes only in run_for() and run_until(), so join() doesn't wait for a seed. All callbacks
+// run inside these two functions, so a test needs no locks. The same random seed gives the same
+// run. Link the target memberd::testing.
 //
-// The services of a member have an address that leads nowhere, such as 10.0.0.7. Let a program
-// under test really talk to its peers with {.advertise = "127.0.0.1:7748"}: then theirs is on
-// loopback.
+// A simulated member's services have an unreachable address, such as 10.0.0.7. If the program under
+// test must really connect to its peers, join with {.advertise = "127.0.0.1:7748"}, which puts the
+// services on loopback.
 #pragma once
 
 #include <chrono>
@@ -31,22 +31,22 @@ class World {
     explicit World(std::uint64_t seed = 1);
     World(const World&) = delete;
     World& operator=(const World&) = delete;
-    // After all members have been destroyed.
+    // Destroy all members before their World.
     virtual ~World();
 
     void run_for(std::chrono::nanoseconds time);
-    // Returns what `condition` returned last. It is asked after everything that happens.
+    // Runs until `condition`, checked after each event, is true. Returns false after `limit`.
     bool run_until(const std::function<bool()>& condition, std::chrono::nanoseconds limit);
 
     // These throw ClusterError if there has never been a member of that name.
     //
-    // Like kill -9: the member says nothing any more. Its Cluster stays as it was.
+    // Like kill -9: the member sends nothing any more. Its Cluster keeps the last view.
     void kill(const std::string& member);
-    // Like SIGSTOP, until heal(). Meanwhile, its Cluster stays as it was, and can offer nothing.
+    // Like SIGSTOP, until heal(). The member's Cluster keeps the last view, and can't register.
     void freeze(const std::string& member);
     // No message passes between these two, until heal().
     void cut(const std::string& a, const std::string& b);
-    // Each message to and from the member needs so much longer, until heal().
+    // Delays each message to and from the member by `delay`, until heal().
     void slow(const std::string& member, std::chrono::nanoseconds delay);
     // This share of the packets to and from the member is lost, such as 0.2, until heal(). TCP
     // sends them again, so messages come late, or not at all.

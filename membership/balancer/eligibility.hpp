@@ -19,7 +19,7 @@ namespace memberd {
 enum class Eligibility : std::uint8_t {
     Good,
     Ejected,  // requests from this machine fail
-    Broken,   // the member answers others, but not this machine
+    Broken,   // the member answers its other peers, but not this machine
     Suspect,  // the member may have failed
 };
 
@@ -34,15 +34,15 @@ inline Eligibility eligibility_of(const MemberInfo& member, const ServiceInstanc
 // Eligibility of an instance.
 template <typename T, typename Function>
 void leave_out_ineligible(std::vector<T>& ready, const Function& reach) {
-    // Instances on suspected members stay only if all are suspected, because then this agent is
-    // more likely at fault. The same holds for broken links.
+    // Drop the instances on suspected members, unless all are: then this agent is more likely at
+    // fault than they are. The same holds for instances behind broken links.
     for (const Eligibility worst : {Eligibility::Suspect, Eligibility::Broken}) {
         const auto is_worst = [&](const T& each) { return reach(each) == worst; };
         if (!std::all_of(ready.begin(), ready.end(), is_worst)) {
             std::erase_if(ready, is_worst);
         }
     }
-    // Outlier ejection takes at most half, so that the remaining instances aren't overloaded.
+    // Eject at most half of the instances, so that the remaining ones aren't overloaded.
     std::size_t left = ready.size() / 2;
     std::erase_if(ready, [&](const T& each) {
         const bool is_out = left > 0 && reach(each) == Eligibility::Ejected;

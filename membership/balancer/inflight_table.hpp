@@ -24,8 +24,8 @@ class MachineRequests {
     // By the id of an instance, and sorted by it.
     using Counts = std::vector<std::pair<std::uint64_t, std::uint64_t>>;
 
-    // `agent` is its runtime directory. Programs of other agents have other instances. Only tests
-    // give a `path`: without one, the file is that of the effective user.
+    // `agent` is the agent's runtime directory, which keeps the instances of two agents apart. Only
+    // tests give a `path`; by default, the file is that of the effective user.
     explicit MachineRequests(const std::string& agent, std::string path = {});
     MachineRequests(const MachineRequests&) = delete;
     MachineRequests& operator=(const MachineRequests&) = delete;
@@ -33,7 +33,7 @@ class MachineRequests {
 
     [[nodiscard]] std::uint64_t id_of(std::string_view instance) const;
 
-    // Reserves a cell for one count. -1 if there is none.
+    // Reserves a cell for one count. -1 if no cell is free.
     int reserve_cell();
     void release_cell(int cell);
     void write(int cell, std::uint64_t id, std::uint64_t count);
@@ -45,7 +45,7 @@ class MachineRequests {
     // the file if it was deleted.
     void tidy();
 
-    // For a child after fork(): the file's locks are its parent's, and nothing here works any more.
+    // Disables this object in a child after fork(), because the file's locks are the parent's.
     void leave_to_parent();
 
   private:
@@ -82,7 +82,7 @@ class RequestsTold {
     RequestsTold& operator=(const RequestsTold&) = delete;
     ~RequestsTold();
 
-    // Call this after each change of the number.
+    // Call this after each change of `count`.
     void tell(const std::atomic<std::uint64_t>& count);
 
     [[nodiscard]] std::uint64_t id() const { return id_; }

@@ -1,4 +1,4 @@
-// What a program needs to use the library. Part of the client package.
+// Checks that a program is built compatibly with the library. Part of the client package.
 //
 // MEMBERD_ABI marks functions that get or return a struct of a public header, or an object that has
 // one.

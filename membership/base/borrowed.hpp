@@ -1,5 +1,5 @@
-// MEMBERD_BORROWED marks functions whose result belongs to the object that was asked. It stands
-// behind the function, or behind the argument that has the result. Part of the client package.
+// MEMBERD_BORROWED marks functions whose result points into their object or an argument. The mark
+// follows the function's parameter list, or that argument. Part of the client package.
 //
 //     const memberd::MemberInfo* ash = cluster.view().find("ash");  // The view is gone here.
 //

@@ -1,7 +1,7 @@
 // Starts other processes. Part of the client package.
 //
-// All processes of memberd begin here, also those of its programs. The system may have none left,
-// so each function can fail.
+// memberd's libraries and programs start every process through these functions. Each can fail,
+// because the system may be at its process limit.
 #pragma once
 
 #include <string>

@@ -1,7 +1,7 @@
 // Threads that the application doesn't notice, and how to wake them. Part of the client package.
 //
-// All threads of memberd begin here, also those of its programs. The system may have no thread
-// left, which must not end the process. So each caller must handle that error.
+// memberd's libraries and programs start every thread through Thread::start(). Reaching the
+// system's thread limit must not end the process, so each caller must handle that error.
 #pragma once
 
 #include <atomic>
@@ -17,9 +17,9 @@
 
 namespace memberd {
 
-// Calls a callback of the application. On a thread of the library, which blocks all signals, it
-// uses the main thread's signal mask meanwhile. So it steals no signal from the application, and
-// programs that the callback starts can still be ended.
+// Calls a callback of the application. A thread of the library, which blocks all signals, uses the
+// main thread's signal mask meanwhile. So the thread steals no signal from the application, and
+// child processes of the callback don't inherit a mask that blocks SIGTERM.
 void call_application(const std::function<void()>& function);
 
 // Waits until `is_done`, which is called with the lock, returns true, at most for `timeout`.
@@ -33,8 +33,8 @@ bool wait_for(std::condition_variable& condition,
 
 class Thread {
   public:
-    // Gets no signals, because the application may wait for them elsewhere. Returns an Error
-    // (Unavailable) if the system has no thread left. It may have one later.
+    // The new thread blocks all signals, because the application may wait for them elsewhere.
+    // Returns an Error (Unavailable) at the system's thread limit; a later call may succeed.
     static Result<Thread> start(std::function<void()> run);
 
     Thread() = default;  // none
@@ -73,7 +73,7 @@ class Bell {
     // -1 if there was no descriptor left.
     [[nodiscard]] int fd() const { return fd_; }
 
-    // For a child after fork(): until then, it would wake its parent.
+    // A child must call this after fork(). With the inherited eventfd, it would wake its parent.
     void renew() { ::close(fd_.exchange(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK))); }
 
   private:

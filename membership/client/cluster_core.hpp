@@ -33,7 +33,7 @@ constexpr std::chrono::seconds kUpdateTimeout{1};
 
 // A fast random number for the pickers. Each thread and process has its own sequence.
 std::uint64_t picker_random();
-// For simulations: this thread draws the same numbers again.
+// For simulations: makes this thread's picker_random() deterministic.
 void seed_pickers(std::uint64_t seed);
 
 // A service that the application has asked for.
@@ -50,7 +50,7 @@ struct FollowedService {
     std::chrono::steady_clock::time_point report_use_at;  // under ClusterCore::mutex
 };
 
-// Handles may outlive the Cluster; the answers then stay as they are.
+// Handles may outlive the Cluster; they then answer from the last view.
 //
 // fork() copies no threads, so a child restarts the core at its first call. Registered instances
 // and callbacks stay with the parent.
@@ -60,7 +60,7 @@ struct ClusterCore {
     using TableCallback = std::function<void(
         const ServiceTable&, const std::set<std::string>& mine, std::uint64_t returns)>;
 
-    // Where `directory` has the agent's sockets. Empty: there is no agent.
+    // `directory` has the agent's sockets. Empty: the member is embedded, and has no agent.
     ClusterCore(std::unique_ptr<ClusterSource> opened, std::string directory);
     ClusterCore(const ClusterCore&) = delete;
     ClusterCore& operator=(const ClusterCore&) = delete;
@@ -105,7 +105,7 @@ struct ClusterCore {
               std::chrono::milliseconds timeout,
               const std::function<bool()>& is_done);
 
-    // Waits until the thread has delivered what Registrar::complain() was given, 2 s at most.
+    // Waits at most 2 s until the application has got the problems of Registrar::complain().
     void wait_until_reported();
 
     // Waits at most 5 s until the callbacks that move keys have seen a local instance end.
@@ -124,8 +124,8 @@ struct ClusterCore {
     std::uint64_t changes = 0;                 // of any table, or of this process's own instances
     std::uint64_t turns = 0;                   // of the loop that reads the source
     std::vector<std::weak_ptr<HandoffDriver>> drivers;
-    // Any thread may read these: how often other instances may have taken over this machine's keys,
-    // the run of its agent, and until when they certainly haven't.
+    // Any thread may read these: how often peers may have taken over this machine's keys, the id of
+    // the agent's run, and until when this process may rely on owning its keys.
     std::atomic<std::uint64_t> returns = 0;
     std::atomic<std::uint64_t> epoch = 0;
     std::atomic<std::chrono::steady_clock::time_point> trusted_until{};
@@ -138,7 +138,7 @@ struct ClusterCore {
     // Has a lock of its own.
     const std::unique_ptr<Registrar> registrar;
 
-    // The instance as the view has it, or null if it doesn't run there. With the mutex locked.
+    // The instance in the view; null if it is missing there or has ended. Needs the mutex locked.
     [[nodiscard]] const ServiceInstance* shown(const RegisteredInstance& registered) const;
 
   private:

@@ -33,7 +33,7 @@ class HandoffDriver : public std::enable_shared_from_this<HandoffDriver> {
     using Clock = std::chrono::steady_clock;
     using Milliseconds = std::chrono::milliseconds;
 
-    // A much longer wait overflows the clock.
+    // The longest wait, because a much longer one would overflow the clock.
     static constexpr Milliseconds kWaitMax{0xffffffff};
 
     // Registers the instance with weight 0, so that it owns no keys yet.
@@ -42,16 +42,16 @@ class HandoffDriver : public std::enable_shared_from_this<HandoffDriver> {
                   std::shared_ptr<RegisteredInstance> registered,
                   KeepOptions options);
 
-    // Call this once the instance is registered. If the service has no owner yet, it waits until
+    // Call this once the instance is registered. If the service has no owner yet, this waits until
     // this instance has its keys.
     Status start();
 
     // One iteration. Returns the longest wait before the next, or nothing if this was the last.
     std::optional<Milliseconds> run_once();
 
-    // For Shard::read(), which needs no hold if its value is cached: the result is false as soon as
-    // `try_to_read` returns true. That runs under the mutex, while this process serves the key: at
-    // first, and after wake_readers().
+    // Locks the key. Shard::read() passes `try_to_read` to read a cached value without the lock:
+    // once that returns true, hold() returns an empty Held. `try_to_read` runs under the mutex, and
+    // only while this process serves the key: at the start, and after wake_readers().
     Held hold(std::string_view key,
               std::uint32_t token,
               Milliseconds wait,
@@ -82,7 +82,7 @@ class HandoffDriver : public std::enable_shared_from_this<HandoffDriver> {
     // For such a thread, this begins the handoff and returns true: run_once() then ends the
     // instance.
     bool defer_stop();
-    // The instance has ended, or its cluster ends now.
+    // Call this when the instance has ended, or when its Cluster is ending.
     void end();
 
   private:
@@ -109,7 +109,7 @@ class HandoffDriver : public std::enable_shared_from_this<HandoffDriver> {
 
     [[nodiscard]] std::string name() const { return warnings_.name(); }
 
-    // As Handoff::admit(). For a replica, a replica set also means that its write has begun.
+    // As Handoff::admit(). If a replica admits a write, this also begins it in `write_order_`.
     [[nodiscard]] std::optional<ReplicaSet> admit(std::uint64_t key_hash, std::uint32_t token);
 
     const std::shared_ptr<ClusterCore> core_;
@@ -131,7 +131,7 @@ class HandoffDriver : public std::enable_shared_from_this<HandoffDriver> {
     std::multimap<std::uint64_t, std::thread::id> inside_;
     KeyLocks locks_;              // of the requests that want a key as its owner
     std::uint32_t weight_milli_;  // that the program wants
-    bool waits_for_keys_ = true;  // It announces weight 0 until then.
+    bool waits_for_keys_ = true;  // The instance announces weight 0 meanwhile.
     std::optional<Clock::time_point> stops_by_;
     std::thread::id caller_;  // of the callback that is running
 

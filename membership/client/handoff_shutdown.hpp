@@ -1,8 +1,8 @@
 // How the keys of a HandoffDriver are handed off when the program doesn't call stop(): with its
 // last handle, with its Cluster, at SIGTERM, and at exit().
 //
-// The callbacks use the program's state. So a handoff runs only while that state exists. Where none
-// can run, a line on stderr says so.
+// The callbacks use the program's state, so the library runs a handoff only while that state
+// exists. If the library must skip a handoff, it warns on stderr.
 #pragma once
 
 #include <atomic>

@@ -19,10 +19,10 @@ class HostingWarnings {
           registered_(registered) {}
 
     [[nodiscard]] std::string name() const;
-    // Another worker has the same port, or this process is a forked child. Empty if neither.
+    // Warns that another worker has the same port, or that this process is a forked child; or "".
     [[nodiscard]] std::string problem() const;
-    // For start-up: why this instance can't work, if another worker had its port first. Neither
-    // needs to listen yet.
+    // For start-up: the error if another worker has registered this instance's port first, even if
+    // neither worker listens yet.
     [[nodiscard]] std::string port_conflict() const;
 
     void report_shared_port();

@@ -17,8 +17,8 @@ namespace memberd {
 class KeyLocks {
   public:
     [[nodiscard]] bool try_lock(std::uint64_t key_hash);
-    // Releases `mutex` while it waits. False at the deadline, or if `try_to_read` returns true
-    // after wake_readers().
+    // Locks the key; releases `mutex` while waiting. Returns false, without the key's lock, at the
+    // deadline or if `try_to_read` returns true after wake_readers().
     [[nodiscard]] bool lock(std::uint64_t key_hash,
                             std::unique_lock<std::mutex>& mutex,
                             std::chrono::steady_clock::time_point deadline,

@@ -14,8 +14,8 @@ namespace memberd {
 std::vector<const ServiceInstance*> port_rivals(const MemberInfo& member,
                                                 const ServiceInstance& instance);
 
-// The first of them, or nullptr. Until an instance listens, its address is only a guess, so this
-// ignores those that are starting.
+// The first of port_rivals(), or nullptr. Ignores starting instances, because an instance's address
+// is only a guess until it listens.
 const ServiceInstance* listening_port_rival(const MemberInfo& member,
                                             const ServiceInstance& instance);
 
@@ -25,8 +25,8 @@ std::string shared_port_text(const MemberInfo& member, const ServiceInstance& ri
 // True if this process has no socket that takes requests at the port. False if /proc doesn't say.
 bool has_closed_port(std::uint16_t port);
 
-// The first eight IP addresses of this process's network, except loopback and link-local ones. An
-// agent outside a pod can't see them. Empty if the kernel doesn't say.
+// The first eight IP addresses of this process's network, except loopback and link-local ones. The
+// library sends them, as an agent outside a pod can't see them. Empty on an error.
 std::vector<std::string> interface_addresses();
 
 }  // namespace memberd

@@ -61,7 +61,7 @@ class ShardEntries {
         std::shared_future<Outcome> outcome = promise.get_future().share();
     };
 
-    // What the next block starts from.
+    // The value from which the key's next hold starts.
     struct Newest {
         Value value;
         std::shared_future<Outcome> unsaved = {};  // not valid if the value is saved
@@ -101,7 +101,6 @@ class ShardEntries {
     EntryPointer check_out(const std::string& key, const Ring& ring);
     void check_in(const EntryPointer& entry);
     [[nodiscard]] bool is_used_by_this_thread(const std::string& key);
-    // False once the entry has been dropped.
     [[nodiscard]] bool has(const EntryPointer& entry);
 
     // The last acknowledged value, also while a hold or a save uses the entry. Null if it must be
@@ -117,7 +116,7 @@ class ShardEntries {
     // Acknowledges a change without a save, if write-behind allows that now.
     bool try_to_defer(const EntryPointer& entry, const Value& value);
     void write(const EntryPointer& entry, const Value& value);
-    // Only warns if the save fails.
+    // If the save fails, this warns instead of throwing.
     void flush_if_due(const EntryPointer& entry);
 
     // Waits for the previous group, saves, and sets the outcome. Needs no lock of the key.
@@ -125,12 +124,12 @@ class ShardEntries {
 
     [[nodiscard]] bool is_write_behind() const { return options_.save_after.count() > 0; }
 
-    // Also evicts idle entries.
+    // The keys of the dirty entries that are due for a save. Also evicts idle entries.
     std::vector<std::string> due_keys();
-    // Throws ClusterError if an entry stays dirty.
+    // Saves the dirty entries among these keys. Throws ClusterError if one stays dirty.
     void give(const Keys& keys);
     void forget(const Keys& keys);
-    // The end of a sentence about the instance, or empty.
+    // Why saves keep failing, worded to follow the instance's name. Empty if they don't.
     [[nodiscard]] std::string problem();
 
   private:

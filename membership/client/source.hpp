@@ -39,13 +39,13 @@ class ClusterSource {
         return std::chrono::steady_clock::now();
     }
 
-    // Why this process gets no answers and can offer nothing. Empty if that isn't known.
+    // Why this process can neither query the cluster nor register. Empty if no reason is known.
     [[nodiscard]] virtual std::string refusal() const = 0;
 
     // Reports request outcomes for a service. An empty document only marks the service as used.
     virtual void take_answers(const std::string& /*service*/, const Document& /*answers*/) {}
 
-    // A connection that takes offers as services.sock does (LOCAL_API.md section 6), or -1.
+    // A connection that takes registrations as services.sock does (LOCAL_API.md section 6), or -1.
     virtual int connect() { return -1; }
 
     // True if this source has no thread. A caller that waits must then call work().
@@ -54,16 +54,15 @@ class ClusterSource {
     // Waits until there is something to do, at most for `timeout`, and does it.
     virtual void work(std::chrono::milliseconds /*patience*/) {}
 
-    // Gives the lines of the log to the application.
     virtual void deliver_log() {}
 
-    // If it is driven: fd() is also readable when this one is.
+    // Makes fd() of a driven source readable whenever the given descriptor is.
     virtual void watch(int /*fd*/) {}
 
     // Called after the last registration has ended. An embedded member leaves its cluster.
     virtual void end() {}
 
-    // For fork(): nothing may change meanwhile. The child calls leave_to_parent() before unlock().
+    // Freezes the source's state during fork(). The child calls leave_to_parent() before unlock().
     virtual void lock() {}
 
     virtual void unlock() {}

@@ -1,5 +1,5 @@
-// Requests to a socket of the agent that speaks lines, such as services.sock: one at a time, and
-// each has a reply of one line. Part of the client package. Use from one thread at a time.
+// Requests to a line-based socket of the agent, such as services.sock: one at a time, and each has
+// a reply of one line. Part of the client package. Use from one thread at a time.
 //
 //     if (requests.run_once()) ...           // The agent may have restarted: tell it everything.
 //     while (auto reply = requests.next_reply()) ...
@@ -21,11 +21,10 @@ class LocalRequests {
   public:
     explicit LocalRequests(std::string path) : stream(std::move(path)) {}
 
-    // As for LocalStream.
     explicit LocalRequests(std::function<int()> open) : stream(std::move(open)) {}
 
-    // Connects if it is time to, sends what waits, and reads what has arrived. Returns true if the
-    // connection is a new one: the requests before it have no reply.
+    // Reconnects if that is due, sends queued bytes, and reads. Returns true after a reconnect:
+    // requests on the old connection will get no reply.
     bool run_once();
 
     std::optional<std::string> next_reply();
@@ -39,7 +38,7 @@ class LocalRequests {
     LocalStream stream;
 
   private:
-    std::uint64_t connection_ = 0;  // the latest that run_once() has told of
+    std::uint64_t connection_ = 0;  // the latest that run_once() has reported as new
     bool is_waiting_ = false;
 };
 

@@ -1,8 +1,8 @@
 // Connections to the Unix sockets of the agent.
 //
-// They need no ZeroMQ library, whose threads and locks don't survive fork(). The agent's ZeroMQ
-// sockets speak a simple protocol, so a plain socket does. Part of the client package. Use each
-// object from one thread at a time.
+// Clients don't use libzmq, whose threads and locks don't survive fork(). They speak ZeroMQ's
+// simple wire protocol over a plain socket. Part of the client package. Use each object from one
+// thread at a time.
 #pragma once
 
 #include <chrono>
@@ -18,8 +18,8 @@
 
 namespace memberd {
 
-// A connection that is made again whenever it ends. Errors of the system only end it, even "too
-// many open files". No function waits.
+// A connection that reconnects whenever it closes. A system error, even "too many open files", only
+// closes it until the next attempt. No function blocks.
 class LocalStream {
   public:
     using Clock = std::chrono::steady_clock;
@@ -37,7 +37,7 @@ class LocalStream {
 
     ~LocalStream() { disconnect(); }
 
-    // Connects if it is time to, sends what waits, and reads what has arrived.
+    // Reconnects if that is due, sends queued bytes, and reads what has arrived.
     void run_once();
 
     // What has arrived. Call pop() with the number of bytes that are no longer needed.
@@ -47,7 +47,7 @@ class LocalStream {
 
     // Returns false if there is no connection.
     bool send(std::string_view bytes);
-    // Tries at once, whatever retry_at() says. Requires that there is no connection.
+    // Connects at once, without waiting for retry_at(). Requires that there is no connection.
     void connect();
     void disconnect();
 
@@ -63,7 +63,6 @@ class LocalStream {
 
     [[nodiscard]] const std::string& path() const { return path_; }
 
-    // Grows with each connection.
     [[nodiscard]] std::uint64_t connections() const { return connections_; }
 
     // When run_once() connects again, if there is no connection.
@@ -72,7 +71,7 @@ class LocalStream {
     // Why the last attempt to connect has failed, as in errno. 0 if it hasn't.
     [[nodiscard]] int error() const { return error_; }
 
-    // Why this user may not connect, and the command that mends it. Empty if that isn't the reason.
+    // Why this user lacks permission to connect, and the command that grants it; or "".
     [[nodiscard]] std::string refusal() const;
 
   private:

@@ -15,8 +15,9 @@
 
 namespace memberd {
 
-// A member corrects its weight if its share deviates from the fair one by more than this, and then
-// goes half-way. Smaller steps would need more corrections, and larger ones would gain little.
+// A member corrects its weight if its share deviates from the fair one by more than this, and
+// corrects half of the deviation. Smaller steps would need more corrections, and larger ones would
+// gain little.
 inline constexpr double kUnevenShare = 0.05;
 
 // The weight in thousandths that this member should announce. It is the present one if the share is

@@ -45,7 +45,7 @@ struct RingMember {
 
     bool operator==(const RingMember&) const = default;
 
-    // What its share of the keys should be in proportion to. 0 if it owns none.
+    // The weight that determines the member's fair share of the keys. 0 if it owns none.
     [[nodiscard]] std::uint32_t fair_weight() const {
         return set_weight_milli == 0 || weight_milli == 0 ? weight_milli : set_weight_milli;
     }
@@ -144,10 +144,10 @@ class Ring {
     [[nodiscard]] MEMBERD_ABI std::vector<const RingMember*> preference(
         std::uint64_t key_hash, std::size_t replicas) const MEMBERD_BORROWED;
 
-    // Chooses who should serve the next request for a key, so that no member serves more than
-    // `bound` times its fair share. It is the first member clockwise from the key whose load is
-    // below ceil(bound * (total + 1) * weight / sum of weights). (Mirrokni, Thorup, Zadimoghaddam
-    // 2018, "Consistent hashing with bounded loads", extended by weights.)
+    // Chooses the member for the next request for a key, so that no member serves more than `bound`
+    // times its fair share. It is the first member clockwise from the key whose load is below
+    // ceil(bound * (total + 1) * weight / sum of weights). (Mirrokni, Thorup, Zadimoghaddam 2018,
+    // "Consistent hashing with bounded loads", extended by weights.)
     //
     // `bound` must be above 1; 1.25 is usual. A smaller bound balances better, but sends more
     // requests to members other than the owner. Expected O(1 / (bound - 1)^2) points visited.

@@ -51,7 +51,6 @@ struct RingTable {
 // The hashes of a member's points. Point i is the same for every `count` above i.
 std::vector<std::uint64_t> ring_point_hashes(const std::string& member, std::uint32_t count);
 
-// The work of Ring::change().
 RingTable changed_table(const RingTable& before,
                         std::span<const RingMember> put,
                         std::span<const std::string> remove);

@@ -24,14 +24,14 @@ class ServiceShare {
                  std::string member,
                  std::size_t copies = 1);
 
-    // Whether the machine has an instance at all. If not, its share is unknown.
+    // Whether the machine has an instance of the service. Without one, its share is unknown.
     [[nodiscard]] bool is_there() const;
 
     [[nodiscard]] bool has(std::string_view name) const;
 
   private:
     Ring ring_;    // of all instances
-    Ring owners_;  // of those that work
+    Ring owners_;  // of the instances that get items
     std::string member_;
     std::size_t copies_;
 };
