@@ -92,6 +92,7 @@ struct ShardOptions {
 };
 
 class ShardCore;
+class ShardEntries;
 
 // The part of Shard that doesn't depend on the type of the values.
 class UntypedShard : public Keeping {
@@ -120,9 +121,11 @@ class UntypedShard : public Keeping {
   private:
     friend class Cluster;
 
-    UntypedShard(const Keeping& keeping, std::shared_ptr<ShardCore> core)
-        : Keeping(keeping),
-          shard_(std::move(core)) {}
+    UntypedShard(const Keeping& keeping,
+                 ClusterCore& cluster,
+                 HandoffDriver& driver,
+                 std::shared_ptr<FollowedService> service,
+                 const std::shared_ptr<ShardEntries>& entries);
 
     std::shared_ptr<ShardCore> shard_;
 };

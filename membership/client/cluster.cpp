@@ -2,12 +2,15 @@
 
 #include <algorithm>
 #include <map>
+#include <thread>
 #include <utility>
 
 #include "membership/client.hpp"
 #include "membership/client/cluster_core.hpp"
 #include "membership/client/handoff_driver.hpp"
+#include "membership/client/shard_entries.hpp"
 #include "membership/ring/assignment.hpp"
+#include "membership/shard.hpp"
 
 namespace memberd {
 namespace {
@@ -16,6 +19,38 @@ using namespace std::chrono_literals;
 
 constexpr auto kServeTimeout = 10s;
 constexpr auto kChangeTimeout = 5s;
+// How long shard() waits out a port conflict: a server's new worker may overlap with its old one.
+constexpr auto kPortOverlap = 5s;
+constexpr auto kPortPollInterval = 100ms;
+// A longer time would overflow the clock.
+constexpr std::chrono::milliseconds kShardTimeMax = 100 * 365 * 24h;
+
+ShardOptions<ShardEntries::Value> checked_shard_options(ShardOptions<ShardEntries::Value> options) {
+    if (!options.load || !options.save) {
+        throw ClusterError("shard() needs the functions load and save");
+    }
+    if (options.save_after < 0ms || options.idle < 0ms) {
+        throw ClusterError("save_after and idle must not be negative");
+    }
+    if (options.max_entries == 0) {
+        throw ClusterError("max_entries must be at least 1");
+    }
+    options.save_after = std::min(options.save_after, kShardTimeMax);
+    options.idle = std::min(options.idle, kShardTimeMax);
+    return options;
+}
+
+// In a graceful reload, the old worker has the port until its handoff has ended. Meanwhile its
+// weight is 0.
+bool is_port_rival_leaving(const std::vector<Instance>& instances, const Keeping& keeping) {
+    const auto mine = std::find_if(instances.begin(), instances.end(),
+                                   [&](const Instance& one) { return one == keeping; });
+    return mine != instances.end() &&
+           std::none_of(instances.begin(), instances.end(), [&](const Instance& one) {
+               return one != *mine && one.member() == mine->member() &&
+                      one.address() == mine->address() && one.weight() > 0;
+           });
+}
 
 void throw_if_failed(const Status& status) {
     if (!status) {
@@ -400,6 +435,39 @@ Keeping Cluster::keep(const std::string& service, std::uint16_t port, const Keep
     const Registration registration = register_instance(registered);
     throw_if_failed(driver->start());
     return {registration, driver->shutdown().new_handle()};
+}
+
+UntypedShard Cluster::untyped_shard(const std::string& service,
+                                    std::uint16_t port,
+                                    const ShardOptions<ShardEntries::Value>& options) {
+    const auto entries = std::make_shared<ShardEntries>(
+        checked_shard_options(options), [core = core_] { return core->source->now(); });
+    KeepOptions keep_options{.forget = [entries](const Keys& keys) { entries->forget(keys); },
+                             .limit = options.limit,
+                             .weight = options.weight,
+                             .tags = options.tags,
+                             .on_problem = options.on_problem,
+                             .check = options.check,
+                             .listens = options.listens};
+    if (entries->is_write_behind()) {
+        keep_options.give = [entries](const Keys& keys) { entries->give(keys); };
+    }
+    Keeping keeping = keep(service, port, keep_options);
+    const bool is_driven = core_->source->is_driven();
+    const auto deadline = std::chrono::steady_clock::now() + kPortOverlap;
+    for (std::string conflict; !(conflict = keeping.driver_->warnings().port_conflict()).empty();) {
+        const bool is_leaving = is_port_rival_leaving(this->service(service).instances(), keeping);
+        const auto grace = is_leaving ? std::min(options.limit, kShardTimeMax) : 0ms;
+        if (is_driven || std::chrono::steady_clock::now() >= deadline + grace) {
+            keeping.stop();
+            throw ClusterError(conflict);
+        }
+        std::this_thread::sleep_for(kPortPollInterval);
+    }
+    entries->set_warn([core = core_, registered = keeping.registered_](const std::string& text) {
+        core->registrar->complain(*registered, text);
+    });
+    return {keeping, *core_, *keeping.driver_, this->service(service).followed_, entries};
 }
 
 Registration Cluster::register_instance(const std::shared_ptr<RegisteredInstance>& registered) {

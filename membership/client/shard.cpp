@@ -20,37 +20,6 @@ using namespace std::chrono_literals;
 
 constexpr std::chrono::milliseconds kSaveTick = 100ms;
 constexpr std::chrono::milliseconds kEvictTick = 1s;
-// How long shard() waits out a port conflict: a server's new worker may overlap with its old one.
-constexpr auto kPortOverlap = 5s;
-// A longer time would overflow the clock.
-constexpr std::chrono::milliseconds kShardTimeMax = 100 * 365 * 24h;
-
-ShardOptions<ShardEntries::Value> checked_shard_options(ShardOptions<ShardEntries::Value> options) {
-    if (!options.load || !options.save) {
-        throw ClusterError("shard() needs the functions load and save");
-    }
-    if (options.save_after < 0ms || options.idle < 0ms) {
-        throw ClusterError("save_after and idle must not be negative");
-    }
-    if (options.max_entries == 0) {
-        throw ClusterError("max_entries must be at least 1");
-    }
-    options.save_after = std::min(options.save_after, kShardTimeMax);
-    options.idle = std::min(options.idle, kShardTimeMax);
-    return options;
-}
-
-// In a graceful reload, the old worker has the port until its handoff has ended. Meanwhile its
-// weight is 0.
-bool is_port_rival_leaving(const std::vector<Instance>& instances, const Keeping& keeping) {
-    const auto mine = std::find_if(instances.begin(), instances.end(),
-                                   [&](const Instance& one) { return one == keeping; });
-    return mine != instances.end() &&
-           std::none_of(instances.begin(), instances.end(), [&](const Instance& one) {
-               return one != *mine && one.member() == mine->member() &&
-                      one.address() == mine->address() && one.weight() > 0;
-           });
-}
 
 using GroupOutcome = std::shared_future<ShardEntries::Outcome>;
 
@@ -391,6 +360,24 @@ Elsewhere::Elsewhere(const std::string& text, Instance owner)
     : ClusterError(text),
       owner_(std::move(owner)) {}
 
+UntypedShard::UntypedShard(const Keeping& keeping,
+                           ClusterCore& cluster,
+                           HandoffDriver& driver,
+                           std::shared_ptr<FollowedService> service,
+                           const std::shared_ptr<ShardEntries>& entries)
+    : Keeping(keeping),
+      shard_(std::make_shared<ShardCore>(keeping, driver, std::move(service), entries)) {
+    if (cluster.source->is_driven()) {
+        cluster.call_each_iteration([weak = std::weak_ptr(shard_)] {
+            if (const auto living = weak.lock()) {
+                living->save_due_entries();
+            }
+        });
+    } else {
+        shard_->start_thread(entries->is_write_behind() ? kSaveTick : kEvictTick);
+    }
+}
+
 Instance UntypedShard::owner(std::string_view key) const {
     return shard_->owner(key);
 }
@@ -412,51 +399,6 @@ void UntypedShard::replace(std::string_view key,
                            const std::function<Value(const Value&)>& next,
                            std::chrono::milliseconds wait) const {
     shard_->replace(std::string(key), next, wait);
-}
-
-UntypedShard Cluster::untyped_shard(const std::string& service,
-                                    std::uint16_t port,
-                                    const ShardOptions<ShardEntries::Value>& options) {
-    const auto entries = std::make_shared<ShardEntries>(
-        checked_shard_options(options), [core = core_] { return core->source->now(); });
-    const bool is_write_behind = options.save_after > 0ms;
-    KeepOptions keep_options{.forget = [entries](const Keys& keys) { entries->forget(keys); },
-                             .limit = options.limit,
-                             .weight = options.weight,
-                             .tags = options.tags,
-                             .on_problem = options.on_problem,
-                             .check = options.check,
-                             .listens = options.listens};
-    if (is_write_behind) {
-        keep_options.give = [entries](const Keys& keys) { entries->give(keys); };
-    }
-    Keeping keeping = keep(service, port, keep_options);
-    const bool is_driven = core_->source->is_driven();
-    const auto deadline = std::chrono::steady_clock::now() + kPortOverlap;
-    for (std::string conflict; !(conflict = keeping.driver_->warnings().port_conflict()).empty();) {
-        const bool is_leaving = is_port_rival_leaving(this->service(service).instances(), keeping);
-        const auto grace = is_leaving ? std::min(options.limit, kShardTimeMax) : 0ms;
-        if (is_driven || std::chrono::steady_clock::now() >= deadline + grace) {
-            keeping.stop();
-            throw ClusterError(conflict);
-        }
-        std::this_thread::sleep_for(kSaveTick);
-    }
-    entries->set_warn([core = core_, registered = keeping.registered_](const std::string& text) {
-        core->registrar->complain(*registered, text);
-    });
-    auto shard = std::make_shared<ShardCore>(keeping, *keeping.driver_,
-                                             this->service(service).followed_, entries);
-    if (is_driven) {
-        core_->call_each_iteration([weak = std::weak_ptr(shard)] {
-            if (const auto living = weak.lock()) {
-                living->save_due_entries();
-            }
-        });
-    } else {
-        shard->start_thread(is_write_behind ? kSaveTick : kEvictTick);
-    }
-    return {keeping, std::move(shard)};
 }
 
 }  // namespace memberd

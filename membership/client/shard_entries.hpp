@@ -1,4 +1,4 @@
-// The cache behind Cluster::shard(), with the calls of `load` and `save`. Only for shard.cpp.
+// The cache behind Cluster::shard(), with the calls of `load` and `save`. Not for applications.
 //
 // Invariant: the cached value of a key is what `load` returned, or what the last acknowledged hold
 // left, and it differs from the database's row at the cached row version only while the entry is
