@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "membership/lease/standbys.hpp"
 #include "tests/unit/support/failover_town.hpp"
 
 namespace memberd::failover {
@@ -73,6 +74,40 @@ TEST_F(MeasuredPreference, TheLastNumbersCountIfTheMeasurementsHang) {
     ash->receives({SIGTERM, false});
     town.pass(seconds(3));
     EXPECT_TRUE(elm->serves());
+}
+
+TEST(MeasuredStandbys, AStandbyThatHasJustJoinedTheInSyncSetOutranksOneWithLessData) {
+    SupervisorOptions replica;
+    replica.is_hot = replica.lease.has_priority = replica.lease.measures_priority = true;
+    replica.lease.standbys.takeover = StandbyRules::Takeover::InSync;
+    Town town;
+    const auto is_in_sync = [&town](const FakeMachine& machine) {
+        const auto set = in_sync_set(town.store.entries, lease_key(0));
+        return set && set->members.contains(machine.name);
+    };
+    FakeMachine& ash = town.add("ash", replica);
+    town.pass(seconds(8));
+    FakeMachine& elm = town.add("elm", replica);
+    FakeMachine& oak = town.add("oak", replica);
+    elm.lag = 1;
+    oak.lag = 2;
+    elm.unfit = "its first synchronisation is running";
+    town.pass(seconds(12));  // Any priority that elm wrote at its start has expired.
+    ASSERT_TRUE(ash.serves() && is_in_sync(oak) && !is_in_sync(elm));
+
+    elm.unfit.clear();
+    for (const Instant deadline = town.now + seconds(3); !is_in_sync(elm);) {
+        ASSERT_LT(town.now, deadline);
+        town.pass(milliseconds(10));
+    }
+    elm.is_frozen = true;  // It writes nothing more before oak sees the vacancy.
+    ash.command_ends(1);
+    town.pass(seconds(2));
+    ASSERT_EQ(holders_in(town.store.entries), "");
+
+    elm.is_frozen = false;
+    town.pass(seconds(1));
+    EXPECT_TRUE(elm.serves());
 }
 
 }  // namespace
