@@ -146,8 +146,8 @@ class Requests:
             self.ejected.add(load)
             self.on_ejection()
 
-    def resting(self, ready: dict[str, Instance]) -> set[str]:
-        """Those that are ejected, because requests to them have failed.
+    def ejected_among(self, ready: dict[str, Instance]) -> set[str]:
+        """The names of the ready instances that are ejected, because requests to them have failed.
 
         At most half: if more fail, the cause is probably not in the instances. In a tie the first by name is ejected, as in DNS answers.
         """

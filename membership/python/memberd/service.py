@@ -210,7 +210,7 @@ class Service:
 
     def rest(self) -> None:
         """Ejects instances that have failed, and readmits those whose ejection has ended."""
-        if (self._ejected or self._requests.ejected) and self._requests.resting(self._ready(self._table[0])) != self._ejected:
+        if (self._ejected or self._requests.ejected) and self._requests.ejected_among(self._ready(self._table[0])) != self._ejected:
             self._choose(self._table[0])
 
     def take_answers(self) -> list[list[Any]]:
@@ -237,7 +237,7 @@ class Service:
 
     def _choose(self, ring: Ring) -> None:
         ready = self._ready(ring)
-        self._ejected = self._requests.resting(ready)
+        self._ejected = self._requests.ejected_among(ready)
         chosen = [instance for name, instance in ready.items() if name not in self._ejected]
         near = self._near(chosen)
         _, before, near_before = self._table
