@@ -94,21 +94,21 @@ std::vector<ServiceTable::Entry> ServiceTable::find_ready() const {
         std::erase_if(ready, is_behind_broken_link);
     }
     using Ejection = std::pair<InstanceLoad::Clock::time_point, const InstanceInfo*>;
-    std::vector<Ejection> resting;
+    std::vector<Ejection> ejected;
     const auto now = InstanceLoad::Clock::now();
     for (const Entry& entry : ready) {
         if (entry->rests) {
-            resting.emplace_back(InstanceLoad::Clock::time_point::max(), entry.get());
+            ejected.emplace_back(InstanceLoad::Clock::time_point::max(), entry.get());
         } else if (entry->load->has_failed() && entry->load->rests_until() > now) {
-            resting.emplace_back(entry->load->rests_until(), entry.get());
+            ejected.emplace_back(entry->load->rests_until(), entry.get());
         }
     }
     // Of instances whose ejections end together, names decide, as in leave_out_ineligible().
-    std::stable_sort(resting.begin(), resting.end(),
+    std::stable_sort(ejected.begin(), ejected.end(),
                      [](const Ejection& a, const Ejection& b) { return a.first > b.first; });
-    resting.resize(std::min(resting.size(), ready.size() / 2));
+    ejected.resize(std::min(ejected.size(), ready.size() / 2));
     std::erase_if(ready, [&](const Entry& entry) {
-        return std::any_of(resting.begin(), resting.end(),
+        return std::any_of(ejected.begin(), ejected.end(),
                            [&](const Ejection& rest) { return rest.second == entry.get(); });
     });
     return ready;

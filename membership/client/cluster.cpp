@@ -192,7 +192,7 @@ void Registration::set_tags(const std::map<std::string, std::string>& tags) {
 
 void Registration::set_weight(double weight) {
     if (const auto driver = driver_of(*core_, *registered_);
-        driver != nullptr && driver->takes_weight(checked_weight_milli(weight))) {
+        driver != nullptr && driver->defer_weight(checked_weight_milli(weight))) {
         return;
     }
     throw_if_failed(core_->registrar->change_offer(

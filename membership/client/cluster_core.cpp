@@ -335,8 +335,9 @@ void ClusterCore::note_return() {
     const bool is_first = epoch == 0;
     const bool is_new_run = epoch.exchange(view.epoch()) != view.epoch();
     const bool was_awaited = restarts_since_ && now < *restarts_since_ + kRestartAwaited;
-    const bool has_returned = is_new_run ? !is_first && !was_awaited : own->restarts > came_back_;
-    came_back_ = own->restarts;
+    const bool has_returned =
+        is_new_run ? !is_first && !was_awaited : own->restarts > own_restarts_;
+    own_restarts_ = own->restarts;
     if (own->cause != kCauseRestarting) {
         restarts_since_.reset();
     } else if (!restarts_since_) {

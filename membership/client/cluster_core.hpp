@@ -165,7 +165,7 @@ struct ClusterCore {
     bool is_calling_ = false;
     std::chrono::steady_clock::time_point report_at_;
     // What note_return() saw last: MemberInfo::restarts of the agent's member.
-    std::uint32_t came_back_ = 0;
+    std::uint32_t own_restarts_ = 0;
     // What renew_trust() saw last.
     std::chrono::steady_clock::time_point heard_at_;
     std::chrono::steady_clock::time_point trusted_from_;

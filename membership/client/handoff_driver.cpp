@@ -15,7 +15,7 @@ using namespace std::chrono_literals;
 constexpr auto kLongWait = 500ms;
 constexpr auto kShortWait = 50ms;
 // A process that wakes up this late has stalled, and reads its agent's news before it hands off.
-constexpr auto kStoodStill = handoff::kStallMin - kLongWait;
+constexpr auto kStalledAfter = handoff::kStallMin - kLongWait;
 constexpr auto kReadAfterStall = 200ms;
 constexpr auto kAlone = 1s;  // An agent that has just started may not know the other members.
 constexpr auto kPause = 1s;  // before a function that has failed is called again
@@ -103,11 +103,11 @@ std::optional<HandoffDriver::Milliseconds> HandoffDriver::run_once() {
     }
     warnings_.report_shared_port();
     const auto now = core_->source->now();
-    if (now > next_iteration_ + kStoodStill) {
-        hears_until_ = now + kReadAfterStall;
+    if (now > next_iteration_ + kStalledAfter) {
+        catch_up_until_ = now + kReadAfterStall;
     }
     Milliseconds pause = kReadAfterStall;
-    if (now >= hears_until_) {
+    if (now >= catch_up_until_) {
         pause = advance(now);
     }
     next_iteration_ = core_->source->now() + pause;
@@ -140,7 +140,7 @@ HandoffDriver::Milliseconds HandoffDriver::advance(Clock::time_point now) {
 // With the mutex locked.
 std::vector<std::uint64_t> HandoffDriver::held_hashes() const {
     std::vector<std::uint64_t> hashes;
-    for (const auto& [hash, thread] : inside_) {
+    for (const auto& [hash, thread] : holds_) {
         hashes.push_back(hash);
     }
     return hashes;
@@ -401,7 +401,7 @@ Held HandoffDriver::hold(std::string_view key,
         }
         return held;
     }
-    inside_.emplace(hash, std::this_thread::get_id());
+    holds_.emplace(hash, std::this_thread::get_id());
     held.is_owner_ = token == 0;
     held.driver_ = shared_from_this();
     held.key_hash_ = hash;
@@ -428,7 +428,7 @@ void HandoffDriver::release(std::uint64_t key_hash, bool is_owner) {
         write_order_.end_write(key_hash);
         arrived_.notify_all();
     }
-    leave(key_hash);
+    remove_hold(key_hash);
 }
 
 void HandoffDriver::wake_readers(std::string_view key) {
@@ -439,21 +439,21 @@ void HandoffDriver::wake_readers(std::string_view key) {
 std::shared_ptr<void> HandoffDriver::pin(std::string_view key) {
     const std::uint64_t hash = ring_key_hash(key);
     std::unique_lock lock(mutex_);
-    inside_.emplace(hash, std::this_thread::get_id());
+    holds_.emplace(hash, std::this_thread::get_id());
     lock.unlock();
     return {this, [hash](HandoffDriver* driver) {
                 const std::lock_guard guard(driver->mutex_);
-                driver->leave(hash);
+                driver->remove_hold(hash);
             }};
 }
 
 // Needs the mutex locked.
-void HandoffDriver::leave(std::uint64_t key_hash) {
-    const auto [first, last] = inside_.equal_range(key_hash);
+void HandoffDriver::remove_hold(std::uint64_t key_hash) {
+    const auto [first, last] = holds_.equal_range(key_hash);
     const auto own = std::find_if(
         first, last, [](const auto& each) { return each.second == std::this_thread::get_id(); });
     if (first != last) {
-        inside_.erase(own != last ? own : first);  // The Held may have moved to this thread.
+        holds_.erase(own != last ? own : first);  // The Held may have moved to this thread.
     }
     changed_.notify_all();
 }
@@ -476,7 +476,7 @@ bool HandoffDriver::is_settled() {
            handoff_.is_settled() && handoff_.is_current(core_->source->now(), agent_link());
 }
 
-bool HandoffDriver::takes_weight(std::uint32_t weight_milli) {
+bool HandoffDriver::defer_weight(std::uint32_t weight_milli) {
     if (registered_->process != ::getpid()) {
         return false;
     }
@@ -499,7 +499,7 @@ void HandoffDriver::begin_stop() {
 // waits a moment: a hold that ends meanwhile wasn't this thread's.
 bool HandoffDriver::is_inside_hold(std::thread::id thread, std::unique_lock<std::mutex>& lock) {
     return !changed_.wait_for(lock, std::min(kMovedHoldTimeout, options_.limit / 2), [&] {
-        return has_ended_ || std::none_of(inside_.begin(), inside_.end(),
+        return has_ended_ || std::none_of(holds_.begin(), holds_.end(),
                                           [&](const auto& each) { return each.second == thread; });
     });
 }

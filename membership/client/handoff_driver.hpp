@@ -75,7 +75,7 @@ class HandoffDriver : public std::enable_shared_from_this<HandoffDriver> {
 
     // Returns true if the weight is deferred until the instance gets its keys. Otherwise the caller
     // must announce it now.
-    bool takes_weight(std::uint32_t weight_milli);
+    bool defer_weight(std::uint32_t weight_milli);
     // Hands off all keys. Waits for that, unless the cluster is driven.
     void give_up_keys();
     // A handoff waits for holds and callbacks, so a thread inside one can't wait for the handoff.
@@ -102,7 +102,7 @@ class HandoffDriver : public std::enable_shared_from_this<HandoffDriver> {
     void report(const handoff::Notice& notice);
     void ask_for_keys(const RingEpoch& ring, bool is_alone, Clock::time_point now);
     void begin_stop();
-    void leave(std::uint64_t key_hash);
+    void remove_hold(std::uint64_t key_hash);
     bool is_inside_hold(std::thread::id thread, std::unique_lock<std::mutex>& lock);
     void end_if_done();
     void report_late_handoff();
@@ -128,7 +128,7 @@ class HandoffDriver : public std::enable_shared_from_this<HandoffDriver> {
     std::size_t failure_count_ = 0;      // of callbacks, in a row
     Clock::time_point suspended_until_;  // No callback begins before.
     // For each hold: the hash of its key, and the thread that called hold().
-    std::multimap<std::uint64_t, std::thread::id> inside_;
+    std::multimap<std::uint64_t, std::thread::id> holds_;
     KeyLocks locks_;              // of the requests that want a key as its owner
     std::uint32_t weight_milli_;  // that the program wants
     bool waits_for_keys_ = true;  // The instance announces weight 0 meanwhile.
@@ -139,7 +139,7 @@ class HandoffDriver : public std::enable_shared_from_this<HandoffDriver> {
     std::atomic<bool> is_stop_deferred_ = false;
     // Only run_once() uses these.
     Clock::time_point next_iteration_;  // at the latest
-    Clock::time_point hears_until_;
+    Clock::time_point catch_up_until_;
     Clock::time_point retry_at_;
 
     HostingWarnings warnings_{*core_, *registered_};

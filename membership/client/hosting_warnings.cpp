@@ -66,7 +66,7 @@ void HostingWarnings::report_shared_port() {
 
 // Bypasses on_problem, because a forked child has no thread that would run the callback.
 void HostingWarnings::report_hold_in_child() {
-    if (told_child_.exchange(::getpid()) != ::getpid()) {
+    if (warned_child_.exchange(::getpid()) != ::getpid()) {
         std::fprintf(stderr, "memberd: %s\n", problem().c_str());
     }
 }

@@ -34,7 +34,7 @@ class HostingWarnings {
 
     ClusterCore& core_;
     RegisteredInstance& registered_;
-    std::atomic<pid_t> told_child_ = 0;
+    std::atomic<pid_t> warned_child_ = 0;
     bool has_reported_shared_port_ = false;
 };
 

@@ -88,7 +88,7 @@ void Departure::begin(Kind kind) {
         systemd_.notify("STOPPING=1");
     }
     if (kind == Kind::Leave) {
-        if (keepers().empty() || core_.is_in_program) {
+        if (handoff_instances().empty() || core_.is_in_program) {
             leave();
         } else {
             core_.log->info("waiting until local programs have finished the handoff of their keys");
@@ -114,7 +114,7 @@ void Departure::leave() {
     core_.engine.leave(core_.now, core_.out);
 }
 
-std::vector<ServiceInstance> Departure::keepers() const {
+std::vector<ServiceInstance> Departure::handoff_instances() const {
     std::vector<ServiceInstance> found = core_.engine.services(core_.config.name);
     std::erase_if(found, [](const ServiceInstance& instance) {
         return instance.keys.run == 0 || instance.state == ServiceState::Ended;
@@ -123,7 +123,7 @@ std::vector<ServiceInstance> Departure::keepers() const {
 }
 
 bool Departure::have_handed_over() const {
-    const std::vector<ServiceInstance> all = keepers();
+    const std::vector<ServiceInstance> all = handoff_instances();
     return std::all_of(all.begin(), all.end(), [this](const ServiceInstance& instance) {
         const auto before = core_.rings_with_keys.find(instance_name("", instance));
         return handoff::decode({instance.keys}).is_idle() &&

@@ -58,7 +58,7 @@ class Departure {
     void begin(Kind kind);
     void leave();
     // The local instances that take part in handoffs.
-    [[nodiscard]] std::vector<ServiceInstance> keepers() const;
+    [[nodiscard]] std::vector<ServiceInstance> handoff_instances() const;
     [[nodiscard]] bool have_handed_over() const;
 
     AgentCore& core_;

@@ -36,19 +36,21 @@ void Disk::begin(const std::string& file, Save save) {
             latest = std::move(waiting->saves.extract(file).mapped());
         }
         // `this` is only used in the loop.
-        inbox->put([this, file, latest, saved = latest.write()] { note(file, latest, saved); });
+        inbox->put(
+            [this, file, latest, saved = latest.write()] { on_written(file, latest, saved); });
     });
     if (!is_begun) {
         {
             const std::lock_guard lock(waiting_->mutex);
             waiting_->saves.erase(file);
         }
-        note(file, save,
-             Error{ErrorCode::Unavailable, file + " can't be written: no thread can be started"});
+        on_written(
+            file, save,
+            Error{ErrorCode::Unavailable, file + " can't be written: no thread can be started"});
     }
 }
 
-void Disk::note(const std::string& file, const Save& save, const Status& saved) {
+void Disk::on_written(const std::string& file, const Save& save, const Status& saved) {
     if (!saved) {
         if (unsaved_.insert(file).second) {
             log_->error("{}; the agent goes on without saving it, and tries again",
@@ -69,18 +71,18 @@ void Disk::note(const std::string& file, const Save& save, const Status& saved) 
 
 void Disk::advance(Instant now) {
     if (now >= next_deadline()) {
-        begin_again();
+        retry_failed();
     }
 }
 
-void Disk::begin_again() {
+void Disk::retry_failed() {
     for (auto& [file, save] : std::exchange(failed_, {})) {
         begin(file, std::move(save));
     }
 }
 
 bool Disk::finish(std::chrono::milliseconds timeout) {
-    begin_again();
+    retry_failed();
     return worker_.finish(timeout);
 }
 

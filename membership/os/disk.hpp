@@ -60,8 +60,8 @@ class Disk {
     };
 
     void begin(const std::string& file, Save save);
-    void begin_again();
-    void note(const std::string& file, const Save& save, const Status& saved);
+    void retry_failed();
+    void on_written(const std::string& file, const Save& save, const Status& saved);
 
     std::shared_ptr<Inbox> inbox_;
     std::shared_ptr<spdlog::logger> log_;

@@ -63,10 +63,10 @@ void PacketLoss::note(std::span<const ConnectionCount> connections, bool is_answ
     for (const ConnectionCount& each : connections) {
         known_[{each.peer, each.own_port}] = {each.sent, each.repeated};
     }
-    others_in_a_row_ = is_high == is_high_ ? 0 : others_in_a_row_ + 1;
-    if (others_in_a_row_ == kIntervalsNeeded) {
+    contrary_intervals_ = is_high == is_high_ ? 0 : contrary_intervals_ + 1;
+    if (contrary_intervals_ == kIntervalsNeeded) {
         is_high_ = is_high;
-        others_in_a_row_ = 0;
+        contrary_intervals_ = 0;
     }
 }
 

@@ -46,7 +46,7 @@ class PacketLoss {
     [[nodiscard]] bool has_high_loss(std::span<const ConnectionCount> connections) const;
 
     std::map<std::pair<Endpoint, std::uint16_t>, Count> known_;  // at the last call
-    int others_in_a_row_ = 0;  // the last intervals that contradict is_high_
+    int contrary_intervals_ = 0;  // the last intervals that contradict is_high_
     bool is_high_ = false;
 };
 

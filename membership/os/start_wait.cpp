@@ -65,9 +65,9 @@ bool StartWait::take_answers() {
     return is_news;
 }
 
-void StartWait::tell(const std::string& missing,
-                     const std::string& runtime_dir,
-                     spdlog::logger& log) {
+void StartWait::report_missing(const std::string& missing,
+                               const std::string& runtime_dir,
+                               spdlog::logger& log) {
     const Instant now = os_now();
     if (missing != told_ || now >= next_log_) {
         told_ = missing;
@@ -94,7 +94,7 @@ void StartWait::wait(const std::string& missing,
         std::any_of(wanted_.begin(), wanted_.end(),
                     [this](const std::string& host) { return answers_.count(host) == 0; });
     if (!is_first_lookup) {
-        tell(missing, runtime_dir, log);
+        report_missing(missing, runtime_dir, log);
     }
     look_up_names();
     for (Instant now = os_now(); now < end; now = os_now()) {
@@ -106,7 +106,7 @@ void StartWait::wait(const std::string& missing,
         }
     }
     if (is_first_lookup) {
-        tell(missing, runtime_dir, log);
+        report_missing(missing, runtime_dir, log);
     }
 }
 

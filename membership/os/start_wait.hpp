@@ -41,7 +41,9 @@ class StartWait {
   private:
     void look_up_names();
     bool take_answers();
-    void tell(const std::string& missing, const std::string& runtime_dir, spdlog::logger& log);
+    void report_missing(const std::string& missing,
+                        const std::string& runtime_dir,
+                        spdlog::logger& log);
 
     ServiceNotifier service_;
     StartNote note_;

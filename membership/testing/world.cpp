@@ -448,7 +448,7 @@ Cluster World::add(const JoinOptions& options) {
     if (!services) {
         throw ClusterError(services.error().text);
     }
-    services->have_no_ports();
+    services->disable_listen_probe();
     auto node = std::make_unique<Network::Node>(network, index);
     // A host name stands for an address like this one too.
     const Endpoint simulated =

@@ -28,23 +28,23 @@ class InstanceStatusTest : public testing::Test {
 };
 
 TEST_F(InstanceStatusTest, OnlyTheOperatorEndsAnOperatorsDrain) {
-    status.by_operator.say(ServiceState::Draining, "new disk");
-    status.by_program.say(ServiceState::Unhealthy, "its check fails");
+    status.by_operator.set(ServiceState::Draining, "new disk");
+    status.by_program.set(ServiceState::Unhealthy, "its check fails");
     EXPECT_EQ(shown().state, ServiceState::Draining);
     EXPECT_EQ(shown().reason, "new disk");
     EXPECT_EQ(shown().problem, "its check fails");
 
-    status.by_program.say(ServiceState::Ready, "");
+    status.by_program.set(ServiceState::Ready, "");
     EXPECT_EQ(shown().state, ServiceState::Draining);
     EXPECT_EQ(shown().problem, "");
 
-    status.by_operator.say(ServiceState::Ready, "");
+    status.by_operator.set(ServiceState::Ready, "");
     EXPECT_EQ(shown().state, ServiceState::Ready);
 }
 
 TEST_F(InstanceStatusTest, TheEndOfADrainDoesNotMakeASickInstanceReady) {
-    status.by_program.say(ServiceState::Unhealthy, "its check fails");
-    status.by_operator.say(ServiceState::Draining, "", Instant(std::chrono::seconds(10)));
+    status.by_program.set(ServiceState::Unhealthy, "its check fails");
+    status.by_operator.set(ServiceState::Draining, "", Instant(std::chrono::seconds(10)));
     EXPECT_FALSE(status.by_operator.expire(Instant(std::chrono::seconds(9))));
     EXPECT_TRUE(status.by_operator.expire(Instant(std::chrono::seconds(10))));
     EXPECT_EQ(shown().state, ServiceState::Unhealthy);
@@ -71,7 +71,7 @@ TEST_F(InstanceStatusTest, AFailingCheckIsTheReasonUnlessTheProgramHasSaidOne) {
 
     status.check.has_lost_keys = true;
     EXPECT_EQ(shown().weight_milli, 0U);
-    status.by_program.say(ServiceState::Unhealthy, "no disk");
+    status.by_program.set(ServiceState::Unhealthy, "no disk");
     EXPECT_EQ(shown().reason, "no disk");
 }
 
@@ -85,7 +85,7 @@ TEST_F(InstanceStatusTest, ComplaintsOfOthersAreShownAndCountOnlyIfTheOperatorWa
     EXPECT_EQ(shown().state, ServiceState::Unhealthy);
     EXPECT_EQ(shown().reason, "requests from ash and birch fail");
     EXPECT_EQ(shown().problem, "");
-    status.by_program.say(ServiceState::Unhealthy, "no disk");
+    status.by_program.set(ServiceState::Unhealthy, "no disk");
     EXPECT_EQ(shown().reason, "no disk");
 }
 
@@ -116,7 +116,7 @@ TEST(GivesUpKeys, HalfOfTheInstancesKeepTheirsWhateverTheirChecksSay) {
 }
 
 TEST_F(InstanceStatusTest, WhatWasSaidSurvivesBeingSaved) {
-    status.by_operator.say(ServiceState::Draining, "new disk", Instant(std::chrono::seconds(10)));
+    status.by_operator.set(ServiceState::Draining, "new disk", Instant(std::chrono::seconds(10)));
     status.by_operator = RequestedState::from_saved({}, status.by_operator.saved({}));
     EXPECT_EQ(shown().reason, "new disk");
     EXPECT_EQ(status.by_operator.next_deadline(), Instant(std::chrono::seconds(10)));
@@ -159,8 +159,8 @@ TEST_F(InstanceStatusTest, AMachineWithoutIpv6HearsThatTheProgramHasOnlyThat) {
 
 TEST_F(InstanceStatusTest, OthersReadTheBeginningOfALongReason) {
     const std::string reason = "disk\tfull: " + std::string(60'000, 'x');
-    status.by_operator.say(ServiceState::Draining, reason);
-    status.by_program.say(ServiceState::Unhealthy, reason);
+    status.by_operator.set(ServiceState::Draining, reason);
+    status.by_program.set(ServiceState::Unhealthy, reason);
     EXPECT_EQ(shown().state, ServiceState::Draining);
     EXPECT_TRUE(is_valid(shown()));
     EXPECT_GT(shown().reason.size(), 120U);

@@ -202,7 +202,7 @@ bool Invitations::forget_oldest() {
 }
 
 bool Invitations::announce() {
-    while (!tell()) {
+    while (!try_to_announce()) {
         if (!forget_oldest()) {
             return false;
         }
@@ -210,7 +210,7 @@ bool Invitations::announce() {
     return true;
 }
 
-bool Invitations::tell() {
+bool Invitations::try_to_announce() {
     TagList tags;
     std::vector<PublicKey> guests;
     for (const Invitation& each : invitations_) {

@@ -63,7 +63,7 @@ class Invitations {
     // Updates the transport's guests and the member's tags. If the tags don't fit, forgets ended
     // invitations. Returns false if the tags still don't fit.
     bool announce();
-    bool tell();
+    bool try_to_announce();
     // Forgets the oldest ended invitation. Returns false if there is none.
     bool forget_oldest();
 

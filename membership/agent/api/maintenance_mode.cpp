@@ -42,7 +42,7 @@ MaintenanceMode::MaintenanceMode(AgentCore& core,
       disk_(disk),
       path_(runtime_dir + "/maintenance"),
       ends_(end_of(core.saved.overrides.maintenance, core.moment())) {
-    tell_programs();
+    write_maintenance_file();
 }
 
 void MaintenanceMode::serve_on(const Requester& requester, const local::Request& request) {
@@ -94,7 +94,7 @@ bool MaintenanceMode::set(std::optional<Maintenance> maintenance, const Deadline
     ends_ = ends;
     save_end();
     services_.advance();
-    tell_programs();
+    write_maintenance_file();
     return true;
 }
 
@@ -112,7 +112,7 @@ void MaintenanceMode::clock_was_set() {
     save_end();
 }
 
-void MaintenanceMode::tell_programs() {
+void MaintenanceMode::write_maintenance_file() {
     std::optional<Maintenance> maintenance = core_.saved.overrides.maintenance;
     was_cordoned_ = core_.is_cordoned;
     if (const Cordon* const cordon = cordons_.about(core_.config.name); cordon && !maintenance) {
@@ -134,7 +134,7 @@ void MaintenanceMode::tick() {
         set(std::nullopt, Deadline());
     }
     if (core_.is_cordoned != was_cordoned_) {
-        tell_programs();
+        write_maintenance_file();
     }
 }
 

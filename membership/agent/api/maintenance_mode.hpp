@@ -46,7 +46,7 @@ class MaintenanceMode {
     // Announces the maintenance. Returns false and changes nothing if the profile would be too
     // large.
     bool set(std::optional<Maintenance> maintenance, const Deadline& ends);
-    void tell_programs();
+    void write_maintenance_file();
     void save_end();
 
     AgentCore& core_;

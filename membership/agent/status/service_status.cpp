@@ -61,7 +61,7 @@ void add_instance(const MemberInfo& member,
             add(member.name, service_status.runs);
             ++service_status.ready_counts[member.name];
             if (!instance.problem.empty()) {
-                service_status.doubted.push_back({member.name, instance.problem});
+                service_status.outliers.push_back({member.name, instance.problem});
             }
             break;
         case ServiceState::Draining:
@@ -531,7 +531,7 @@ std::vector<Fault> find_degradation(const std::string& service,
     for (const auto& [member, text] : service_status.shared_ports) {
         faults.push_back({FaultLevel::Warning, text + '.', next, service, {member}});
     }
-    for (const auto& [member, reason] : service_status.doubted) {
+    for (const auto& [member, reason] : service_status.outliers) {
         faults.push_back({FaultLevel::Warning,
                           fmt::format("{} on {} may be failing: {}.", service, member, reason),
                           next,

@@ -44,7 +44,7 @@ struct ServiceStatus {
     };
 
     std::vector<Trouble> unhealthy;
-    std::vector<Trouble> doubted;       // running instances that are reported as outliers
+    std::vector<Trouble> outliers;      // running instances that are reported as outliers
     std::vector<Trouble> shared_ports;  // Workers of keep() that a client can't tell apart.
     std::vector<Trouble> hung;          // instances whose process doesn't exit after a stop
 

@@ -214,12 +214,12 @@ void find_own_troubles(const StatusSources& sources, Faults& faults) {
 }
 
 std::vector<std::string> notes_of(const StatusSources& sources, const ServiceStatuses& services) {
-    std::vector<std::string> resting;
+    std::vector<std::string> in_maintenance;
     std::vector<std::string> restarting;
     for (const auto& [name, member] : sources.members) {
         if (const std::string reason = maintenance_of(member);
             !reason.empty() && member.state != MemberState::Left) {
-            resting.push_back(reason == "on" ? name : fmt::format("{} ({})", name, reason));
+            in_maintenance.push_back(reason == "on" ? name : fmt::format("{} ({})", name, reason));
         }
         if (member.state == MemberState::Alive && member.cause == kCauseRestarting) {
             restarting.push_back(name);
@@ -229,7 +229,7 @@ std::vector<std::string> notes_of(const StatusSources& sources, const ServiceSta
         const auto member = sources.members.find(name);
         if (declaration.may_be_absent(sources.now.wall) &&
             (member == sources.members.end() || member->second.state == MemberState::Left)) {
-            resting.push_back(name + " (absent)");
+            in_maintenance.push_back(name + " (absent)");
         }
     }
     std::vector<std::string> switched_off;
@@ -242,8 +242,8 @@ std::vector<std::string> notes_of(const StatusSources& sources, const ServiceSta
     if (!switched_off.empty()) {
         notes.push_back(fmt::format("Switched off: {}.", few_of(switched_off, kNamesInFault)));
     }
-    if (!resting.empty()) {
-        notes.push_back(fmt::format("In maintenance: {}.", few_of(resting, kNamesInFault)));
+    if (!in_maintenance.empty()) {
+        notes.push_back(fmt::format("In maintenance: {}.", few_of(in_maintenance, kNamesInFault)));
     }
     if (!restarting.empty()) {
         notes.push_back(fmt::format("{} {} restarting.", few_of(restarting, kNamesInFault),

@@ -111,7 +111,7 @@ void StatusKeeper::observe(const std::shared_ptr<const View>& view, const Moment
         losses_.lost = std::make_shared<const LostServices>(std::move(lost));
     }
     ledger_.read(members);
-    hear_relays(members, expected.crashes);
+    merge_relays(members, expected.crashes);
     expected.declared = ledger_.shared();
     Services served = served_by(members);
     note_crashes(members, served, expected.crashes);
@@ -126,7 +126,7 @@ void StatusKeeper::observe(const std::shared_ptr<const View>& view, const Moment
     view_ = view;
 }
 
-void StatusKeeper::hear_relays(const Members& members, CrashedServices& crashes) {
+void StatusKeeper::merge_relays(const Members& members, CrashedServices& crashes) {
     carriers_.clear();
     std::vector<std::pair<std::string, std::uint64_t>> versions;
     for (const auto& [carrier, member] : members) {

@@ -77,7 +77,7 @@ class StatusKeeper {
   private:
     using Services = std::set<std::string, std::less<>>;
 
-    void hear_relays(const Members& members, CrashedServices& crashes);
+    void merge_relays(const Members& members, CrashedServices& crashes);
     void note_crashes(const Members& members,
                       const Services& served,
                       CrashedServices& crashes) const;

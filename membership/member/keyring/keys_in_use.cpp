@@ -151,7 +151,7 @@ void KeysInUse::change(const Change& change, const Done& done) {
     is_changing_ = true;
     const auto finish = [this, done](const Status& changed, const Result<UsableKeys>& usable) {
         is_changing_ = false;
-        note(usable);
+        report_key_files(usable);
         if (usable) {
             adopt(*usable);
         }
@@ -193,7 +193,7 @@ void KeysInUse::tick() {
     is_checking_ = Worker::do_apart([this, directory = *core_.config.keys, inbox = inbox_] {
         inbox->put([this, usable = load_usable_keys(directory)] {
             is_checking_ = false;
-            note(usable);
+            report_key_files(usable);
             if (usable &&
                 (!usable->can_change || (!is_changing_ && is_behind_folder(keyring(), *usable)))) {
                 adopt(*usable);
@@ -204,7 +204,7 @@ void KeysInUse::tick() {
 
 // Reports damaged key files. The member keeps running with the keys in memory, but after a restart
 // it would have only the files.
-void KeysInUse::note(const Result<UsableKeys>& usable) {
+void KeysInUse::report_key_files(const Result<UsableKeys>& usable) {
     const std::string error =
         usable ? fmt::format("{}", fmt::join(usable->left_out, "; ")) : usable.error().text;
     if (error != std::exchange(error_, error)) {

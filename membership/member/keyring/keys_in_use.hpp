@@ -76,7 +76,7 @@ class KeysInUse {
   private:
     Status read_again();
     void adopt(UsableKeys usable);
-    void note(const Result<UsableKeys>& usable);
+    void report_key_files(const Result<UsableKeys>& usable);
     void announce();
     [[nodiscard]] Document document() const;
     [[nodiscard]] Document next_document() const;

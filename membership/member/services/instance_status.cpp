@@ -37,7 +37,7 @@ void fit_texts(ServiceInstance& instance) {
 
 }  // namespace
 
-void RequestedState::say(ServiceState state, std::string reason, Instant ends) {
+void RequestedState::set(ServiceState state, std::string reason, Instant ends) {
     if (state == ServiceState::Draining) {
         draining_ = Condition{std::move(reason), Deadline(ends)};
     } else if (state == ServiceState::Unhealthy) {

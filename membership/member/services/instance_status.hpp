@@ -28,7 +28,7 @@ namespace memberd {
 class RequestedState {
   public:
     // `Ready` clears both other states. `Draining` and `Unhealthy` can be set at the same time.
-    void say(ServiceState state, std::string reason, Instant ends = kNever);
+    void set(ServiceState state, std::string reason, Instant ends = kNever);
 
     // Call this after a step of the wall clock.
     void clock_was_set(const Moment& now);

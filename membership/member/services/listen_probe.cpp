@@ -15,9 +15,9 @@
 namespace memberd {
 namespace {
 
-constexpr Duration kOftenest = std::chrono::milliseconds(20);
-constexpr Duration kSeldomest = std::chrono::seconds(2);
-constexpr int kLooksAtAge = 10;
+constexpr Duration kListenPollMin = std::chrono::milliseconds(20);
+constexpr Duration kListenPollMax = std::chrono::seconds(2);
+constexpr int kListenPollsPerAge = 10;
 constexpr std::size_t kSearchStepsInPass = 2048;
 // A socket of root on a program's port may be a container engine's proxy for the program, or the
 // reason why the program can't bind. It counts as the program's listener only after this time, by
@@ -26,7 +26,7 @@ constexpr Duration kRootCountsAfter = std::chrono::seconds(1);
 
 // Start timeouts are rounded up to a multiple of this, so that programs that began together become
 // ready in one announcement.
-constexpr Duration kTogether = std::chrono::milliseconds(250);
+constexpr Duration kStartTimeoutStep = std::chrono::milliseconds(250);
 
 using Sockets = std::span<const ListeningSocket>;
 
@@ -45,7 +45,7 @@ std::uint32_t user_of(pid_t process) {
 // Of the sockets on a program's port, keeps those of its user and of root (the agent can't always
 // see a socket's process). Any other local user could otherwise redirect the program's requests, or
 // make it unhealthy. Returns true if the kept sockets have changed.
-bool note_sockets(Sockets sockets, pid_t process, ProbedPort& port) {
+bool keep_trusted_sockets(Sockets sockets, pid_t process, ProbedPort& port) {
     const std::uint32_t user = user_of(process);
     std::vector<ListeningSocket> trusted;
     std::copy_if(sockets.begin(), sockets.end(), std::back_inserter(trusted),
@@ -69,7 +69,7 @@ bool note_sockets(Sockets sockets, pid_t process, ProbedPort& port) {
     return true;
 }
 
-void sort_sockets(ProbedPort& port) {
+void classify_sockets(ProbedPort& port) {
     port.own.clear();
     port.of_proxies.clear();
     const auto is_seen = [&](const ListeningSocket& socket) {
@@ -93,13 +93,13 @@ void sort_sockets(ProbedPort& port) {
 
 // If the machine doesn't have its advertised address, NAT maps that to one of its own. The agent
 // can't tell to which, so a socket on any of them counts as reachable.
-std::vector<Endpoint> translated(std::vector<Endpoint> addresses,
-                                 const Endpoint& member,
-                                 ListenProbe::Pass& pass) {
-    const auto may_be_it = [&member](const Endpoint& address) {
+std::vector<Endpoint> with_nat_address(std::vector<Endpoint> addresses,
+                                       const Endpoint& member,
+                                       ListenProbe::Pass& pass) {
+    const auto may_be_nat_target = [&member](const Endpoint& address) {
         return !address.is_loopback() && !address.is_wildcard() && address.ip != member.ip;
     };
-    if (std::none_of(addresses.begin(), addresses.end(), may_be_it)) {
+    if (std::none_of(addresses.begin(), addresses.end(), may_be_nat_target)) {
         return addresses;
     }
     if (pass.addresses.empty()) {
@@ -118,12 +118,12 @@ std::vector<Endpoint> served_addresses(Instant now,
                                        const Endpoint& member,
                                        const ProbedPort& port,
                                        ListenProbe::Pass& pass) {
-    std::vector<Endpoint> addresses = translated(port.own, member, pass);
+    std::vector<Endpoint> addresses = with_nat_address(port.own, member, pass);
     const bool needs_proxy = addresses.empty() ? now >= port.begun_at + kRootCountsAfter
                                                : reachable_address(addresses, member) == nullptr;
     if (needs_proxy) {
         addresses.insert(addresses.end(), port.of_proxies.begin(), port.of_proxies.end());
-        return translated(std::move(addresses), member, pass);
+        return with_nat_address(std::move(addresses), member, pass);
     }
     return addresses;
 }
@@ -131,21 +131,22 @@ std::vector<Endpoint> served_addresses(Instant now,
 // When a program counts as ready without listening.
 Instant start_ends(const ProbedPort& port) {
     const Instant ends = port.silent_since + ListenProbe::kStartMax;
-    return ends + (kTogether - ends.time_since_epoch() % kTogether) % kTogether;
+    return ends +
+           (kStartTimeoutStep - ends.time_since_epoch() % kStartTimeoutStep) % kStartTimeoutStep;
 }
 
 // Records where an instance listens. Returns true if the member must announce the instance again.
-bool see(Instant now,
-         const Endpoint& member,
-         Sockets sockets,
-         RegisteredService& registered,
-         ListenProbe::Pass& pass) {
+bool update_listeners(Instant now,
+                      const Endpoint& member,
+                      Sockets sockets,
+                      RegisteredService& registered,
+                      ListenProbe::Pass& pass) {
     ProbedPort& port = registered.port;
     InstanceStatus& status = registered.status;
-    if (note_sockets(sockets, registered.owner.pid, port) || !port.search.is_done()) {
+    if (keep_trusted_sockets(sockets, registered.owner.pid, port) || !port.search.is_done()) {
         pass.steps +=
             port.search.advance(kSearchStepsInPass - std::min(pass.steps, kSearchStepsInPass));
-        sort_sockets(port);
+        classify_sockets(port);
     }
     std::optional<std::vector<Endpoint>> seen = served_addresses(now, member, port, pass);
     if (!seen->empty()) {
@@ -160,13 +161,13 @@ bool see(Instant now,
 Instant next_check(Instant now, const RegisteredService& registered) {
     const InstanceStatus& status = registered.status;
     if (!registered.port.search.is_done()) {
-        return now + kOftenest;
+        return now + kListenPollMin;
     }
     if (!status.seen || !status.seen->empty()) {
-        return now + kSeldomest;
+        return now + kListenPollMax;
     }
     const Duration age = now - registered.port.silent_since;
-    const Instant next = now + std::clamp(age / kLooksAtAge, kOftenest, kSeldomest);
+    const Instant next = now + std::clamp(age / kListenPollsPerAge, kListenPollMin, kListenPollMax);
     const Instant ends = start_ends(registered.port);
     return now < ends ? std::min(next, ends) : next;
 }
@@ -202,14 +203,14 @@ std::vector<Endpoint> pod_addresses(const Endpoint& member, const RegisteredServ
     return pod;
 }
 
-bool is_sought_in_pod(const RegisteredService& registered) {
+bool needs_pod_probe(const RegisteredService& registered) {
     const InstanceStatus& status = registered.status;
     return !status.pod.empty() && status.lacks_address() && !registered.has_ended() &&
            (!status.seen || status.seen->empty());
 }
 
-// Like see(), for a program in a pod.
-bool seek_in_pod(Instant now, const Endpoint& member, RegisteredService& registered) {
+// Like update_listeners(), for a program in a pod.
+bool probe_pod(Instant now, const Endpoint& member, RegisteredService& registered) {
     ProbedPort& port = registered.port;
     InstanceStatus& status = registered.status;
     const auto before = status.seen;
@@ -235,7 +236,7 @@ bool seek_in_pod(Instant now, const Endpoint& member, RegisteredService& registe
 }
 
 Instant next_step_in_pod(Instant now, const ProbedPort& port) {
-    return port.round ? now + kOftenest : port.next_round;
+    return port.round ? now + kListenPollMin : port.next_round;
 }
 
 }  // namespace
@@ -247,7 +248,7 @@ void ListenProbe::begin(Instant now, const Endpoint& member, RegisteredService& 
         registered.status.seen.reset();
         registered.status.has_listened = false;
         poll(now, member, registered);
-    } else if (is_sought_in_pod(registered)) {  // The registration may have changed `listens`.
+    } else if (needs_pod_probe(registered)) {  // The registration may have changed `listens`.
         next_ = now;
     }
 }
@@ -266,13 +267,13 @@ void ListenProbe::poll(Instant now, const Endpoint& member, RegisteredService& r
     if (is_visible || !registered.status.pod.empty()) {
         registered.port.number = registered.offered.port;
     }
-    if (is_sought_in_pod(registered)) {
-        seek_in_pod(now, member, registered);
+    if (needs_pod_probe(registered)) {
+        probe_pod(now, member, registered);
         next_ = std::min(next_, next_step_in_pod(now, registered.port));
     }
     if (is_probed(registered)) {
         if (const auto sockets = listening_sockets({registered.port.number})) {
-            see(now, member, *sockets, registered, pass_);
+            update_listeners(now, member, *sockets, registered, pass_);
         }
         next_ = std::min(next_, next_check(now, registered));
     }
@@ -281,7 +282,7 @@ void ListenProbe::poll(Instant now, const Endpoint& member, RegisteredService& r
 void ListenProbe::advance(Instant now,
                           const Endpoint& member,
                           std::vector<RegisteredService>& all,
-                          const std::function<void(const RegisteredService&)>& tell) {
+                          const std::function<void(const RegisteredService&)>& announce) {
     pass_ = {};
     if (now < next_) {
         return;
@@ -295,9 +296,9 @@ void ListenProbe::advance(Instant now,
     }
     const auto sockets = ports.empty() ? std::nullopt : listening_sockets(ports);
     for (RegisteredService& registered : all) {
-        if (is_sought_in_pod(registered)) {
-            if (seek_in_pod(now, member, registered)) {
-                tell(registered);
+        if (needs_pod_probe(registered)) {
+            if (probe_pod(now, member, registered)) {
+                announce(registered);
             }
             next_ = std::min(next_, next_step_in_pod(now, registered.port));
         }
@@ -309,14 +310,14 @@ void ListenProbe::advance(Instant now,
                 sockets->begin(), sockets->end(),
                 ListeningSocket{.address = {.port = registered.port.number}},
                 [](const auto& a, const auto& b) { return a.address.port < b.address.port; });
-            if (see(now, member, Sockets(first, last), registered, pass_)) {
-                tell(registered);
+            if (update_listeners(now, member, Sockets(first, last), registered, pass_)) {
+                announce(registered);
             }
         } else if (registered.status.is_starting() && now >= start_ends(registered.port)) {
             // Presume a starting program ready after its timeout even if the agent can't list the
             // listening sockets: any user can open so many that the listing fails.
             registered.status.seen.reset();
-            tell(registered);
+            announce(registered);
         }
         next_ = std::min(next_, next_check(now, registered));
     }

@@ -43,12 +43,12 @@ class ListenProbe {
     // For a program that an earlier run of the agent has registered.
     void resume(Instant now, const Endpoint& member, RegisteredService& registered);
 
-    // Call this in each iteration. Probes all ports when that is due, and calls `tell` for each
+    // Call this in each iteration. Probes all ports when that is due, and calls `announce` for each
     // instance whose announcement must change.
     void advance(Instant now,
                  const Endpoint& member,
                  std::vector<RegisteredService>& all,
-                 const std::function<void(const RegisteredService&)>& tell);
+                 const std::function<void(const RegisteredService&)>& announce);
 
     [[nodiscard]] Instant next_deadline() const { return next_; }
 

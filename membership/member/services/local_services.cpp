@@ -73,7 +73,7 @@ void LocalServices::poll_processes(Instant now, ServiceChanges& changes) {
     next_check_ = now + kProcessPollInterval;
     for (RegisteredService& registered : table_.all) {
         if (registered.must_be_polled() && !is_running(registered.owner)) {
-            lose(now, registered, changes);
+            on_process_exited(now, registered, changes);
         }
     }
 }
@@ -86,7 +86,7 @@ void LocalServices::advance(Instant now, ServiceChanges& changes) {
                      [&](int process_fd) {
                          for (RegisteredService& registered : table_.all) {
                              if (registered.pid_fd == process_fd) {
-                                 lose(now, registered, changes);
+                                 on_process_exited(now, registered, changes);
                              }
                          }
                      }});
@@ -134,7 +134,7 @@ void LocalServices::forget_connection(Instant now, int connection, ServiceChange
         if (registered.is_for_other) {
             registered.silence_ends = registered.has_ended() ? kNever : now + kSilenceMax;
         } else {
-            lose(now, registered, changes);
+            on_process_exited(now, registered, changes);
         }
     }
 }
@@ -153,7 +153,7 @@ Document LocalServices::answer(Instant now,
             refused_.accept(text_at(request, "service"), uint32_at(request, "port"));
         } else if (!request.contains("only_if_known")) {
             refused_.refuse(request, reports_.source_of(fd), reply["error"].get<std::string>(),
-                            now + RefusedServices::kAskedAgain);
+                            now + RefusedServices::kRetryWithin);
         }
         return reply;
     }
@@ -225,7 +225,7 @@ Document LocalServices::change(Instant now,
         return failure("another process has registered this instance");
     }
     if (text_at(request, "op") == "stop") {
-        true_at(request, "crashed") ? lose(now, *registered, changes)
+        true_at(request, "crashed") ? on_process_exited(now, *registered, changes)
                                     : end(now, *registered, changes);
         return Document{{"ok", true}};
     }
@@ -367,7 +367,9 @@ void LocalServices::end(Instant now, RegisteredService& registered, ServiceChang
     }
 }
 
-void LocalServices::lose(Instant now, RegisteredService& registered, ServiceChanges& changes) {
+void LocalServices::on_process_exited(Instant now,
+                                      RegisteredService& registered,
+                                      ServiceChanges& changes) {
     // An instance's end is recorded as a failure only if its program registered it itself. A
     // process that registers on a program's behalf reports the cause on its own.
     if (!registered.is_for_other && table_.announced(registered).state != ServiceState::Draining) {
@@ -389,7 +391,7 @@ void LocalServices::set_all(std::string_view service,
     const std::size_t before = changes.size();
     for (RegisteredService& registered : table_.all) {
         if (registered.offered.service == service && !registered.has_ended()) {
-            registered.status.by_operator.say(state, reason, ends);
+            registered.status.by_operator.set(state, reason, ends);
             announce(registered, changes);
         }
     }
@@ -397,7 +399,7 @@ void LocalServices::set_all(std::string_view service,
         const bool was_drained = operator_states_.erase(std::string(service)) > 0;
         is_changed_ = is_changed_ || was_drained;
     } else if (changes.size() > before) {
-        operator_states_[std::string(service)].say(state, reason, ends);
+        operator_states_[std::string(service)].set(state, reason, ends);
     }
 }
 

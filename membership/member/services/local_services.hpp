@@ -53,7 +53,7 @@ class LocalServices {
     ~LocalServices();
 
     // For simulations: the agent probes no ports, and believes where programs say they listen.
-    void have_no_ports() { listen_probe_.reset(); }
+    void disable_listen_probe() { listen_probe_.reset(); }
 
     // Readable when advance() has something to do.
     [[nodiscard]] int fd() const { return socket_.fd(); }
@@ -156,7 +156,7 @@ class LocalServices {
     void poll_processes(Instant now, ServiceChanges& changes);
     void end(Instant now, RegisteredService& registered, ServiceChanges& changes);
     // Ends an instance whose process has exited.
-    void lose(Instant now, RegisteredService& registered, ServiceChanges& changes);
+    void on_process_exited(Instant now, RegisteredService& registered, ServiceChanges& changes);
     void announce(const RegisteredService& registered, ServiceChanges& changes);
 
     ServiceSocket socket_;

@@ -27,7 +27,7 @@ std::string problem_of_report(const Document& report) {
 }
 
 // The failure record of a service, created if necessary. Null if too many services have one.
-ProgramReports::Failure* ProgramReports::know(const std::string& service) {
+ProgramReports::Failure* ProgramReports::find_or_add_failure(const std::string& service) {
     if (service.empty() || (failures_.size() >= kFailuresMax && !failures_.contains(service))) {
         return nullptr;
     }
@@ -64,7 +64,7 @@ void ProgramReports::on_report(Instant now, int connection, Document report) {
         }
         return;
     }
-    Failure* const failure = know(service);
+    Failure* const failure = find_or_add_failure(service);
     if (failure == nullptr) {
         return;
     }
@@ -102,7 +102,7 @@ void ProgramReports::note_end(Instant now, const std::string& service) {
     if (is_explained) {
         return;  // The program has reported a more precise cause.
     }
-    if (Failure* const failure = know(service)) {
+    if (Failure* const failure = find_or_add_failure(service)) {
         failure->count = failure->reason.empty() ? 1 : failure->count + 1;
         failure->ran = failure->back_at == kNever ? Duration() : now - failure->back_at;
         failure->kind = FailedProgram::Kind::Gone;

@@ -80,7 +80,7 @@ class ProgramReports {
         Duration ran{};            // how long the previous instance ran
     };
 
-    Failure* know(const std::string& service);
+    Failure* find_or_add_failure(const std::string& service);
     void on_job_ended(Instant now, const Document& job);
 
     std::map<int, Document> reports_;                       // by connection

@@ -19,7 +19,7 @@ namespace memberd {
 class RefusedServices {
   public:
     // A refused program retries within this time.
-    static constexpr Duration kAskedAgain = std::chrono::seconds(15);
+    static constexpr Duration kRetryWithin = std::chrono::seconds(15);
 
     // `request` has the service and its port. `source` is the service file; empty: a program.
     void refuse(const Document& request,

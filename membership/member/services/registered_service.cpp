@@ -19,7 +19,7 @@ void RegisteredService::apply_status(Instant now, const Document& request) {
     if (const auto state = state_in(request)) {
         const Document* limit = value_of(request, "for");
         const bool has_limit = limit != nullptr && limit->is_number();
-        status.by_program.say(*state, text_at(request, "reason"),
+        status.by_program.set(*state, text_at(request, "reason"),
                               has_limit ? now + from_seconds(limit->get<double>()) : kNever);
     }
     if (request.contains("listens")) {
@@ -34,7 +34,7 @@ ServiceInstance RegisteredService::shown(const Endpoint& member,
                                          const std::optional<std::string>& maintenance) const {
     InstanceStatus all = status;
     if (maintenance && all.by_operator.draining() == nullptr) {
-        all.by_operator.say(ServiceState::Draining, *maintenance);
+        all.by_operator.set(ServiceState::Draining, *maintenance);
     }
     ServiceInstance instance = shown_instance(offered, all, member);
     if (has_ended()) {
@@ -119,7 +119,7 @@ std::optional<RegisteredService> RegisteredService::from_saved(const Moment& now
         const Instant ends(Duration(saved.value("state_ends", kNever.time_since_epoch().count())));
         RequestedState& word = instance->state == ServiceState::Draining ? result.status.by_operator
                                                                          : result.status.by_program;
-        word.say(instance->state, instance->reason, ends);
+        word.set(instance->state, instance->reason, ends);
     }
     instance->state = ServiceState::Ready;
     instance->reason.clear();
