@@ -39,6 +39,21 @@ std::optional<bool> was_refused(int fd) {
     return error == ECONNREFUSED || met_itself(fd);
 }
 
+// libzmq may close the connection before it names its mechanism, if it has read a whole greeting
+// with another one. So the probe sends only signature and version (ZMTP 3, RFC 23).
+bool ask_for_mechanism(int epoll_fd, int fd) {
+    const int answer_bytes = 17;
+    epoll_event event{EPOLLIN, {.fd = fd}};
+    return setsockopt(fd, SOL_SOCKET, SO_RCVLOWAT, &answer_bytes, sizeof answer_bytes) == 0 &&
+           send(fd, "\xff\0\0\0\0\0\0\0\1\x7f\3", 11, MSG_NOSIGNAL) > 0 &&
+           epoll_ctl(epoll_fd, EPOLL_CTL_MOD, fd, &event) == 0;
+}
+
+bool has_named_curve(int fd) {
+    std::array<char, 17> answer{};
+    return read(fd, answer.data(), answer.size()) > 0 && std::memcmp(&answer[12], "CURVE", 5) == 0;
+}
+
 int open_socket(const SocketAddress& address) {
     const int fd = socket(address.storage.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd >= 0) {
@@ -76,13 +91,15 @@ ConnectProbe::~ConnectProbe() {
 }
 
 void ConnectProbe::test_peer(Instant now, const Endpoint& peer, std::uint64_t tag, Bytes message) {
-    if (join_test(peer, tag, message)) {
+    begin_test(now, {peer, tag}, message);
+}
+
+void ConnectProbe::begin_test(Instant now, const Refusal& about, Bytes message) {
+    if ((!about.is_about_keys && join_test(about.peer, about.tag, message)) ||
+        pending_.size() >= kPendingMax || refusals_.size() >= kPendingMax) {
         return;
     }
-    if (pending_.size() >= kPendingMax || refusals_.size() >= kPendingMax) {
-        return;
-    }
-    const SocketAddress address = socket_address(peer);
+    const SocketAddress address = socket_address(about.peer);
     const int fd = open_socket(address);
     if (fd < 0) {
         return;  // No free descriptor, so no result.
@@ -94,24 +111,22 @@ void ConnectProbe::test_peer(Instant now, const Endpoint& peer, std::uint64_t ta
         const bool refused = answer == 0 ? met_itself(fd) : errno == ECONNREFUSED;
         close(fd);
         if (refused || answer == 0) {
-            conclude(refused, {peer, tag}, {message.begin(), message.end()});
+            conclude(refused, {about.peer, about.tag}, {message.begin(), message.end()});
         }
         return;
     }
-    epoll_event event{};
-    event.events = EPOLLOUT | EPOLLERR | EPOLLHUP;
-    event.data.fd = fd;
+    epoll_event event{EPOLLOUT | EPOLLERR | EPOLLHUP, {.fd = fd}};
     if (epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, fd, &event) != 0) {
         close(fd);
         return;
     }
-    pending_.push_back({fd, {peer, tag}, {message.begin(), message.end()}, now + kTimeout});
+    pending_.push_back({fd, about, {message.begin(), message.end()}, now + kTimeout});
 }
 
 // Returns false if no test of this peer is under way.
 bool ConnectProbe::join_test(const Endpoint& peer, std::uint64_t tag, Bytes message) {
     for (Pending& pending : pending_) {
-        if (pending.about.peer == peer) {
+        if (pending.about.peer == peer && !pending.about.is_about_keys) {
             pending.about.tag = std::max(pending.about.tag, tag);
             if (!message.empty()) {
                 pending.message.assign(message.begin(), message.end());
@@ -120,7 +135,7 @@ bool ConnectProbe::join_test(const Endpoint& peer, std::uint64_t tag, Bytes mess
         }
     }
     for (Refusal& refusal : refusals_) {
-        if (refusal.peer == peer) {
+        if (refusal.peer == peer && !refusal.is_about_keys) {
             refusal.tag = std::max(refusal.tag, tag);
             return true;
         }
@@ -163,26 +178,27 @@ void ConnectProbe::collect(Instant now) {
     const int count = epoll_wait(epoll_fd_, events.data(), static_cast<int>(events.size()), 0);
     for (int i = 0; i < count; ++i) {
         const int fd = events[static_cast<std::size_t>(i)].data.fd;
-        const auto answered = std::find_if(pending_.begin(), pending_.end(),
-                                           [&](const Pending& p) { return p.fd == fd; });
+        const auto answered = std::ranges::find(pending_, fd, &Pending::fd);
         if (answered == pending_.end()) {
             continue;
         }
-        if (const auto is_refused = was_refused(fd)) {
+        if (answered->about.is_about_keys) {
+            const bool is_new = events[static_cast<std::size_t>(i)].events == EPOLLOUT;
+            if (is_new && ask_for_mechanism(epoll_fd_, fd)) {
+                continue;
+            }
+            conclude(has_named_curve(fd), answered->about, {});
+        } else if (const auto is_refused = was_refused(fd)) {
             conclude(*is_refused, answered->about, std::move(answered->message));
         }
-        finish(static_cast<std::size_t>(answered - pending_.begin()));
+        answered->deadline = now;  // The test is over.
     }
-    for (std::size_t i = pending_.size(); i-- > 0;) {
-        if (pending_[i].deadline <= now) {
-            finish(i);
+    std::erase_if(pending_, [now](const Pending& pending) {
+        if (pending.deadline <= now) {
+            close(pending.fd);
         }
-    }
-}
-
-void ConnectProbe::finish(std::size_t index) {
-    close(pending_[index].fd);
-    pending_.erase(pending_.begin() + static_cast<std::ptrdiff_t>(index));
+        return pending.deadline <= now;
+    });
 }
 
 Instant ConnectProbe::next_deadline() const {

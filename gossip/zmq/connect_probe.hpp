@@ -22,7 +22,8 @@ class ConnectProbe {
   public:
     struct Refusal {
         Endpoint peer;
-        std::uint64_t tag = 0;  // the highest one given for this peer
+        std::uint64_t tag = 0;       // the highest one given for this peer
+        bool is_about_keys = false;  // the peer listens, but only with encryption keys
     };
 
     // A message that waited until its peer listens again.
@@ -48,6 +49,9 @@ class ConnectProbe {
     // If the peer listens, admitted() returns the last `message` that was given for this test.
     void test_peer(Instant now, const Endpoint& peer, std::uint64_t tag, Bytes message = {});
 
+    // Begins to test whether a peer uses encryption keys. If it does, that is a refusal.
+    void test_for_keys(Instant now, const Endpoint& peer) { begin_test(now, {peer, 0, true}, {}); }
+
     // The next peer that has refused a connection, or nothing.
     [[nodiscard]] std::optional<Refusal> refusal(Instant now);
     // The next message whose peer listens, or nothing. Call refusal() first.
@@ -68,10 +72,10 @@ class ConnectProbe {
 
     explicit ConnectProbe(int epoll_fd) : epoll_fd_(epoll_fd) {}
 
+    void begin_test(Instant now, const Refusal& about, Bytes message);
     bool join_test(const Endpoint& peer, std::uint64_t tag, Bytes message);
     void conclude(bool is_refused, Refusal about, std::vector<std::uint8_t> message);
     void collect(Instant now);
-    void finish(std::size_t index);
 
     int epoll_fd_;
     std::vector<Pending> pending_;
