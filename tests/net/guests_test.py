@@ -3,6 +3,8 @@
 signals. Each test is a program of its own, beside a real agent.
 
     guests_test.py MEMBERD GUEST      (the compiled C++ programs)
+
+After fork() and in serve(), a library waits only 1 s for its agent's news, and then goes on with an older view. So the programs poll for the view.
 """
 import os
 import pathlib
@@ -21,15 +23,17 @@ from memberd.threads import start_thread  # noqa: E402
 
 FORK = """
 import os, signal, sys, threading, time, memberd
+from support.waits import wait_until
 
 def worker(number):
     signal.alarm(30)  # A child that hangs must not keep the test waiting.
     if number % 3 == 0:
         sys.exit(0)  # It never uses the cluster, and leaves the `with` block of its parent.
     caches = cluster.service("fork")
-    assert caches.owner("x") == me and cluster.is_current()
+    assert caches.owner("x") == me
+    wait_until(cluster.is_current, "the child has a connection of its own", 20)
     mine = cluster.serve("worker", 7100 + number)
-    assert mine in cluster.service("worker").instances(), "the child follows the cluster itself"
+    wait_until(lambda: mine in cluster.service("worker").instances(), "the child follows the cluster itself", 20)
     began = time.monotonic()
     me.stop()
     assert time.monotonic() - began < 3, "there is nothing to wait for"
@@ -49,7 +53,10 @@ def ask():
 
 with memberd.connect() as cluster:
     me = cluster.serve("fork", 7001)
+    wait_until(cluster.service("fork").instances)
     threading.Thread(target=ask, daemon=True).start()
+    print("serves", flush=True)
+    sys.stdin.readline()
     for number in range(12):
         if os.fork() == 0:
             worker(number)
@@ -90,6 +97,7 @@ GEVENT = """
 import gevent.monkey
 gevent.monkey.patch_all()
 import gevent, os, memberd
+from support.waits import wait_until
 ticks = 0
 def tick():
     global ticks
@@ -102,8 +110,8 @@ found = []
 gevent.spawn(lambda: found.extend(change.after.name for change in cluster.service("green").changes()))
 gevent.sleep(0.3)
 me = cluster.serve("green", 7005)
-gevent.sleep(0.3)
-assert found == [me.name] and ticks > 10, (found, ticks)
+wait_until(lambda: found and ticks > 10)
+assert found == [me.name], found
 if os.fork() == 0:
     gevent.sleep(0.7)  # The child has copies of its parent's threads. They must do nothing.
     os._exit(0 if cluster.service("green").instances() == [me] and cluster.serve("green", 7006).number == 2 else 1)
@@ -167,7 +175,7 @@ class Guest:
     """A program that uses a library: a text in Python, or the command of one in C++."""
 
     def __init__(self, program, runtime_dir):
-        environment = {**os.environ, "MEMBERD_RUNTIME_DIR": runtime_dir, "PYTHONPATH": str(SOURCES / "membership/python")}
+        environment = {**os.environ, "MEMBERD_RUNTIME_DIR": runtime_dir, "PYTHONPATH": f"{SOURCES}/membership/python:{SOURCES}/tests/net"}
         # Otherwise ThreadSanitizer ends each child that starts a thread.
         environment["TSAN_OPTIONS"] = os.environ.get("TSAN_OPTIONS", "") + ":die_after_fork=0"
         command = program if isinstance(program, list) else [sys.executable, "-c", program]
@@ -196,11 +204,16 @@ def signal_program(guest, number):
     os.kill(int(child), number)
 
 
-def check_fork(program, agent):
+def check_fork(program, agent, process):
     with memberd.connect(agent) as there:
         ended = []
         start_thread(lambda: ended.extend(change for change in there.service("fork").changes() if not change.after))
         guest = Guest(program, agent)
+        guest.says("serves")
+        process.send_signal(signal.SIGSTOP)  # The first children find an agent that is slow, as on a busy machine.
+        print(file=guest.process.stdin, flush=True)
+        time.sleep(1.5)
+        process.send_signal(signal.SIGCONT)
         guest.says("forked")
         expect(not ended, f"the instance of the parent has never ended: {ended}")
         guest.ends()
@@ -262,7 +275,7 @@ def main():
                 (FORK, DESCRIPTORS, SIGNALS, STRANGER),
                 [[compiled, what] for what in ("fork", "descriptors", "signals", "stranger")],
             ):
-                check_fork(fork, runtime_dir)
+                check_fork(fork, runtime_dir, agents[0])
                 check_descriptors(descriptors, runtime_dir, restart)
                 check_signals(signals, runtime_dir)
                 check_stranger(stranger, root, runtime_dir)

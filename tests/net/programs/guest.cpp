@@ -1,5 +1,6 @@
 // Processes that the C++ library is a guest in: one that forks, one without file descriptors, and
 // so on. guests_test.py has the same programs in Python, and says what must happen.
+#include <algorithm>
 #include <atomic>
 #include <csignal>
 #include <cstdlib>
@@ -29,6 +30,14 @@ void require(bool condition, const std::string& sentence) {
     }
 }
 
+void require_soon(const std::function<bool()>& condition, const std::string& sentence) {
+    const auto deadline = std::chrono::steady_clock::now() + 20s;
+    while (!condition()) {
+        require(std::chrono::steady_clock::now() < deadline, sentence);
+        std::this_thread::sleep_for(10ms);
+    }
+}
+
 void wait_for_line() {
     std::string line;
     std::getline(std::cin, line);
@@ -39,9 +48,15 @@ void be_child(memberd::Cluster& cluster, memberd::Registration& parents, int num
         return;  // It never uses the cluster.
     }
     require(cluster.service("fork").owner("x") == parents, "the child knows its parent's instance");
-    require(cluster.is_current(), "the child has a connection of its own");
+    require_soon([&] { return cluster.is_current(); }, "the child has a connection of its own");
     auto mine = cluster.serve("worker", static_cast<std::uint16_t>(7100 + number));
-    require(cluster.service("worker").owner("x").port() != 0, "it follows the cluster itself");
+    require_soon(
+        [&] {
+            const auto workers = cluster.service("worker").instances();
+            return std::any_of(workers.begin(), workers.end(),
+                               [&](const auto& one) { return one == mine; });
+        },
+        "it follows the cluster itself");
     parents.stop();
     try {
         parents.drain();
@@ -62,6 +77,7 @@ void fork_often() {
     std::atomic<bool> has_asked = false;
     auto cluster = memberd::connect();
     auto me = cluster.serve("fork", 7001);
+    require_soon([&] { return !cluster.service("fork").instances().empty(); }, "it is listed");
     cluster.service("fork").on_moved([&](const memberd::Move&) { has_moved = true; });
     std::thread asking([&] {
         while (!is_ending) {
@@ -77,6 +93,8 @@ void fork_often() {
         std::this_thread::sleep_for(100ms);
     } while (!has_moved || !has_asked);
     std::this_thread::sleep_for(100ms);
+    std::cout << "serves" << std::endl;
+    wait_for_line();
     for (int number = 0; number < 12; ++number) {
         const pid_t child = ::fork();
         if (child == 0) {
