@@ -1,41 +1,64 @@
 #!/usr/bin/python3
 """Checks that each header outside tests/ compiles by itself. A unity build hides a missing include.
 
-    headers.py          takes seconds, and finds a missing include of our own headers
-    headers.py --all    starts a compiler for each header, and so finds a missing include of a system header too
+A compiler for each header would take several times as long. So one compiler checks a series of headers, each as a clang submodule, which sees
+only those of our headers that it includes. Clang 14 can't split libstdc++ into submodules, so a system header stays visible for the rest of the
+series. That hides nothing, because each header of a series includes all system headers of those before it.
 
-The quick form parses each header once, as a clang submodule that sees only what it includes. System headers are visible to all,
-because clang 14 can't split libstdc++ into submodules. It also fails if two headers define the same name.
+The check also fails if two headers define the same name.
 """
+import functools
 import pathlib
-import re
 import subprocess
 import sys
 import tempfile
 
 SOURCES = pathlib.Path(__file__).resolve().parents[1]
 HEADERS = [file for folder in ("detector", "gossip", "membership", "cli", "chaos") for file in sorted((SOURCES / folder).rglob("*.hpp"))]
-COMPILE = ["clang++", "-std=c++20", "-fsyntax-only", "-w", f"-I{SOURCES}", f"-I{SOURCES}/membership/compat", "-DMEMBERD_DOCUMENT_DECLARED",
-           "-DMSGPACK_NO_BOOST", "-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", "-Dzmq=memberd_cppzmq", "-x", "c++", "-"]
+FLAGS = ["-std=c++20", "-w", f"-I{SOURCES}", f"-I{SOURCES}/membership/compat", "-DMEMBERD_DOCUMENT_DECLARED", "-DMSGPACK_NO_BOOST",
+         "-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", "-Dzmq=memberd_cppzmq", "-x", "c++", "-"]
 
 
-def compiles(names, *flags):
-    return subprocess.run([*COMPILE, *flags], input="".join(f"#include <{name}>\n" for name in names), text=True, check=False).returncode == 0
+def run(command, names, **options):
+    return subprocess.run([*command, *FLAGS], input="".join(f"#include <{name}>\n" for name in names), text=True, **options)
 
 
-def compile_as_submodules():
-    unconditional = re.sub(r"(?ms)^#if.*?^#endif", "", "".join(file.read_text() for file in HEADERS))
-    system = sorted({name for name in re.findall(r"(?m)^#include <(\S+)>", unconditional) if not (SOURCES / name).is_file()})
-    modules = [f'module "{file.relative_to(SOURCES)}" {{ header "{file}" export * }}' for file in HEADERS]
-    with tempfile.TemporaryDirectory(prefix="memberd-headers-") as folder:
-        pathlib.Path(folder, "system.hpp").write_text("".join(f"#include <{name}>\n" for name in system))
-        pathlib.Path(folder, "map").write_text("\n".join(["module memberd {", *modules, "}"]))
-        return compiles(HEADERS, "-include", f"{folder}/system.hpp", "-Xclang", "-fmodules-local-submodule-visibility", "-fmodule-name=memberd",
-                        f"-fmodule-map-file={folder}/map")
+@functools.cache
+def dependencies(name, *command):
+    return run([*command, "-M"], [name], stdout=subprocess.PIPE, check=True).stdout.replace("\\\n", "").split()[1:]
+
+
+def system_includes(header):
+    """The system headers that it names, itself or in a header of ours that it includes. GCC starts faster than clang."""
+    return [name for name in dependencies(header, "g++", "-nostdinc", "-MG") if not name.startswith("/")]
+
+
+@functools.cache
+def system_files(header):
+    return {file for name in system_includes(header) for file in dependencies(name, "clang++")}
+
+
+def split_into_series():
+    found = []
+    for header in sorted(HEADERS, key=lambda header: -len(system_files(header))):
+        if fitting := [series for series in found if system_files(header) <= system_files(series[0])]:
+            min(fitting, key=lambda series: len(system_files(series[0]))).insert(0, header)
+        else:
+            found.append([header])
+    return found
+
+
+def compiles(series, module_map):
+    command = ["clang++", "-fsyntax-only", "-Xclang", "-fmodules-local-submodule-visibility", "-fmodule-name=memberd",
+               f"-fmodule-map-file={module_map}"]
+    return run(command, dict.fromkeys(name for header in series for name in (*system_includes(header), header))).returncode == 0
 
 
 if __name__ == "__main__":
-    results = [compiles([header]) for header in HEADERS] if "--all" in sys.argv else [compile_as_submodules()]
+    with tempfile.NamedTemporaryFile("w", prefix="memberd-headers-") as module_map:
+        modules = [f'module "{file.relative_to(SOURCES)}" {{ header "{file}" export * }}' for file in HEADERS]
+        print("module memberd {", *modules, "}", sep="\n", file=module_map, flush=True)
+        results = [compiles(series, module_map.name) for series in (*split_into_series(), HEADERS)]
     if not all(results):
         sys.exit("FAILED: a header doesn't compile by itself: see above.")
     print(f"Each of {len(HEADERS)} headers compiles.")

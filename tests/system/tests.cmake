@@ -159,8 +159,6 @@ memberd_add_model(fast-takeover-model fast_takeover_model)
 memberd_add_model(failover-turmoil turmoil_tests --gtest_filter=LeaseTurmoil.*:Once.*:FastTakeover.*)
 set_tests_properties(system:failover-turmoil PROPERTIES ENVIRONMENT "MEMBERD_TURMOILS=5500;MEMBERD_DUE_TIMES=10000;MEMBERD_HOURS=4")
 
-memberd_add_slow_script(headers-alone 7200 headers.py --all)
-
 # These build memberd again: released versions, for another system, or as a part of another project.
 memberd_add_slow_script(old-waiter 1800 system/old_waiter_test.py ${CMAKE_BINARY_DIR}/released)
 memberd_add_slow_script(upgrade 1800 system/upgrade_test.py ${memberd} ${memberctl} ${CMAKE_BINARY_DIR}/released)
