@@ -15,12 +15,12 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 import urllib.error
 import urllib.request
 from typing import Any
 
 from support.agents import expect, free_ports, start_agent
+from support.waits import wait_until
 
 PATIENCE_S = 30
 LONG_TAGS = sorted(f"traefik.http.middlewares.headers-of-the-shop-{i}.headers.customrequestheaders.X-From={'x' * 40}" for i in range(15))
@@ -46,10 +46,7 @@ class Consul:
         return self.ask("GET", path)[1]
 
     def wait(self, what: str, path: str, wanted: Any, of: Any = len) -> None:
-        deadline = time.monotonic() + PATIENCE_S
-        while of(self.get(path)) != wanted:
-            expect(time.monotonic() < deadline, f"{what}: {self.get(path)}")
-            time.sleep(0.05)
+        wait_until(lambda: of(self.get(path)) == wanted, lambda: f"{what}: {self.get(path)}", PATIENCE_S, pause_s=0.05)
 
 
 def check_checks(consul: Consul) -> None:
@@ -186,13 +183,10 @@ def service_file(service: str, port: int) -> str:
 
 
 def helper_of(agent: subprocess.Popen[str]) -> int:
-    deadline = time.monotonic() + PATIENCE_S
-    while True:
-        found = [int(child) for children in pathlib.Path(f"/proc/{agent.pid}/task").glob("*/children") for child in children.read_text().split()]
-        if len(found) == 1:
-            return found[0]
-        expect(time.monotonic() < deadline, f"an agent has one helper: {found}")
-        time.sleep(0.02)
+    def children() -> list[int]:
+        return [int(child) for file in pathlib.Path(f"/proc/{agent.pid}/task").glob("*/children") for child in file.read_text().split()]
+
+    return wait_until(lambda: len(found := children()) == 1 and found[0], lambda: f"an agent has one helper: {children()}", PATIENCE_S)
 
 
 def check_operator_files(consul: Consul, agent: subprocess.Popen[str], folder: pathlib.Path, port: int) -> None:

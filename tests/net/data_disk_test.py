@@ -11,9 +11,9 @@ import pathlib
 import subprocess
 import sys
 import tempfile
-import time
 
 from support.agents import expect, free_ports, start_agent
+from support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:]
 SKIPPED = 77
@@ -44,10 +44,7 @@ def check(root: str, port: int) -> None:
     for command in ("info", "members"):
         expect("ash can't save its state" in ask(command), f"memberctl {command} shows that the disk is full")
     filler.unlink()
-    deadline = time.monotonic() + 30
-    while "can't save" in ask("info"):
-        expect(time.monotonic() < deadline, "the problem ends when there is room again")
-        time.sleep(0.2)
+    wait_until(lambda: "can't save" not in ask("info"), "the problem ends when there is room again", pause_s=0.2)
     agent.kill()
     agent.wait()
 

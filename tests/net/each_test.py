@@ -19,6 +19,7 @@ import tempfile
 import time
 
 from support.agents import Node, agent_command, expect, free_ports
+from support.waits import wait_until
 
 PATIENCE_S = 30
 NO_SHELL = "a b; kill $$ `kill $$` 'c' \"d\" {} \\"
@@ -82,11 +83,14 @@ def wait_until_each_runs_once(machines, lines, what, may_double=True):
     """Returns how long that took."""
     begin = time.monotonic()
     expected = dict.fromkeys(lines, 1)
-    while (found := count(machines)) != expected:
+
+    def miscounted():
+        found = count(machines)
         wrong = {line: found[line] for line in {*found, *lines} if found[line] != expected.get(line, 0)}
         expect(may_double or max(found.values(), default=0) < 2, f"{what}, and no line runs twice: {wrong}")
-        expect(time.monotonic() < begin + PATIENCE_S, f"{what} within {PATIENCE_S} s: {wrong}")
-        time.sleep(0.02)
+        return wrong
+
+    wait_until(lambda: not miscounted(), lambda: f"{what}: {miscounted()}", PATIENCE_S)
     return time.monotonic() - begin
 
 
@@ -105,10 +109,7 @@ def test_deaths(machines, lines, kills):
 
 
 def wait_until_all_share(machines, lines):
-    end = time.monotonic() + PATIENCE_S
-    while not all(machine.running() for machine in machines):
-        expect(time.monotonic() < end, "each machine has lines")
-        time.sleep(0.02)
+    wait_until(lambda: all(machine.running() for machine in machines), "each machine has lines", PATIENCE_S)
     wait_until_each_runs_once(machines, lines, "each line runs once")
 
 

@@ -12,6 +12,8 @@ import sys
 import tempfile
 import time
 
+from support.agents import spawn_agent
+
 HERE, THERE = "10.9.0.1", "10.9.0.2"
 ANSWERS = 3
 
@@ -48,14 +50,13 @@ def main(memberd):
                     f"neigh add {THERE} lladdr 02:00:00:00:00:02 dev d0"):
         subprocess.run(["ip", *command.split()], check=True)
     with tempfile.TemporaryDirectory() as folder, open(f"{folder}/log", "w+b") as log:
-        agent = subprocess.Popen([memberd, "--name", "a", "--bind", f"{HERE}:7747", "--insecure", "--cluster", "icmp", "--join", f"{THERE}:7747",
-                                  "--runtime-dir", f"{folder}/a"], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        agent = spawn_agent([memberd, "--name", "a", "--bind", f"{HERE}:7747", "--insecure", "--cluster", "icmp", "--join", f"{THERE}:7747",
+                             "--runtime-dir", f"{folder}/a"], log.name)
         answered = refuse_connections(agent)
         time.sleep(0.2)
         code = agent.poll()
         agent.kill()
         agent.wait()
-        log.seek(0)
         if code is not None or answered < ANSWERS:
             sys.exit(f"exit code {code} after {answered} answers:\n{log.read().decode()}")
     print(f"alive after {answered} answers")

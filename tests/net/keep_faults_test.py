@@ -16,6 +16,7 @@ import unittest
 
 from support.agents import free_ports, start_agent
 from support.keep_client import KEYS, PROGRAM, call, settle, status, step_all, until
+from support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 SERVICES = "game", "second", "third"  # Several services share a test's agents and its fault, which saves time.
@@ -313,9 +314,7 @@ class KeepFaults(unittest.TestCase):
         freeze(*replicas)  # Otherwise the second one could hand over its keys before it is killed.
         for program in replicas:
             end(program)
-        while not (value := call(survivor, "step", lost[0])):
-            self.assertLess(time.monotonic() - crashed_at, 120, "the wait ends")
-            time.sleep(0.2)
+        value = wait_until(lambda: call(survivor, "step", lost[0]), "the wait ends", 120, pause_s=0.2)
         self.assertGreaterEqual(time.monotonic() - crashed_at, 60)
         self.assertEqual(({value} | step_all(survivor, keys=lost[1:]), step_all(survivor, keys=set(KEYS) - set(lost))), ({1}, {2}))
 

@@ -10,7 +10,7 @@ import sys
 import tempfile
 import time
 
-from support.agents import expect, free_ports
+from support.agents import expect, free_ports, spawn_agent
 
 NAMES = ("ash", "birch", "cedar", "elm", "fir")
 STARTS = 5
@@ -39,15 +39,8 @@ def watch_a_start(memberd, memberctl, root):
     """Starts five agents at once, and asks the first one for a second, and until all are well. Returns how often."""
     ports = free_ports(len(NAMES))
     seeds = [word for port in ports[:2] for word in ("--join", f"127.0.0.1:{port}")]
-    agents = [
-        subprocess.Popen(
-            ["setpriv", "--pdeathsig", "KILL", memberd, "--name", name, "--cluster", root, "--bind", f"127.0.0.1:{port}"]
-            + ["--runtime-dir", f"{root}/{name}", *seeds],
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-        )
-        for name, port in zip(NAMES, ports)
-    ]
+    agents = [spawn_agent([memberd, "--name", name, "--cluster", root, "--bind", f"127.0.0.1:{port}", "--runtime-dir", f"{root}/{name}", *seeds])
+              for name, port in zip(NAMES, ports)]
     try:
         begin, count = time.monotonic(), 0
         while time.monotonic() < begin + 20:

@@ -18,7 +18,6 @@ import socket
 import subprocess
 import sys
 import tempfile
-import time
 
 from support.agents import expect, free_ports, start_agent
 from support.releases import RELEASES, SOURCES, extract
@@ -85,11 +84,9 @@ class Program:
 
     def picks(self, command, *ports):
         """Gives the command, and waits until requests go to these ports alone."""
-        limit, wanted = time.monotonic() + PATIENCE_S, sorted(f"127.0.0.1:{port}" for port in ports)
-        while (picked := self.ask(command).split()[1:]) != wanted:
-            expect(time.monotonic() < limit, f"{self.label} picks {wanted}, not {picked}")
-            command = "pick"
-            time.sleep(0.05)
+        wanted = sorted(f"127.0.0.1:{port}" for port in ports)
+        if self.ask(command).split()[1:] != wanted:
+            wait_until(lambda: self.ask("pick").split()[1:] == wanted, lambda: f"{self.label} picks {wanted}, not {self.ask('pick')}", PATIENCE_S)
 
     def end(self):
         self.process.stdin.close()
@@ -117,10 +114,7 @@ def check_server(label, command, module, root, ports):
         said = first.read().split()
         expect(said == ["owner", f"127.0.0.1:{first_port}"], f"{label} finds itself before it listens, but says {said}")
         stack.enter_context(socket.create_server(("127.0.0.1", first_port)))
-        limit = time.monotonic() + PATIENCE_S
-        while instances(f"{root}/birch").get(first_port) != ("ready", ""):
-            expect(time.monotonic() < limit, f"{label} is ready on the other machine")
-            time.sleep(0.05)
+        wait_until(lambda: instances(f"{root}/birch").get(first_port) == ("ready", ""), f"{label} is ready on the other machine", PATIENCE_S)
 
         # Since 0.4.0, a program may register first: it gets no requests while another instance can serve them.
         second = Program(stack, label, [*command, str(second_port)], f"{root}/birch", module)
@@ -153,17 +147,16 @@ def check_handoff(release, module, root):
         command = [sys.executable, PROGRAMS / "old_library_keep.py", stack.enter_context(tempfile.TemporaryDirectory())]
         counts = collections.Counter()
 
+        def count(programs):
+            shares = [json.loads(program.ask("count")) for program in programs]
+            for share in shares:
+                counts.update(share.keys())
+                expect(share.items() <= counts.items(), f"handoff with {release} loses nothing: {share} against {counts}")
+            return shares
+
         def count_until_all_have_keys(*programs):
-            limit = time.monotonic() + PATIENCE_S
-            while True:
-                shares = [json.loads(program.ask("count")) for program in programs]
-                for share in shares:
-                    counts.update(share.keys())
-                    expect(share.items() <= counts.items(), f"handoff with {release} loses nothing: {share} against {counts}")
-                if all(shares) and sum(map(len, shares)) == 100:
-                    return
-                expect(time.monotonic() < limit, f"{release} and today's module share all keys: {shares}")
-                time.sleep(0.05)
+            wait_until(lambda: all(shares := count(programs)) and sum(map(len, shares)) == 100,
+                       lambda: f"{release} and today's module share all keys: {count(programs)}", PATIENCE_S, pause_s=0.05)
 
         old = Program(stack, f"keep() of {release}", command, f"{root}/ash", module)
         count_until_all_have_keys(old)

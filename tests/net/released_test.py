@@ -20,6 +20,7 @@ import time
 import msgpack
 import zmq
 from support.agents import expect, free_ports, start_agent
+from support.waits import wait_until
 
 RELEASED = pathlib.Path(__file__).resolve().parents[1] / "unit/data/released"
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
@@ -48,13 +49,16 @@ GO_ON = {"view_follower", "follow.py", "workers"}  # These don't end by themselv
 
 def wait_until_idle(process):
     """Until no thread of the process runs or waits for a processor, five times in a row."""
-    limit, idle_count = time.monotonic() + 60, 0
-    while idle_count < 5 and process.poll() is None:
-        expect(time.monotonic() < limit, f"{process.args[0]} becomes idle")
+    idle_count = 0
+
+    def is_idle():
+        nonlocal idle_count
         with contextlib.suppress(OSError):  # A thread has ended.
             states = {file.read_text().rpartition(")")[2].split()[0] for file in pathlib.Path(f"/proc/{process.pid}/task").glob("*/stat")}
             idle_count = idle_count + 1 if states == {"S"} else 0
-        time.sleep(0.02)
+        return idle_count == 5 or process.poll() is not None
+
+    wait_until(is_idle, f"{process.args[0]} becomes idle", 60)
 
 
 def check_programs(folder, runtime_dir, port):

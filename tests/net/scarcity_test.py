@@ -16,7 +16,6 @@ import pathlib
 import signal
 import socket
 import struct
-import subprocess
 import sys
 import tempfile
 import time
@@ -26,7 +25,7 @@ from typing import Any
 
 import msgpack
 import zmq
-from support.agents import expect, free_ports, start_agent
+from support.agents import expect, free_ports, launch_agent, start_agent
 from support.waits import wait_until
 
 KINDS = ["thread", "process", "descriptor", "disk", "memory"]
@@ -61,15 +60,12 @@ class Victim:
             http = "127.0.0.1:{self.http}"\ndns = "127.0.0.1:{self.dns}"\nconsul = "127.0.0.1:{self.consul}"\nconsul_register = true\n""")
         (self.folder / "services/jobs.toml").write_text('service = "jobs"\ncheck = "true"\n')
         self.refusals = Refusals(f"{root}/refusals")
-        self.environment = {**os.environ, "LD_PRELOAD": library, "MEMBERD_REFUSALS": f"{root}/refusals"}
+        self.environment = [f"LD_PRELOAD={library}", f"MEMBERD_REFUSALS={root}/refusals"]
         self.program, self.process, self.asked = program, None, 0
         self.start()
 
     def start(self) -> None:
-        with open(self.folder / "log", "a", encoding="utf-8") as log:
-            self.process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", self.program, "--config", self.config], env=self.environment,
-                                            stdout=subprocess.PIPE, stderr=log, text=True)
-        expect(self.process.stdout.readline().startswith("memberd ready"), f"elm starts:\n{self.log()}")
+        self.process = launch_agent(["env", *self.environment, self.program, "--config", self.config], self.folder / "log")
 
     def restart(self) -> None:
         self.process.send_signal(signal.SIGUSR1)

@@ -135,8 +135,7 @@ def check_no_gap(machine, other, port):
         other.wait_for("job", "the weight and the check have changed", weight=2.0)
         machine.stop(signal.SIGUSR1)  # as for a restart
         machine.start_agent()
-        while "passed" not in machine.ctl("checks", "web").stdout:
-            time.sleep(0.02)
+        wait_until(lambda: "passed" in machine.ctl("checks", "web").stdout, "the check passes after a restart", 60)
         (machine.files / "web.toml").unlink()
         machine.reload()
         other.wait_until_gone("web")
@@ -159,10 +158,8 @@ def check_mistake(machine, other, port):
     machine.start_agent()
     other.wait_for("db", "its last right version counts", state="ready", port=port, weight=2.0)
     sentence = 'db.toml:2: unknown setting "prot"; until it is right, its last right version counts'
-    deadline = time.monotonic() + 20
-    while sentence not in (text := machine.ctl("checks").stdout):  # The helper reports just after it has registered the service.
-        expect(time.monotonic() < deadline, f"`checks` says so:\n{text}")
-        time.sleep(0.1)
+    # The helper reports just after it has registered the service.
+    wait_until(lambda: sentence in machine.ctl("checks").stdout, lambda: f"`checks` says so:\n{machine.ctl('checks').stdout}")
     machine.write("db", right.replace("weight = 2", "weight = 3"))
     machine.reload()
     other.wait_for("db", "the mended file counts", weight=3.0)

@@ -10,12 +10,12 @@ import re
 import subprocess
 import sys
 import tempfile
-import time
 import unittest
 
 from support.agents import free_ports, start_agent
 from support.etcd import FakeEtcd
 from support.ports import free_port
+from support.waits import wait_until
 
 MEMBERCTL, MEMBERD = sys.argv[1:3]
 NAMES = ("ash", "birch", "cedar", "elm", "fir")
@@ -56,13 +56,8 @@ class Status(unittest.TestCase):
 
     def expect(self, code: int, pattern: str, name: str = "cedar") -> None:
         """Waits until this agent says so."""
-        end = time.monotonic() + LIMIT_S
-        while True:
-            said = self.memberctl(name)
-            if said[0] == code and re.fullmatch(pattern, said[1]):
-                return
-            self.assertLess(time.monotonic(), end, f"{name} says with exit code {said[0]}:\n{said[1]}")
-            time.sleep(0.2)
+        wait_until(lambda: (said := self.memberctl(name))[0] == code and re.fullmatch(pattern, said[1]),
+                   lambda: "{} says with exit code {}:\n{}".format(name, *self.memberctl(name)), LIMIT_S, pause_s=0.2)
 
     def set_flag(self, name: str, is_set: bool = True) -> None:
         path = self.folder / name

@@ -3,11 +3,16 @@
 import base64
 import json
 import os
+import pathlib
 import select
 import shutil
 import subprocess
+import sys
 import tempfile
 import time
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
+from support.waits import poll  # noqa: E402
 
 FLAGS = ["--headless", "--remote-debugging-pipe", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--hide-scrollbars"]
@@ -86,12 +91,7 @@ class Browser:
 
     def wait_for(self, script, seconds=60):
         """Repeats the expression until it is true. Returns False if that takes too long."""
-        deadline = time.monotonic() + seconds
-        while time.monotonic() < deadline:
-            if self.value(script):
-                return True
-            time.sleep(0.05)
-        return False
+        return bool(poll(lambda: self.value(script), seconds, pause_s=0.05))
 
     def screenshot(self, path):
         """Writes a .png or .webp file. The latter is much smaller."""

@@ -45,6 +45,7 @@ from machines import SOURCES, enter_own_world, must, until
 
 sys.path[:0] = [str(SOURCES / "membership/python"), str(SOURCES / "tests/net")]
 import memberd  # noqa: E402
+from support.agents import spawn_agent  # noqa: E402
 from support.keep_client import KEYS, PROGRAM, call, settle, step_all  # noqa: E402
 from support.postgres import Postgres  # noqa: E402
 from support.safety import expect_safe  # noqa: E402
@@ -86,8 +87,8 @@ class Host:
         must("ip", "link", "add", self.name, "up", "master", "lan", "type", "veth", "peer", "name", "eth0", "netns", self.namespace.pid)
         for command in f"address add {self.address}/24 dev eth0", "link set eth0 up", "link set lo up":
             must(*self.inside, "ip", *command.split())
-        self.agent = self.spawn("agent", program, "--name", self.name, "--cluster", "chat", "--insecure", "--bind", f"{self.address}:7747",
-                                "--join", "10.77.49.1:7747", "--runtime-dir", folder / self.name)
+        self.agent = spawn_agent([*self.inside, program, "--name", self.name, "--cluster", "chat", "--insecure", "--bind", f"{self.address}:7747",
+                                  "--join", "10.77.49.1:7747", "--runtime-dir", folder / self.name], folder / f"{self.name}-agent.log")
         self.cluster = memberd.connect(folder / self.name, patience=60)
         self.chat = self.cluster.service("chat")
 

@@ -17,7 +17,7 @@ import tempfile
 import time
 import urllib.request
 
-from follow_test import Example, expect, free_ports, serve, start_agent
+from follow_test import Example, expect, free_ports, serve, start_agent, wait_until
 
 CLIENTS = pathlib.Path(__file__).resolve().parent / "consul_clients"
 BOTH, ONE = "ready: 127.0.0.1:8001 127.0.0.1:8002", "ready: 127.0.0.1:8002"
@@ -70,13 +70,11 @@ def python_client(_: str) -> list[str]:
 
 def wait_for_job(consul: str) -> None:
     """What register.py has left registered is there again after a restart of the agent."""
-    deadline = time.monotonic() + 30
-    while time.monotonic() < deadline:
+    def instances() -> object:
         with urllib.request.urlopen(f"http://{consul}/v1/catalog/service/job", timeout=5) as answer:
-            if json.load(answer):
-                return
-        time.sleep(0.1)
-    sys.exit("FAILED: the registration has not survived a restart of the agent")
+            return json.load(answer)
+
+    wait_until(instances, "the registration survives a restart of the agent", pause_s=0.1)
 
 
 def try_ansible(folder: str, consul: str, port: int) -> None:

@@ -15,6 +15,10 @@ import sys
 import tempfile
 import time
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
+from support.agents import spawn_agent  # noqa: E402
+from support.waits import wait_until  # noqa: E402
+
 LIMIT_DEATHS_S = 30
 LIMIT_S, LIMIT_CPU_MS = 30, 200  # Three times what it takes on an idle machine with two cores. Before rings waited, it took 68 s and 370 ms.
 TICK_MS = 1000 / os.sysconf("SC_CLK_TCK")
@@ -57,12 +61,11 @@ def main():
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with tempfile.TemporaryDirectory(prefix="memberd-crowd-", ignore_cleanup_errors=True) as folder:
         began = time.monotonic()
-        agents = [subprocess.Popen([binaries / "memberd", "--name", f"m{i}", "--insecure", "--bind", f"127.0.0.1:{20000 + i}",
-                                    *(["--join", "127.0.0.1:20001"] if i > 1 else []), "--runtime-dir", f"{folder}/{i}", "--log-level", "error"],
-                                   stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) for i in range(1, count + 1)]
-        while not all(alive_at(binaries, folder, number) == count for number in (1, count)):
-            assert time.monotonic() - began < LIMIT_S, f"after {LIMIT_S} s, not all {count} agents see each other"
-            time.sleep(0.2)
+        agents = [spawn_agent([binaries / "memberd", "--name", f"m{i}", "--insecure", "--bind", f"127.0.0.1:{20000 + i}",
+                               *(["--join", "127.0.0.1:20001"] if i > 1 else []), "--runtime-dir", f"{folder}/{i}", "--log-level", "error"])
+                  for i in range(1, count + 1)]
+        wait_until(lambda: all(alive_at(binaries, folder, number) == count for number in (1, count)), f"all {count} agents see each other",
+                   began + LIMIT_S - time.monotonic(), pause_s=0.2)
         seconds = time.monotonic() - began
         time.sleep(5)  # Rings and the history follow.
         each = sum(map(cpu_ms, agents)) / count

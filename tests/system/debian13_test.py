@@ -5,16 +5,18 @@
 
 All agents use loopback. `tests/run --preset debian13` runs the unit tests there.
 """
-import json
+import contextlib
 import os
 import pathlib
 import shutil
-import subprocess
 import sys
 import tempfile
 
 from machines import until
-from packages import clean_debian, inside, must, pack, run
+from packages import clean_debian, inside, must, pack
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
+from support.agents import Node, free_ports  # noqa: E402
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
@@ -22,41 +24,35 @@ SKIPPED = 77
 NAMES = ["ash", "birch", "cedar"]
 
 
-class Agents:
-    """Agents of the installed package."""
+class InstalledNode(Node):
+    """An agent of the package that is installed in `root`."""
 
-    def __init__(self, root):
+    def __init__(self, root, name, port, seed_port):
         self.root = root
-        self.running = {name: self.start(name, 7761 + index) for index, name in enumerate(NAMES)}
-
-    def start(self, name, port):
-        (self.root / "run" / name / "data").mkdir(mode=0o750, parents=True)
-        command = ["memberd", "--name", name, "--bind", f"127.0.0.1:{port}", "--join", "127.0.0.1:7761",
+        (root / "run" / name / "data").mkdir(mode=0o750, parents=True)
+        command = ["chroot", root, "memberd", "--name", name, "--bind", f"127.0.0.1:{port}", "--join", f"127.0.0.1:{seed_port}",
                    "--runtime-dir", f"/run/{name}", "--data-dir", f"/run/{name}/data"]
-        return subprocess.Popen(["chroot", self.root, *command], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        super().__init__(name, f"/run/{name}", command, "memberctl")
 
-    def states(self, name):
-        code, said = run("chroot", self.root, "memberctl", "--runtime-dir", f"/run/{name}", "--format", "json", "members")
-        return {member["name"]: member["state"] for member in json.loads(said)} if code == 0 else {}
+    def ctl_command(self, *words):
+        return ["chroot", self.root, *super().ctl_command(*words)]
 
-    def expect_soon(self, states):
-        for name in (name for name, state in states.items() if state == "alive"):
-            until(20, lambda: f"{name} sees {states}, not {self.states(name)}", lambda: self.states(name) == states)
+    def wait_for_members(self, **wanted):
+        def states():
+            return {member["name"]: member["state"] for member in self.ask("members") or ()}
 
-    def stop(self):
-        for process in self.running.values():
-            process.kill()
-            process.wait()
+        until(20, lambda: f"{self.name} sees {wanted}, not {states()}", lambda: states() == wanted)
 
 
 def kill_a_member(root):
-    agents = Agents(root)
-    try:
-        agents.expect_soon({name: "alive" for name in NAMES})
-        agents.running["cedar"].kill()
-        agents.expect_soon({"ash": "alive", "birch": "alive", "cedar": "dead"})
-    finally:
-        agents.stop()
+    ports = free_ports(len(NAMES))
+    with contextlib.ExitStack() as stack:
+        ash, birch, cedar = (stack.enter_context(InstalledNode(root, name, port, ports[0])) for name, port in zip(NAMES, ports))
+        for node in ash, birch, cedar:
+            node.wait_for_members(ash="alive", birch="alive", cedar="alive")
+        cedar.agent.kill()
+        for node in ash, birch:
+            node.wait_for_members(ash="alive", birch="alive", cedar="dead")
 
 
 def main():

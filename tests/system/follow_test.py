@@ -22,6 +22,7 @@ import time
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(SOURCES / "tests/net"))
 from support.agents import expect, free_ports, start_agent  # noqa: E402
+from support.waits import wait_until  # noqa: E402
 
 EXAMPLES = SOURCES / "membership/examples"
 FOLLOWERS = {"go": "follow/follow.go", "node": "follow/follow.mjs", "java": "follow/Follow.java", "rustc": "follow/follow.rs",
@@ -100,19 +101,22 @@ def serve(root: str, port: int, service: str = SERVICE) -> subprocess.Popen[str]
 def share(commands: dict[str, list[str]], root: str, url: str) -> None:
     """All agree on who has the key. When he leaves, another one has it at once."""
     running = {tool: Example([*command, "kv", "0", KEY, url], f"{root}/a") for tool, command in commands.items()}
+
+    def said() -> dict[str, str]:
+        return {tool: example.latest for tool, example in running.items()}
+
+    def agreed_owner() -> str | None:
+        lines = said()
+        owners = [tool for tool, line in lines.items() if line == f"I have {KEY}"]
+        return owners[0] if len(owners) == 1 and len(set(lines.values())) == min(2, len(lines)) else None
+
     try:
         while running:
-            deadline = time.monotonic() + PATIENCE_S
-            owners: list[str] = []
-            while len(owners) != 1 or len({example.latest for example in running.values()}) != min(2, len(running)):
-                said = {tool: example.latest for tool, example in running.items()}
-                expect(time.monotonic() < deadline, f"all name the same owner: {said}")
-                time.sleep(0.05)
-                owners = [tool for tool, example in running.items() if example.latest == f"I have {KEY}"]
-            owner = running.pop(owners[0])
+            tool = wait_until(agreed_owner, lambda: f"all name the same owner: {said()}", PATIENCE_S)
+            owner = running.pop(tool)
             owner.process.terminate()
             owner.process.wait(PATIENCE_S)
-            print(f"{owners[0]} has left")
+            print(f"{tool} has left")
     finally:
         for example in running.values():
             example.process.kill()

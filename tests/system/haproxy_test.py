@@ -18,7 +18,9 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
+from support.agents import Node  # noqa: E402
 from support.ports import free_ports  # noqa: E402
+from support.waits import wait_until  # noqa: E402
 
 MEMBERD, MEMBERCTL, EXAMPLE = sys.argv[1:4]
 CONFIG = """
@@ -85,12 +87,13 @@ def answer(port):
 def wait_for(port, wanted):
     """Sends requests until the last 12 were answered by exactly these servers. Returns how long that took."""
     begin, last = time.monotonic(), []
-    while time.monotonic() - begin < 60:
-        last = (last + [answer(port)])[-12:]
-        if len(last) == 12 and set(last) == set(wanted):
-            return time.monotonic() - begin
-        time.sleep(0.01)
-    sys.exit(f"expected answers from {sorted(wanted)}, but got {last}")
+
+    def is_settled():
+        last[:] = [*last[-11:], answer(port)]
+        return len(last) == 12 and set(last) == set(wanted)
+
+    wait_until(is_settled, lambda: f"expected answers from {sorted(wanted)}, but got {last}", 60, pause_s=0.01)
+    return time.monotonic() - begin
 
 
 def worker_of(path):
@@ -117,9 +120,8 @@ def main():
             return process
 
         runtime = f"{folder}/run"
-        memberd = start(MEMBERD, "--name", "ash", "--bind", f"127.0.0.1:{agent}", "--runtime-dir", runtime,
-                        "--dns", f"127.0.0.1:{dns}", stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
-        assert memberd.stdout.readline().startswith(b"memberd ready")
+        command = [MEMBERD, "--name", "ash", "--bind", f"127.0.0.1:{agent}", "--runtime-dir", runtime, "--dns", f"127.0.0.1:{dns}"]
+        stack.enter_context(Node("ash", runtime, command))
         servers = {}
         for port in ports:
             servers[port] = start(sys.executable, "-c", SERVER, runtime, str(port), stdout=subprocess.PIPE)
@@ -139,8 +141,7 @@ def main():
         # All instances are on one machine, so `drain` concerns both that are left. One of them comes back.
         subprocess.run([MEMBERCTL, "--runtime-dir", runtime, "drain", "web", "--reason", "test"], check=True)
         begin = time.monotonic()
-        while answer(front) is not None and time.monotonic() - begin < 60:
-            time.sleep(0.01)
+        wait_until(lambda: answer(front) is None, "a request reaches no instance", 60, pause_s=0.01)
         assert answer(front) is None, "requests still reach draining instances"
         print(f"the draining ones get nothing after {time.monotonic() - begin:.2f} s")
         subprocess.run([MEMBERCTL, "--runtime-dir", runtime, "ready", "web"], check=True)
@@ -148,8 +149,7 @@ def main():
 
         before = worker_of(f"{folder}/admin.sock")
         haproxy.send_signal(signal.SIGUSR2)
-        while worker_of(f"{folder}/admin.sock") in (None, before):
-            time.sleep(0.01)
+        wait_until(lambda: worker_of(f"{folder}/admin.sock") not in (None, before), "HAProxy has a new worker", 60, pause_s=0.01)
         print(f"HAProxy has them again {wait_for(front, ports[1:]):.2f} s after a reload, by DNS {wait_for(front_by_dns, ports[1:]):.2f} s later")
         watch.send_signal(signal.SIGTERM)
         assert watch.wait(30) == 0

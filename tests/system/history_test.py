@@ -28,6 +28,7 @@ from machines import SOURCES, enter_own_world, must, until
 
 sys.path[:0] = [str(SOURCES / "membership/python"), str(SOURCES / "tests/net")]
 import memberd  # noqa: E402
+from support.agents import spawn_agent  # noqa: E402
 from support.postgres import Postgres  # noqa: E402
 from support.safety import expect_safe  # noqa: E402
 
@@ -69,8 +70,9 @@ class Host:
         must("ip", "netns", "add", kind)
         must("ip", "link", "add", kind, "up", "master", "lan", "type", "veth", "peer", "name", "eth0", "netns", kind)
         must(*self.inside, "sh", "-ec", f"ip address add {self.address}/24 dev eth0; ip link set eth0 up; ip link set lo up")
-        self.agent = self.spawn("agent", [PROGRAMS / "memberd", "--name", kind, "--cluster", "lists", "--insecure", "--bind", f"{self.address}:7747",
-                                          "--join", f"{NETWORK}.1:7747", "--runtime-dir", folder / kind], stdout=subprocess.DEVNULL)
+        self.agent = spawn_agent([*self.inside, PROGRAMS / "memberd", "--name", kind, "--cluster", "lists", "--insecure", "--bind",
+                                  f"{self.address}:7747", "--join", f"{NETWORK}.1:7747", "--runtime-dir", folder / kind],
+                                 folder / f"{kind}-agent.log")
         self.lists = memberd.connect(folder / kind, patience=60).service("lists")
 
     def spawn(self, log, command, **pipes):

@@ -12,9 +12,9 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.request
 
+from machines import until
 from packages import clean_debian, expect, must, pack, run
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
@@ -56,10 +56,7 @@ def ask(*words):
 
 
 def expect_soon(sentence):
-    deadline = time.monotonic() + 60
-    while sentence not in ask("members"):
-        expect(time.monotonic() < deadline, f"{sentence}\n{ask('members')}{run('podman', 'ps', '--all')[1]}")
-        time.sleep(0.1)
+    until(60, lambda: f"{sentence}\n{ask('members')}{run('podman', 'ps', '--all')[1]}", lambda: sentence in ask("members"))
 
 
 def try_compose():
@@ -94,10 +91,7 @@ def try_chat(folder):
     must(*container, "--detach", "--name=chat", f"--volume={folder}/chat-keys:/keys:ro", "--env=SEED=127.0.0.1:7748",
          "--env=HTTP=127.0.0.1:7780", "chat")
     try:
-        deadline = time.monotonic() + 120
-        while answer("8000/rooms/lobby") is None:
-            expect(time.monotonic() < deadline, f"the chat example serves\n{run('podman', 'logs', 'chat')[1]}")
-            time.sleep(0.5)
+        until(120, lambda: f"the chat example serves\n{run('podman', 'logs', 'chat')[1]}", lambda: answer("8000/rooms/lobby") is not None)
         answer("8000/rooms/lobby", b'{"text": "hello"}')
         expect(answer("8000/rooms/lobby") == b'["hello"]', "the room has the message")
         expect(answer("7780/readyz"), "the member is ready")

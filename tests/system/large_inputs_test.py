@@ -34,7 +34,7 @@ class LargeInputs(LoneAgent):
         return self.enterContext(connect(self.folder / "services.sock"))
 
     def expect_short_passes(self):
-        longest = self.ask("info")["counters"]["turn_cpu_ms_max"]
+        longest = self.node.ask("info")["counters"]["turn_cpu_ms_max"]
         print(f"{longest} ms ", end="", flush=True)
         self.assertLess(longest, PASS_CPU_MS_MAX)
 
@@ -50,7 +50,7 @@ class LargeInputs(LoneAgent):
         for address in ("192.0.2.1", "127.0.0.1"):
             self.enterContext(socket.create_server((address, 8080)))
         self.assertTrue(say(self.connect(), op="serve", service="web", port=8080, process=server.pid)["ok"])
-        until(60, "it is ready", lambda: self.ask("services", "web")[0]["state"] == "ready")
+        until(60, "it is ready", lambda: self.node.ask("services", "web")[0]["state"] == "ready")
         time.sleep(1)
         self.expect_short_passes()
 

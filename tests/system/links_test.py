@@ -18,7 +18,7 @@ import time
 HERE = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(HERE / "net"), str(HERE.parent / "membership/python")]
 import memberd  # noqa: E402
-from support.agents import expect  # noqa: E402
+from support.agents import expect, spawn_agent  # noqa: E402
 from support.waits import wait_until  # noqa: E402
 
 NAMES = ("ash", "birch", "cedar", "elm")
@@ -44,12 +44,11 @@ class Lab:
             subprocess.run(["ip", "link", "add", name, "type", "veth", "peer", "name", "eth0", "netns", str(machine.pid)], check=True)
             subprocess.run(["ip", "link", "set", name, "master", "br0", "up"], check=True)
             self.on(name, "sh", "-c", f"ip address add 10.88.0.{number}/24 dev eth0; ip link set eth0 up; ip link set lo up")
-            self.agents[name] = subprocess.Popen(
-                ["nsenter", "-t", str(machine.pid), "-n", "--", "setpriv", "--pdeathsig", "KILL", self.memberd, "--name", name]
+            self.agents[name] = spawn_agent(
+                ["nsenter", "-t", str(machine.pid), "-n", "--", self.memberd, "--name", name]
                 + ["--cluster", "links", "--insecure", "--bind", f"10.88.0.{number}:7747", "--join", "10.88.0.1:7747", "--join", "10.88.0.2:7747"]
                 + ["--runtime-dir", f"{self.root}/{name}", "--http", "127.0.0.1:7780", "--consul", "127.0.0.1:8500"],
-                stdout=subprocess.DEVNULL,
-                stderr=open(f"{self.root}/{name}.log", "w"),
+                f"{self.root}/{name}.log",
             )
         for name in self.names:
             wait_until(lambda: os.path.exists(f"{self.root}/{name}/control.sock"), f"the agent of {name} starts")

@@ -2,7 +2,7 @@
 import json
 import pathlib
 import socket
-import subprocess
+import sys
 import tempfile
 import unittest
 
@@ -10,6 +10,9 @@ import msgpack
 import zmq
 
 from machines import must
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
+from support.agents import Node  # noqa: E402
 
 GROUP = 61000  # stands for the group memberd
 
@@ -63,9 +66,6 @@ class LoneAgent(unittest.TestCase):
         (self.root / "memberd.toml").write_text(self.settings)
         self.command = [self.programs / "memberd", "--name", "ash", "--bind", "192.0.2.1:7747", "--keys", self.keys, "--runtime-dir", self.folder]
         command = ["setpriv", f"--regid={GROUP}", "--clear-groups", *self.command, "--config", self.root / "memberd.toml"]
-        agent = self.enterContext(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True))
-        self.addCleanup(agent.terminate)
-        self.assertIn("memberd ready", agent.stdout.readline())
-
-    def ask(self, *words):
-        return json.loads(must(self.programs / "memberctl", "--runtime-dir", self.folder, "--format", "json", *words))
+        self.node = Node("ash", self.folder, command, self.programs / "memberctl")
+        self.node.start_agent()
+        self.addCleanup(self.node.stop_agent)

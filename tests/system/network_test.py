@@ -21,6 +21,9 @@ import urllib.parse
 import web_test
 from web_test import eventually, get, program
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
+from support.agents import spawn_agent  # noqa: E402
+
 HERE = pathlib.Path(__file__).resolve().parent
 # Registers a service for as long as it lives.
 OFFER = """
@@ -68,8 +71,7 @@ class Machines(unittest.TestCase):
         """An agent that listens on all addresses. Its page is at port + 1000 of the monitoring link."""
         command = [*self.enter(machine), web_test.MEMBERD, "--name", name, "--cluster", "prod", "--insecure", "--bind", f"0.0.0.0:{port}",
                    "--join", "10.0.1.1:7001", "--runtime-dir", f"{self.folder}/{name}", "--http", f"0.0.0.0:{port + 1000}", "--http-public", *options]
-        with open(f"{self.folder}/{name}.log", "ab") as log:
-            self.processes[name] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.processes[name] = spawn_agent(command, f"{self.folder}/{name}.log")
 
     def kill(self, *names):
         for name in names:
@@ -322,7 +324,7 @@ class Monitoring(Machines):
             for name in "near", "far":
                 command = [*self.enter(name), web_test.MEMBERD, "--config", f"{self.folder}/memberd.toml", "--name", name, "--cluster", "prod",
                            "--insecure", "--bind", "0.0.0.0:7001", "--join", "10.0.1.1:7001", "--runtime-dir", f"{self.folder}/{name}"]
-                self.processes[name] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+                self.processes[name] = spawn_agent(command)
 
         def targets():
             return {one["labels"]["instance"]: one["targets"][0] for one in json.loads(get("http://127.0.0.1:7780/v1/targets/agents"))}

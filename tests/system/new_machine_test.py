@@ -17,7 +17,7 @@ import tempfile
 
 HERE = pathlib.Path(__file__).resolve().parents[1]
 sys.path[:0] = [str(HERE / "net")]
-from support.agents import expect  # noqa: E402
+from support.agents import expect, launch_agent  # noqa: E402
 from support.waits import wait_until  # noqa: E402
 
 MAY_USE_LOW_PORTS = ["--inh-caps", "+net_bind_service", "--ambient-caps", "+net_bind_service"]
@@ -54,10 +54,8 @@ class Lab:
         shutil.chown(folder, "nobody")
         user = ["--reuid", "nobody", "--regid", "nogroup", "--clear-groups", *rights]
         command = [self.memberd, "--name", name, "--cluster", "prod", "--insecure", "--bind", f"{address}:7747", "--runtime-dir", str(folder / "run")]
-        with open(self.root / f"{name}.log", "a", encoding="utf-8") as log:
-            agent = self.begin(*self.on(name), "setpriv", *user, *command, *options, stdout=subprocess.PIPE, stderr=log)
-        expect(agent.stdout.readline().startswith("memberd ready"), f"{name} starts: {(self.root / f'{name}.log').read_text()}")
-        return agent
+        self.started.append(launch_agent([*self.on(name), "setpriv", *user, *command, *options], self.root / f"{name}.log"))
+        return self.started[-1]
 
     def ctl(self, name, *words):
         command = [self.memberctl, "--runtime-dir", str(self.root / name / "run"), *words]

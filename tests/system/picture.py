@@ -16,6 +16,9 @@ import time
 
 import browser
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
+from support.agents import launch_agent  # noqa: E402
+
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
 PICTURES = SOURCES / "docs/images"
 SERVICES = {"ash": ("cache", 7000), "birch": ("web", 8080), "cedar": ("cache", 7000), "elm": ("cache", 7000), "fir": ("web", 8080)}
@@ -27,12 +30,8 @@ def start(program: str, root: str, number: int, name: str) -> subprocess.Popen[s
     address = f"10.0.0.{number}"
     subprocess.run(["ip", "address", "add", f"{address}/32", "dev", "lo"], check=True)
     page = ["--http", PAGE] if number == 1 else []
-    agent = subprocess.Popen(
-        ["setpriv", "--pdeathsig", "KILL", program, "--name", name, "--cluster", "prod", "--insecure", "--bind", f"{address}:7747"]
-        + ["--join", "10.0.0.1:7747", "--zone", f"eu-{number % 2 + 1}", "--runtime-dir", f"{root}/{name}", *page],
-        stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
-    assert agent.stdout.readline().startswith("memberd ready"), f"{name} doesn't start"
-    return agent
+    return launch_agent([program, "--name", name, "--cluster", "prod", "--insecure", "--bind", f"{address}:7747", "--join", "10.0.0.1:7747",
+                         "--zone", f"eu-{number % 2 + 1}", "--runtime-dir", f"{root}/{name}", *page])
 
 
 def serve(root: str, name: str) -> socket.socket:

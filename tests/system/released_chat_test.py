@@ -9,13 +9,13 @@ import pathlib
 import subprocess
 import sys
 import tempfile
-import time
 
 import httpx
 
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
 sys.path.append(str(SOURCES / "tests/net"))
 from support.agents import expect, free_ports, start_agent  # noqa: E402
+from support.waits import wait_until  # noqa: E402
 
 
 def main():
@@ -27,13 +27,12 @@ def main():
         command = [sys.executable, "-B", "-m", "uvicorn", "chat:app", "--port", str(port), "--log-level", "warning"]
         stack.callback(stack.enter_context(subprocess.Popen(command, cwd=SOURCES / "tests/net/programs/released/0.5.0", env=environment)).kill)
         client = stack.enter_context(httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=60, trust_env=False))
-        limit = time.monotonic() + 60
-        while True:
+
+        def accepts_line():
             with contextlib.suppress(httpx.ConnectError):
-                if client.post("/rooms/lobby", params={"text": "hello"}).is_success:
-                    break
-            expect(time.monotonic() < limit, "the application accepts a line")
-            time.sleep(0.2)
+                return client.post("/rooms/lobby", params={"text": "hello"}).is_success
+
+        wait_until(accepts_line, "the application accepts a line", 60, pause_s=0.2)
         expect(client.get("/rooms/lobby").json() == ["hello"], "the room has the line")
 
 

@@ -23,7 +23,7 @@ import msgpack
 import zmq
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import expect, free_ports  # noqa: E402
+from support.agents import Node, expect, free_ports  # noqa: E402
 from support.releases import SOURCES, extract  # noqa: E402
 from support.waits import wait_until  # noqa: E402
 
@@ -67,10 +67,8 @@ class Cluster:
 
     def agent(self, name, port, *options):
         folders = ["--runtime-dir", self.root / name, "--data-dir", self.root / f"{name}.data"]
-        agent = self.start(self.programs / "memberd", "--name", name, "--bind", f"127.0.0.1:{port}", *folders, *options,
-                           stdout=subprocess.PIPE)
-        expect(agent.stdout.readline().startswith(b"memberd ready"), f"{name} starts")
-        return agent
+        command = [self.programs / "memberd", "--name", name, "--bind", f"127.0.0.1:{port}", *folders, *options]
+        return self.stack.enter_context(Node(name, self.root / name, command)).agent
 
     def keeper(self, name):
         return self.start(sys.executable, "-B", "-c", KEEPER, self.root / name, env={**os.environ, "PYTHONPATH": str(self.module)})

@@ -97,9 +97,9 @@ class Security(LoneAgent):
         connection = self.enterContext(connect(self.folder / "services.sock"))
         listen_as(0, "127.0.0.1")
         self.assertTrue(say(connection, op="serve", service="web", port=8080)["ok"])
-        until(30, "the instance is listed", lambda: self.ask("services", "web"))
+        until(30, "the instance is listed", lambda: self.node.ask("services", "web"))
         time.sleep(1.5)  # A proxy would count by now.
-        self.assertEqual(self.ask("services", "web")[0]["state"], "unhealthy", "it listens only on localhost")
+        self.assertEqual(self.node.ask("services", "web")[0]["state"], "unhealthy", "it listens only on localhost")
 
     def test_another_user_cannot_change_the_request_counts_of_pick(self):
         path = pathlib.Path("/dev/shm/memberd-requests-0")

@@ -9,7 +9,8 @@ import json
 import pathlib
 import subprocess
 import sys
-import time
+
+from machines import until
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "chaos" / "live"))
 import cluster  # noqa: E402
@@ -25,10 +26,13 @@ def problem_of(agent):
 
 def wait_until(agents, condition, what):
     """Reads the agents' logs meanwhile."""
-    end = time.monotonic() + PATIENCE_S
-    while not condition():
-        assert time.monotonic() < end, f"{what}: not within {PATIENCE_S} s"
+    def is_true():
+        if condition():
+            return True
         agents.follow(0.5)
+        return False
+
+    until(PATIENCE_S, what, is_true, pause=0)
 
 
 def main():

@@ -9,6 +9,7 @@ No other member may be declared dead, and no keys may move but those of the kill
 import datetime
 import os
 import pathlib
+import signal
 import subprocess
 import sys
 import tempfile
@@ -18,7 +19,8 @@ import msgpack
 import zmq
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import expect, free_ports  # noqa: E402
+from support.agents import Node, expect, free_ports  # noqa: E402
+from support.waits import wait_until  # noqa: E402
 
 RELEASE = "a4c83b3"  # 0.1.0
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
@@ -43,30 +45,29 @@ def build_release(folder):
     return folder / "bin"
 
 
-class Agent:
+class UpgradedNode(Node):
+    """An agent that may run another version after each start."""
+
     def __init__(self, root, name, port, seeds):
-        self.folder, self.name, self.process, self.starts = root / name, name, None, []
-        self.arguments = ["--config", root / "memberd.toml", "--name", name, "--bind", f"127.0.0.1:{port}", "--runtime-dir", self.folder]
-        self.arguments += ["--data-dir", root / f"{name}.data"] + [word for seed in seeds for word in ("--join", f"127.0.0.1:{seed}")]
+        command = ["memberd", "--config", root / "memberd.toml", "--name", name, "--bind", f"127.0.0.1:{port}", "--runtime-dir", root / name]
+        command += ["--data-dir", root / f"{name}.data"] + [word for seed in seeds for word in ("--join", f"127.0.0.1:{seed}")]
+        super().__init__(name, root / name, command)
+        self.starts = []
 
     def start(self, programs):
         self.starts.append(datetime.datetime.now(datetime.timezone.utc))
-        command = ["setpriv", "--pdeathsig", "KILL", programs / "memberd", *self.arguments]
-        self.process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.command[0] = programs / "memberd"
+        self.start_agent()
 
     def stop(self):
-        self.process.terminate()
-        expect(self.process.wait(10) == 0, f"{self.name} ends well")
+        self.stop_agent(limit_s=10)
+        expect(self.agent.returncode == 0, f"{self.name} ends well")
 
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    def ask(self, operation, patience_ms=300, **arguments):
+    def request(self, operation, patience_ms=300, **arguments):
         """The answer of the agent, or None."""
         with zmq.Context.instance().socket(zmq.DEALER) as control:
             control.linger = 0
-            control.connect(f"ipc://{self.folder}/control.sock")
+            control.connect(f"ipc://{self.runtime_dir}/control.sock")
             control.send(msgpack.packb([1, 1, operation, arguments]))
             answer = []
             while control.poll(patience_ms):
@@ -78,12 +79,12 @@ class Agent:
 
     def view(self):
         """The members that are up, and the ring."""
-        snapshot = self.ask("snapshot")
+        snapshot = self.request("snapshot")
         return snapshot and (frozenset(m["name"] for m in snapshot["members"] if m["state"] in ("alive", "suspect")), snapshot["ring_digest"])
 
     def check_events(self, since):
         """What the agent has seen since then, in all its runs. What it sees just after a start of its own doesn't count."""
-        for event in self.ask("history", last=10_000):
+        for event in self.request("history", last=10_000):
             at = datetime.datetime.fromisoformat(event["time"].replace("Z", "+00:00"))
             is_start = any(0 <= (at - start).total_seconds() <= AGREE_WITHIN for start in self.starts)
             if at < since or is_start:
@@ -97,17 +98,18 @@ class Upgrade:
     def __init__(self, root):
         ports = free_ports(len(NAMES))
         (root / "memberd.toml").write_text("leave_on_term = false\n")  # Restarted agents keep their keys.
-        self.agents = {name: Agent(root, name, port, ports[:2]) for name, port in zip(NAMES, ports)}
+        self.agents = {name: UpgradedNode(root, name, port, ports[:2]) for name, port in zip(NAMES, ports)}
 
     def agree(self, step, missing=()):
         """All agents that run see the same members and the same ring."""
         begin, views, expected = time.monotonic(), {}, frozenset(NAMES) - set(missing)
-        while time.monotonic() - begin < AGREE_WITHIN:
-            views = {name: self.agents[name].view() for name in expected}
-            if None not in views.values() and {up for up, _ in views.values()} == {expected} and len({ring for _, ring in views.values()}) == 1:
-                print(f"{step}: all agree after {time.monotonic() - begin:.2f} s", flush=True)
-                return
-        expect(False, f"{step}: all agree within {AGREE_WITHIN} s, not {views}")
+
+        def do_agree():
+            views.update({name: self.agents[name].view() for name in expected})
+            return None not in views.values() and {up for up, _ in views.values()} == {expected} and len({ring for _, ring in views.values()}) == 1
+
+        wait_until(do_agree, lambda: f"{step}: all agree, not {views}", AGREE_WITHIN)
+        print(f"{step}: all agree after {time.monotonic() - begin:.2f} s", flush=True)
 
     def replace(self, name, programs, label):
         self.agents[name].stop()
@@ -116,9 +118,9 @@ class Upgrade:
 
     def check_ignores_failover(self, asker, older):
         """An agent of 0.1.0 doesn't know these questions. It ignores them, and they are no garbage to it."""
-        answer = self.agents[asker].ask("failover_question", 3000, question="promise", service="db", slot="slot/000", member=older)
+        answer = self.agents[asker].request("failover_question", 3000, question="promise", service="db", slot="slot/000", member=older)
         expect(answer == {"member": older, "answered": False}, f"there is no answer: {answer}")
-        counters = self.agents[older].ask("info")["counters"]
+        counters = self.agents[older].request("info")["counters"]
         expect(counters["unknown_type"] == 1 and counters["malformed"] == 0, f"the question was ignored: {counters}")
 
     def run(self, old, new):
@@ -133,7 +135,7 @@ class Upgrade:
             if name == "u0":
                 self.check_ignores_failover("u0", "u1")
             if name == "u2":
-                self.agents[KILLED].kill()
+                self.agents[KILLED].stop_agent(signal.SIGKILL)
                 self.agree(f"{KILLED} is killed", [KILLED])
                 self.agents[KILLED].start(old)
                 self.agree(f"{KILLED} is back")
@@ -146,7 +148,7 @@ class Upgrade:
     def show(self, programs, name):
         """memberctl of one version shows what an agent of the other one says."""
         for command in ("members", "info", "ring", "why u1", "events --since 1h", "services", "ring lookup user:4711"):
-            words = [programs / "memberctl", "--runtime-dir", self.agents[name].folder, *command.split()]
+            words = [programs / "memberctl", "--runtime-dir", self.agents[name].runtime_dir, *command.split()]
             said = subprocess.run(words, capture_output=True, text=True, check=False)
             expect(said.returncode == 0 and said.stdout, f"memberctl {command} works with another version: {said}")
 
@@ -160,9 +162,9 @@ def main():
         try:
             upgrade.run(old, new)
         finally:
-            for agent in upgrade.agents.values():
-                if agent.process:
-                    agent.kill()
+            for node in upgrade.agents.values():
+                if node.agent:
+                    node.stop_agent(signal.SIGKILL)
 
 
 if __name__ == "__main__":

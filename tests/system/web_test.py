@@ -17,7 +17,6 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 import unittest
 import urllib.request
 
@@ -25,7 +24,9 @@ import browser
 import page_mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
+from support.agents import Node  # noqa: E402
 from support.ports import free_port  # noqa: E402
+from support.waits import poll  # noqa: E402
 
 MEMBERD = ""
 HERE = pathlib.Path(__file__).resolve().parent
@@ -34,15 +35,11 @@ PATIENCE_S = 60
 
 def eventually(check, patience=None):
     """Repeats the check until it returns something true. Returns its last result."""
-    deadline = time.monotonic() + (patience or PATIENCE_S)
-    while True:
+    def attempt():
         with contextlib.suppress(OSError, ValueError):
-            result = check()
-            if result or time.monotonic() > deadline:
-                return result
-        if time.monotonic() > deadline:
-            return None
-        time.sleep(0.1)
+            return check()
+
+    return poll(attempt, patience or PATIENCE_S, pause_s=0.1)
 
 
 def get(address):
@@ -50,49 +47,34 @@ def get(address):
         return reply.read().decode()
 
 
-class Agents:
-    """Real agents m0, m1 and so on. All serve HTTP, and m0 also DNS."""
+class WebNode(Node):
+    """The agent m0, m1 and so on. It serves HTTP and DNS."""
 
-    def __init__(self, count):
-        self.directory = tempfile.TemporaryDirectory()
-        self.ports = [free_port() for _ in range(count)]
-        self.http = [free_port() for _ in range(count)]
-        self.dns = free_port()
-        self.clients = []
-        self.processes = [self.start(i) for i in range(count)]
-        for port in self.http:
-            assert eventually(lambda port=port: f'state="alive"}} {count}\n' in get(f"http://127.0.0.1:{port}/metrics"))
+    def __init__(self, stack, root, number, ports):
+        self.stack, self.http, self.dns, name = stack, free_port(), free_port(), f"m{number}"
+        command = [MEMBERD, "--name", name, "--cluster", "prod", "--zone", f"z{number % 3}", "--bind", f"127.0.0.1:{ports[number]}",
+                   "--join", f"127.0.0.1:{ports[0]}", "--runtime-dir", f"{root}/{name}",
+                   "--http", f"127.0.0.1:{self.http}", "--dns", f"127.0.0.1:{self.dns}"]
+        super().__init__(name, f"{root}/{name}", command, log=f"{root}/{name}.log")
 
-    def start(self, i):
-        command = [MEMBERD, "--name", f"m{i}", "--cluster", "prod", "--zone", f"z{i % 3}", "--bind", f"127.0.0.1:{self.ports[i]}",
-                   "--join", f"127.0.0.1:{self.ports[0]}", "--runtime-dir", f"{self.directory.name}/{i}",
-                   "--http", f"127.0.0.1:{self.http[i]}", *(["--dns", f"127.0.0.1:{self.dns}"] if i == 0 else [])]
-        with open(f"{self.directory.name}/{i}.log", "ab") as log:
-            return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def serve(self, i, service, port):
-        """Registers a service. It lives as long as this process and m{i}."""
-        client = socket.socket(socket.AF_UNIX)
-        client.connect(f"{self.directory.name}/{i}/services.sock")
+    def serve(self, service, port):
+        """Registers a service for as long as the agent runs, and returns the connection."""
+        client = self.stack.enter_context(socket.socket(socket.AF_UNIX))
+        client.connect(f"{self.runtime_dir}/services.sock")
         client.sendall(json.dumps({"op": "serve", "service": service, "port": port, "listens": [f"0.0.0.0:{port}"]}).encode() + b"\n")
         answer = json.loads(client.makefile().readline())
         assert answer["ok"], answer
-        self.clients.append(client)
+        return client
 
-    def kill(self, i):
-        self.processes[i].kill()
-        self.processes[i].wait()
 
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        for client in self.clients:
-            client.close()
-        for process in self.processes:
-            process.kill()
-            process.wait()
-        self.directory.cleanup()
+@contextlib.contextmanager
+def cluster_of(count):
+    with tempfile.TemporaryDirectory() as root, contextlib.ExitStack() as stack:
+        ports = [free_port() for _ in range(count)]
+        nodes = [stack.enter_context(WebNode(stack, root, number, ports)) for number in range(count)]
+        for node in nodes:
+            assert eventually(lambda: f'state="alive"}} {count}\n' in get(f"http://127.0.0.1:{node.http}/metrics"))
+        yield nodes
 
 
 @contextlib.contextmanager
@@ -137,16 +119,16 @@ class Page(unittest.TestCase):
         server.server_close()
 
     def test_shows_a_killed_member_and_its_return(self):
-        with Agents(5) as agents, browser.Browser() as page:
-            page.open(f"http://127.0.0.1:{agents.http[0]}/")
+        with cluster_of(5) as nodes, browser.Browser() as page:
+            page.open(f"http://127.0.0.1:{nodes[0].http}/")
             self.assertTrue(page.wait_for("document.querySelector('h1').textContent === 'All is well: 5 members, no services.'"))
             self.assertEqual(page.value("document.querySelectorAll('path[stroke=\"var(--dead)\"]').length"), 0)
 
             for i in [1, 2, 3]:
-                agents.serve(i, "store", 5432)
+                nodes[i].serve("store", 5432)
             self.assertTrue(page.wait_for("document.querySelectorAll('td i').length === 3"), "three members have a service")
 
-            agents.kill(3)
+            nodes[3].stop_agent(signal.SIGKILL)
 
             self.assertTrue(page.wait_for("document.querySelector('h1').textContent === 'm3 has died.'"),
                             page.value("document.body.innerText"))
@@ -154,26 +136,26 @@ class Page(unittest.TestCase):
             self.assertTrue(page.wait_for("document.querySelectorAll('#ring path[fill-opacity]').length === 2"), "bands to the new owners")
             self.assertRegex(page.value("document.querySelector('.case.dead').innerText"), r"m3 died .* s ago.* % of store’s keys moved\.")
 
-            agents.processes[3] = agents.start(3)
+            nodes[3].start_agent()
 
             self.assertTrue(page.wait_for("document.querySelector('h1').textContent === 'All is well: 5 members, 1 service.'"))
             self.assertEqual(page.problems, [])
 
-            for process in agents.processes:
-                process.kill()
+            for node in nodes:
+                node.agent.kill()
             self.assertTrue(page.wait_for("document.querySelector('h1').textContent.startsWith('No news from m0')"))
 
     def test_shows_no_quiet_time_beside_a_fault_and_no_share_of_the_store(self):
         quiet = "document.querySelector('#ring').textContent.includes('without a failure')"
-        with Agents(3) as agents, browser.Browser(390, 844) as page:
+        with cluster_of(3) as nodes, browser.Browser(390, 844) as page:
             for service in ["memberd-store", *(f"a-service-with-a-long-name-{number}" for number in range(4))]:
-                agents.serve(0, service, 80)
-            page.open(f"http://127.0.0.1:{agents.http[0]}/")
+                client = nodes[0].serve(service, 80)
+            page.open(f"http://127.0.0.1:{nodes[0].http}/")
             self.assertTrue(page.wait_for(f"{quiet} && document.querySelectorAll('.legend span').length === 4"))
             self.assertNotIn("memberd-store", page.value("document.body.textContent.replace(document.scripts[0].textContent, '')"))
             self.assertTrue(page.value("[...document.querySelectorAll('.legend span')].every(one => one.getClientRects().length === 1)"))
 
-            agents.clients[-1].sendall(b'{"op": "report", "report": {"service": "mail", "outage": "exit code 1"}}\n')
+            client.sendall(b'{"op": "report", "report": {"service": "mail", "outage": "exit code 1"}}\n')
 
             self.assertTrue(page.wait_for("document.querySelector('h1').textContent === 'No member serves mail.'"))
             self.assertFalse(page.value(quiet))
@@ -214,20 +196,20 @@ class Dns(unittest.TestCase):
         return done.stdout
 
     def test_answers_dig_and_a_resolver_that_forwards(self):
-        with Agents(1) as agents, tempfile.TemporaryDirectory() as directory:
+        with cluster_of(1) as nodes, tempfile.TemporaryDirectory() as directory:
             for transport in ["+notcp", "+tcp"]:
-                self.assertEqual(self.dig(agents.dns, "+short", transport, "m0.member.prod"), "127.0.0.1\n")
-            self.assertIn("status: NXDOMAIN", self.dig(agents.dns, "none.service.prod", "SRV"))
-            agents.serve(0, "web", 8080)
-            self.assertTrue(eventually(lambda: self.dig(agents.dns, "+short", "web.service.prod", "SRV") == "0 65535 8080 m0.member.prod.\n"))
-            self.assertIn("status: REFUSED", self.dig(agents.dns, "example.org"))
+                self.assertEqual(self.dig(nodes[0].dns, "+short", transport, "m0.member.prod"), "127.0.0.1\n")
+            self.assertIn("status: NXDOMAIN", self.dig(nodes[0].dns, "none.service.prod", "SRV"))
+            nodes[0].serve("web", 8080)
+            self.assertTrue(eventually(lambda: self.dig(nodes[0].dns, "+short", "web.service.prod", "SRV") == "0 65535 8080 m0.member.prod.\n"))
+            self.assertIn("status: REFUSED", self.dig(nodes[0].dns, "example.org"))
 
             port = free_port()
             pathlib.Path(directory, "unbound.conf").write_text(
                 f'server:\n  interface: 127.0.0.1\n  port: {port}\n  do-daemonize: no\n  use-syslog: no\n  chroot: ""\n  username: ""\n'
                 f'  directory: "{directory}"\n  pidfile: ""\n  do-not-query-localhost: no\n  domain-insecure: "prod.memberd.internal"\n'
                 f'  module-config: "iterator"\n'
-                f'forward-zone:\n  name: "prod.memberd.internal"\n  forward-addr: 127.0.0.1@{agents.dns}\nremote-control:\n  control-enable: no\n')
+                f'forward-zone:\n  name: "prod.memberd.internal"\n  forward-addr: 127.0.0.1@{nodes[0].dns}\nremote-control:\n  control-enable: no\n')
             with program(shutil.which("unbound") or "/usr/sbin/unbound", "-d", "-c", f"{directory}/unbound.conf"):
                 self.assertTrue(eventually(lambda: self.dig(port, "+short", "m0.member.prod.memberd.internal") == "127.0.0.1\n"))
                 self.assertIn("status: NXDOMAIN", self.dig(port, "none.service.prod.memberd.internal"))

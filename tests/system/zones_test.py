@@ -22,7 +22,7 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import expect  # noqa: E402
+from support.agents import Node, expect  # noqa: E402
 from support.waits import wait_until  # noqa: E402
 
 PLACES, MEMBERS = 3, 30
@@ -102,13 +102,9 @@ def main(memberd, memberctl):
         for number in range(MEMBERS):
             place, name = number % PLACES, f"m{number:02}"
             zone = f"eu-{(place + (name in WRONG)) % PLACES + 1}"
-            agent = subprocess.Popen(
-                ["nsenter", f"--net=/proc/{keepers[place].pid}/ns/net", "setpriv", "--pdeathsig", "KILL", memberd, "--name", name, "--zone", zone,
-                 "--cluster", root, "--bind", f"10.77.{place}.{number + 1}:7747", "--join", "10.77.0.1:7747", "--insecure",
-                 "--runtime-dir", f"{root}/{name}"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
-            stack.callback(agent.communicate)
-            stack.callback(agent.kill)
-            expect(agent.stdout.readline().startswith("memberd ready"), f"{name} starts")
+            command = ["nsenter", f"--net=/proc/{keepers[place].pid}/ns/net", memberd, "--name", name, "--zone", zone, "--cluster", root,
+                       "--bind", f"10.77.{place}.{number + 1}:7747", "--join", "10.77.0.1:7747", "--insecure", "--runtime-dir", f"{root}/{name}"]
+            stack.enter_context(Node(name, f"{root}/{name}", command))
 
         def ask(*words):
             return subprocess.run([memberctl, "--runtime-dir", f"{root}/m00", *words], capture_output=True, text=True, timeout=120, check=True).stdout

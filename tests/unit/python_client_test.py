@@ -21,13 +21,14 @@ import unittest
 import unittest.mock
 
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(SOURCES / "membership/python"))
+sys.path[:0] = [str(SOURCES / "membership/python"), str(SOURCES / "tests/net")]
 import memberd  # noqa: E402
 from memberd.follower import Follower  # noqa: E402
 from memberd.lease import Lease  # noqa: E402
 from memberd.machine import MachineRequests  # noqa: E402
 from memberd.registrar import Registrar, Registration  # noqa: E402
 from memberd.ring import MoveTracker, Ring, in_range, moved  # noqa: E402
+from support.waits import wait_until  # noqa: E402
 
 VECTORS = json.loads((SOURCES / "tests/unit/data/ring_vectors.json").read_text())
 
@@ -127,10 +128,7 @@ class PythonClient(unittest.TestCase):
             self.assertFalse(freed.exists())
             os.kill(holder, signal.SIGKILL)
             os.waitpid(holder, 0)
-            deadline = time.monotonic() + 8
-            while not freed.exists() and time.monotonic() < deadline:
-                time.sleep(0.01)
-            self.assertTrue(freed.exists())
+            wait_until(freed.exists, "the lease is released", 8)
 
     def test_moves_are_as_in_the_vectors(self):
         for vector in VECTORS["changes"]:

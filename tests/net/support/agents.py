@@ -15,11 +15,15 @@ def expect(condition, sentence):
         sys.exit(f"FAILED: {sentence}")
 
 
-def launch_agent(command, log=os.devnull):
-    """Returns the process once the agent is ready. It dies with the thread that has called this."""
+def spawn_agent(command, log=os.devnull, stdout=subprocess.DEVNULL):
+    """Returns the process at once. It dies with the thread that has called this."""
     with open(log, "ab") as errors:
-        agent = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors,
-                                 text=True)
+        return subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], stdin=subprocess.DEVNULL, stdout=stdout, stderr=errors, text=True)
+
+
+def launch_agent(command, log=os.devnull):
+    """As spawn_agent(), but returns once the agent is ready."""
+    agent = spawn_agent(command, log, subprocess.PIPE)
     assert agent.stdout.readline().startswith("memberd ready"), f"the agent starts: {command}\n{pathlib.Path(log).read_text()}"
     return agent
 
@@ -41,12 +45,20 @@ class Node:
         self.name, self.runtime_dir, self.command, self.memberctl, self.log = name, runtime_dir, command, memberctl, pathlib.Path(log)
         self.agent = None
 
+    def __enter__(self):
+        self.start_agent()
+        return self
+
+    def __exit__(self, *_):
+        self.stop_agent(signal.SIGKILL)
+
     def start_agent(self):
         self.agent = launch_agent(self.command, self.log)
 
     def stop_agent(self, number=signal.SIGTERM, limit_s=90):
         self.agent.send_signal(number)
         self.agent.wait(limit_s)
+        self.agent.stdout.close()
 
     def reload(self):
         self.agent.send_signal(signal.SIGHUP)

@@ -14,6 +14,8 @@ import threading
 import time
 import urllib.request
 
+from support.waits import wait_until
+
 
 def encoded(text):
     return base64.b64encode(text.encode()).decode()
@@ -287,9 +289,8 @@ class RealEtcd:
         """Tries again until the server is ready."""
         command = ["etcdctl", "--endpoints", self.client, "--cacert", self.authority, "--cert", self.certificate, "--key", self.key,
                    *self.login, *words]
-        for _ in range(100):
-            done = subprocess.run(command, env={**os.environ, "ETCDCTL_API": "3"}, capture_output=True, text=True, check=False)
-            if done.returncode == 0:
-                return done.stdout
-            time.sleep(0.1)
-        raise AssertionError(done.stderr)
+
+        def attempt():
+            return subprocess.run(command, env={**os.environ, "ETCDCTL_API": "3"}, capture_output=True, text=True, check=False)
+
+        return wait_until(lambda: (done := attempt()).returncode == 0 and done, lambda: attempt().stderr, 120, pause_s=0.1).stdout

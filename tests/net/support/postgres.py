@@ -1,13 +1,15 @@
 """A PostgreSQL server of a test's own, from Debian's package. Needs root."""
 import glob
 import os
+import pathlib
 import shutil
 import signal
 import subprocess
 import tempfile
-import time
 
 import psycopg
+
+from support.waits import wait_until
 
 
 class Postgres:
@@ -32,13 +34,18 @@ class Postgres:
         with open(f"{self.folder}/log", "a") as log:
             self.server = subprocess.Popen(self._command("postgres", "-h", self.host, "-p", str(self.port), "-k", self.folder, "-c",
                                                          f"fsync={self._is_durable}", "-c", "max_connections=200"), cwd="/", stderr=log)
-        end = time.monotonic() + 60
-        while True:
-            try:
-                return self.connect().close()
-            except psycopg.OperationalError:
-                assert time.monotonic() < end and self.server.poll() is None, open(f"{self.folder}/log").read()
-                time.sleep(0.1)
+        wait_until(self._accepts_connections, self._log, 60, pause_s=0.1)
+
+    def _log(self):
+        return pathlib.Path(self.folder, "log").read_text()
+
+    def _accepts_connections(self):
+        assert self.server.poll() is None, self._log()
+        try:
+            self.connect().close()
+            return True
+        except psycopg.OperationalError:
+            return False
 
     def stop(self, how=signal.SIGINT):
         """SIGINT ends the sessions in order, and SIGQUIT is like a crash."""
