@@ -7,7 +7,7 @@
 // agent backs off.
 //
 // An agent without keys retries too, because a peer with keys often closes the connection before
-// the handshake shows the mismatch.
+// the handshake shows the mismatch. After the last try, it calls ConnectProbe::test_for_keys().
 #pragma once
 
 #include <cstddef>

@@ -480,12 +480,12 @@ void ZmqTransport::note_unfinished(const Connection& connection, EndedConnection
     }
     const bool is_certain = keys_.empty() && how == EndedConnection::How::OtherSecurity;
     const bool is_tried_again = !is_certain && key_choice_.note_failure(now_, connection.peer);
-    const bool is_refused = is_certain || (!keys_.empty() && !is_tried_again);
-    if (!is_refused) {
-        return;
+    if (is_certain || (!keys_.empty() && !is_tried_again)) {
+        ++counters_.key_refused;
+        note_key_refusal(connection.peer);
+    } else if (!is_tried_again) {
+        parts_.connect_probe.test_for_keys(now_, connection.peer);
     }
-    ++counters_.key_refused;
-    note_key_refusal(connection.peer);
 }
 
 void ZmqTransport::note_key_refusal(const Endpoint& peer) {
@@ -523,6 +523,11 @@ std::optional<Endpoint> ZmqTransport::key_refusal() {
 
 void ZmqTransport::handle_refusals() {
     while (const auto refusal = parts_.connect_probe.refusal(now_)) {
+        if (refusal->is_about_keys) {
+            ++counters_.key_refused;
+            note_key_refusal(refusal->peer);
+            continue;
+        }
         ++counters_.refused;
         connections_.note_refusal(now_, refusal->peer);
         report_link(refusal->peer, LinkState::Refused);

@@ -1,14 +1,20 @@
 // Connections with cluster keys: who may join, who learns nothing, and how keys are replaced.
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <fstream>
 #include <functional>
+#include <poll.h>
+#include <sys/socket.h>
+#include <thread>
+#include <unistd.h>
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "gossip/zmq/cppzmq.hpp"
 #include "gossip/zmq/frame_limit.hpp"
+#include "gossip/zmq/socket_address.hpp"
 #include "membership/keyring/key_files.hpp"
 #include "tests/net/support/agent_process.hpp"
 
@@ -56,6 +62,51 @@ TEST_F(TransportKeys, WhoeverLacksTheKeyIsRefusedAndCounted) {
     const auto stranger = member.transport().refused_stranger();
     ASSERT_TRUE(stranger);
     EXPECT_TRUE(!stranger->from || stranger->from->is_loopback());
+}
+
+// Acts like libzmq on a busy machine: if a client sends more of its greeting than signature and
+// version, the connection ends before the mechanism is named. Returns true if it was named.
+bool greet_like_a_busy_peer(int fd, const std::string& mechanism) {
+    std::string greeting = std::string("\xff\0\0\0\0\0\0\0\1\x7f\3\1", 12) + mechanism;
+    greeting.resize(64);
+    std::array<char, 11> start{};
+    send(fd, greeting.data(), start.size(), MSG_NOSIGNAL);
+    recv(fd, start.data(), start.size(), MSG_WAITALL);
+    pollfd more{fd, POLLIN, 0};
+    const bool is_named = poll(&more, 1, 100) == 0;
+    if (is_named) {
+        send(fd, &greeting[start.size()], greeting.size() - start.size(), MSG_NOSIGNAL);
+        poll(&more, 1, 5000);  // until the client has read it
+    }
+    close(fd);
+    return is_named;
+}
+
+TEST_F(TransportKeys, AKeylessMemberLearnsWhetherAPeerThatClosesEarlyUsesKeys) {
+    for (const std::string mechanism : {"CURVE", "NULL"}) {
+        TransportNode keyless = node_with({});
+        const Endpoint peer = loopback(free_port());
+        pollfd listener{open_listener(peer, false), POLLIN, 0};
+        ASSERT_GE(listener.fd, 0);
+        std::atomic<bool> is_named = false;
+        std::jthread serving([&](const std::stop_token& stop) {
+            while (!is_named && !stop.stop_requested()) {
+                const int fd =
+                    poll(&listener, 1, 20) > 0 ? accept(listener.fd, nullptr, nullptr) : -1;
+                is_named = fd >= 0 && greet_like_a_busy_peer(fd, mechanism);
+            }
+        });
+
+        keyless.send(peer, "keyless");
+        EXPECT_TRUE(run_until(
+            {&keyless}, [&] { return is_named.load(); }, 20s));
+
+        EXPECT_EQ(keyless.transport().key_refusal() == peer, mechanism == "CURVE") << mechanism;
+        EXPECT_EQ(keyless.event_count(peer, LinkState::Refused), 0U)
+            << "that would suggest a death";
+        serving = {};
+        close(listener.fd);
+    }
 }
 
 TEST_F(TransportKeys, AGuestReachesOnlyWhatAnswersGuests) {
