@@ -129,6 +129,13 @@ TEST(DropIns, LeaveOrdinaryUnitsAlone) {
     EXPECT_THAT(drop_ins_of({file}, known({"db.service"}), "/etc").texts, IsEmpty());
 }
 
+TEST(DropIns, AreNotAppliedFromAFolderThatCannotBeListed) {
+    const Status applied = units::apply("/dev/null", "/dev/null");
+
+    ASSERT_FALSE(applied);
+    EXPECT_THAT(applied.error().text, HasSubstr("/dev/null can't be read"));
+}
+
 TEST(DropIns, NameWhatCannotWork) {
     const DropIns all =
         drop_ins_of({file_of("a.toml", {"db.service"}), file_of("b.toml", {"db.service"}),

@@ -249,6 +249,9 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
 
 Status apply(const std::string& files, const std::string& folder) {
     const services::ServiceFolder read_files = services::read_service_folder(files);
+    if (read_files.unreadable) {
+        return *read_files.unreadable;  // Without its drop-in, a unit could start without a lease.
+    }
     std::vector<std::string> units;
     for (const services::ServiceFile& file : read_files.files) {
         if (file.policy.active > 0) {
