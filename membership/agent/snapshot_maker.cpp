@@ -133,8 +133,9 @@ Instant SnapshotMaker::next_deadline() const {
     const bool has_servers = config.http || config.dns || config.consul;
     const bool has_changed = !shown_view_ || shown_view_->seq() != core_.recorder.view().seq();
     const auto members = static_cast<int>(core_.recorder.view().members().size());
-    const Duration pause =
-        std::clamp(kSnapshotPausePerMember * members, kSnapshotPause, kSnapshotInterval);
+    const Duration pause = has_servers ? std::clamp(kSnapshotPausePerMember * members,
+                                                    kSnapshotPause, kSnapshotInterval)
+                                       : std::max(kSnapshotPause, core_.scan_pause());
     // Even without HTTP or DNS servers, a change needs a snapshot, to track dead members' services.
     return has_changed ? shown_at_ + pause : has_servers ? shown_at_ + kSnapshotInterval : kNever;
 }

@@ -270,9 +270,11 @@ void StatusAnnouncer::announce(const std::vector<TagList>& choices) {
 // keys, so such a mismatch causes no failure until the next reconnect.
 void StatusAnnouncer::compare_keys() {
     const std::uint64_t digest = core_.engine.view_digest();
-    if (!core_.config.keys || std::exchange(keys_compared_, digest) == digest) {
+    if (!core_.config.keys || core_.now < next_key_scan_ ||
+        std::exchange(keys_compared_, digest) == digest) {
         return;
     }
+    next_key_scan_ = core_.now + core_.scan_pause();
     std::map<std::uint32_t, KeyMismatch> by_key;
     std::map<std::string, std::vector<std::uint32_t>> accepted;
     for (const MemberView& member : core_.engine.members()) {

@@ -123,6 +123,10 @@ void KeyRotation::tick() {
         serve(requester, request);
     }
     const Keyring keyring = keys_.keyring();
+    if (!keyring.next && core_.now < next_scan_) {
+        return;
+    }
+    next_scan_ = core_.now + core_.scan_pause();
     if (keyring.next || keys_.have_members_changed()) {
         keys_.observe_members();
     }

@@ -55,6 +55,7 @@ class KeyRotation {
     KeysInUse& keys_;
     RotationRules& rules_;
     Instant last_tick_;
+    Instant next_scan_ = Instant::min();  // of the members, between rotations
     std::optional<Roster> saved_roster_;  // by this run
     std::size_t next_recipient_ = 0;      // which recipient gets the key next
     std::string failure_;                 // the last one in the log
