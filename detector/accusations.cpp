@@ -4,16 +4,16 @@
 
 namespace memberd {
 
-bool Accusations::add(Instant now, MemberId subject, MemberId accuser) {
+bool Accusations::add(MemberId subject, MemberId accuser, Instant expires_at) {
     const auto known = std::find_if(list_.begin(), list_.end(), [&](const Accusation& accusation) {
         return accusation.subject == subject && accusation.accuser == accuser;
     });
     if (known != list_.end()) {
-        known->heard = now;
+        known->expires_at = expires_at;
         return false;
     }
     if (list_.size() < kAccusationsMax) {
-        list_.push_back({subject, accuser, now});
+        list_.push_back({subject, accuser, expires_at});
     }
     return true;
 }
@@ -35,7 +35,7 @@ std::vector<MemberId> Accusations::drop(Predicate is_over) {
 }
 
 std::vector<MemberId> Accusations::expire(Instant now) {
-    return drop([&](const Accusation& accusation) { return accusation.heard + validity_ <= now; });
+    return drop([&](const Accusation& accusation) { return accusation.expires_at <= now; });
 }
 
 std::vector<MemberId> Accusations::withdraw(MemberId subject, MemberId accuser) {
@@ -63,7 +63,7 @@ bool Accusations::is_accused(MemberId subject) const {
 std::vector<MemberId> Accusations::accusers_of(Instant now, MemberId subject) const {
     std::vector<MemberId> accusers;
     for (const Accusation& accusation : list_) {
-        if (accusation.subject == subject && accusation.heard + validity_ > now) {
+        if (accusation.subject == subject && accusation.expires_at > now) {
             accusers.push_back(accusation.accuser);
         }
     }
@@ -73,7 +73,7 @@ std::vector<MemberId> Accusations::accusers_of(Instant now, MemberId subject) co
 Instant Accusations::next_expiry() const {
     Instant next = kNever;
     for (const Accusation& accusation : list_) {
-        next = std::min(next, accusation.heard + validity_);
+        next = std::min(next, accusation.expires_at);
     }
     return next;
 }

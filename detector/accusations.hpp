@@ -17,10 +17,8 @@ inline constexpr MemberId kNoMember = ~MemberId{0};
 
 class Accusations {
   public:
-    explicit Accusations(Duration validity) : validity_(validity) {}
-
     // Adds or renews an accusation. Returns true if it is new.
-    bool add(Instant now, MemberId subject, MemberId accuser);
+    bool add(MemberId subject, MemberId accuser, Instant expires_at);
 
     // These four return the subjects that have lost their last accuser.
     std::vector<MemberId> expire(Instant now);
@@ -42,13 +40,12 @@ class Accusations {
     struct Accusation {
         MemberId subject = kNoMember;
         MemberId accuser = kNoMember;
-        Instant heard;
+        Instant expires_at;
     };
 
     template <typename Predicate>
     std::vector<MemberId> drop(Predicate is_over);
 
-    Duration validity_;
     std::vector<Accusation> list_;
 };
 

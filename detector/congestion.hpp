@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <functional>
+#include <utility>
 #include <vector>
 
 #include "detector/accusations.hpp"
@@ -43,23 +44,36 @@ class Congestion {
             return one.peer == peer || now >= one.at + kSampleKept;
         });
         samples_.insert(samples_.begin(), {peer, now, std::min(delay, kDelayMax)});
-        samples_.resize(std::min(samples_.size(), kPeersKept));
-        std::vector<Duration> late;
+        samples_.resize(std::min(samples_.size(), kSamplesKept));
+        std::vector<Duration> delays;
         for (const Sample& one : samples_) {
-            if (one.delay >= kDelayMin) {
-                late.push_back(one.delay);
-            }
+            delays.push_back(one.delay);
         }
-        std::sort(late.begin(), late.end(), std::greater<>());
-        delay_ = late.size() < kLatePeersMin ? Duration::zero() : late[kLatePeersMin - 1];
+        of_acks_ = typical_delay(std::move(delays), of_acks_);
     }
 
+    // A timer of this member has fired `delay` late. That shows a lack of CPU time even after a
+    // mass failure, when too few peers answer to measure it.
+    void add_timer(Duration delay) {
+        timers_.insert(timers_.begin(), std::min(delay, kDelayMax));
+        timers_.resize(kSamplesKept);
+        of_timers_ = typical_delay(timers_, of_timers_);
+    }
+
+    // An observer with very many silent suspects is on the small side of a partition. Probing them
+    // all at the usual rate would take hundreds of connections a second, so it slows down too.
+    void set_silent_suspects(std::size_t count) { has_many_suspects_ = count > kSuspectsMax; }
+
+    [[nodiscard]] bool has_late_timers() const { return of_timers_ > Duration::zero(); }
+
     // The queueing delay Q. Zero without congestion.
-    [[nodiscard]] Duration delay() const { return delay_; }
+    [[nodiscard]] Duration delay() const {
+        return has_many_suspects_ ? kDelayMax : std::max(of_acks_, of_timers_);
+    }
 
   private:
-    static constexpr std::size_t kPeersKept = 8;
-    static constexpr std::size_t kLatePeersMin = 3;
+    static constexpr std::size_t kSamplesKept = 8;
+    static constexpr std::size_t kSuspectsMax = 24;
     static constexpr Duration kDelayMin = std::chrono::milliseconds(100);
     // Limits how much longer a death can take.
     static constexpr Duration kDelayMax = std::chrono::milliseconds(500);
@@ -72,8 +86,20 @@ class Congestion {
         Duration delay{};
     };
 
+    // Congestion begins with three late samples, but two keep it up. At a steady rate of loss, it
+    // would otherwise end by chance again and again.
+    static Duration typical_delay(std::vector<Duration> delays, Duration before) {
+        delays.resize(kSamplesKept);
+        std::sort(delays.begin(), delays.end(), std::greater<>());
+        const bool is_congested = delays[before > Duration::zero() ? 1 : 2] >= kDelayMin;
+        return is_congested ? std::max(delays[2], kDelayMin) : Duration::zero();
+    }
+
     std::vector<Sample> samples_;  // the newest first
-    Duration delay_{};
+    std::vector<Duration> timers_;
+    Duration of_acks_{};
+    Duration of_timers_{};
+    bool has_many_suspects_ = false;
 };
 
 }  // namespace memberd

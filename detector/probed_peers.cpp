@@ -71,6 +71,14 @@ void ProbedPeers::measure_congestion(Instant now, Peer& peer, Duration round_tri
     }
 }
 
+void ProbedPeers::measure_own_load(Instant now, Duration lateness) {
+    congestion_.add_timer(lateness);
+    const auto silent = std::count_if(peers_.begin(), peers_.end(), [now](const Peer& peer) {
+        return peer.suspicion && !peer.is_refusing(now);
+    });
+    congestion_.set_silent_suspects(static_cast<std::size_t>(silent));
+}
+
 Duration ProbedPeers::congestion_allowance() const {
     return congestion_.delay() * kHandshakeRoundTrips;
 }
@@ -116,10 +124,11 @@ Duration ProbedPeers::slowest_handshake() const {
 // How long a new connection to the peer takes until its first ack. The usual ack timeout is too
 // short for a distant peer, because it follows the median of all peers, most of which may be near.
 Duration ProbedPeers::handshake_time(const Peer& peer) const {
-    if (peer.is_newcomer) {
-        return kHandshakeMax;  // The peer may be the first member of a distant site.
+    if (peer.is_newcomer) {  // The peer may be the first member of a distant site.
+        return kHandshakeMax + 2 * congestion_allowance();
     }
-    return peer.round_trips.count() > 1 ? handshake_with(peer) : slowest_handshake();
+    return (peer.round_trips.count() > 1 ? handshake_with(peer) : slowest_handshake()) +
+           congestion_allowance();
 }
 
 // The longest that an ack on a new connection may take and still prove the peer alive.
@@ -140,7 +149,10 @@ Duration ProbedPeers::link_timeout(MemberId member) const {
     // a timeout only delays the report of a broken link, never the detection of a death.
     const Duration distance = peer->round_trips.count() > 0 ? peer->fastest : Duration::zero();
     const Duration opening = std::max(first_ack_limit(*peer), handshake_at(distance, timing_));
-    return std::max(opening * (peer->is_connected ? 2 : 4), usual);
+    // Under congestion, TCP's backoff stalls working links for seconds. Reports of them to all
+    // members would be most of the cluster's traffic.
+    return std::max(opening * (peer->is_connected ? 2 : 4),
+                    is_congested() ? 2 * timing_.silence_max : usual);
 }
 
 // False if all peers with unanswered pings refuse connections: they have exited, and this member

@@ -25,6 +25,7 @@ struct ProbedPeer {
         std::uint32_t accusations = 0;
         std::vector<MemberId> helpers;  // all that were asked
         bool saw_congestion = false;
+        std::vector<MemberId> nacked{};  // the helpers that have answered
     };
 
     explicit ProbedPeer(const RoundTripPrior& prior) : round_trips(prior) {}
@@ -97,7 +98,12 @@ class ProbedPeers {
     // Call this for each direct ack, before the peer counts as connected.
     void measure_congestion(Instant now, Peer& peer, Duration round_trip);
 
+    // Call this for each timer, with the time by which it is late.
+    void measure_own_load(Instant now, Duration lateness);
+
     [[nodiscard]] bool is_congested() const { return congestion_.delay() > Duration::zero(); }
+
+    [[nodiscard]] bool is_overloaded() const { return congestion_.has_late_timers(); }
 
     // How much longer a new connection takes because of congestion.
     [[nodiscard]] Duration congestion_allowance() const;
@@ -114,7 +120,8 @@ class ProbedPeers {
 
     // True while refused connections count as evidence for the peer's death.
     [[nodiscard]] bool is_refused(Instant now, const Peer& peer) const {
-        return peer.refused_since != kNever && now - peer.refused_at <= timing_.refused_for;
+        return peer.refused_since != kNever &&
+               now - peer.refused_at <= timing_.refused_for + congestion_allowance();
     }
 
     [[nodiscard]] bool is_any_peer_silent(Instant now) const;

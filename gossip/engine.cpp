@@ -378,6 +378,10 @@ bool Engine::is_kept_out() const {
     return impl_->removal.is_held_back();
 }
 
+Duration Engine::congestion_allowance() const {
+    return impl_->core.congestion_allowance;
+}
+
 bool Engine::has_link_trouble() const {
     return impl_->detection.links().monitor().has_broken() || impl_->detection.is_poorly_reached();
 }

@@ -175,6 +175,8 @@ class Engine {
     // Two parts of the status that are cheap enough to read after each message.
     [[nodiscard]] std::uint64_t view_digest() const;
     [[nodiscard]] bool is_kept_out() const;
+    // How much longer than usual an answer may take. Zero unless this member sees congestion.
+    [[nodiscard]] Duration congestion_allowance() const;
     // True if a link is broken, or if this member is poorly reached.
     [[nodiscard]] bool has_link_trouble() const;
     // The peers that answer this member's indirect probes but not its direct pings, sorted.

@@ -63,7 +63,7 @@ void EngineImpl::begin(Instant now, Output& out) {
     // engine tells the failure detector before it handles them, so that the detector accuses no
     // peer on stale evidence.
     const Instant due = core.timers.next();
-    if (due < now) {
+    if (due <= now) {
         detection.on_late_timer(due);
     }
 }
@@ -252,17 +252,18 @@ void EngineImpl::apply_updates(const Message& message, Row sender) {
     }
 }
 
-// A member doubts a gossiped death if the sender or an accuser has long owed it an ack, which
-// suggests a partition. It also doubts the death if it has just heard from the accused, since no
-// failure is detected that quickly. The accused then gets time to refute (PROTOCOL.md, "Believing a
-// death").
+// A member doubts a gossiped death if it considers the sender dead, or if the sender or an accuser
+// has long owed it an ack. Either suggests a partition. It also doubts the death if it has just
+// heard from the accused, since no failure is detected that quickly. The accused then gets time to
+// refute (PROTOCOL.md, "Believing a death").
 bool EngineImpl::is_doubtful(const Update& update, Row sender) {
     if (update.claim.state != MemberState::Dead) {
         return false;
     }
     const Row accused = core.table.find(update.name);
     const Instant lately = core.now - core.timing.probe_timeout_min;
-    bool has_reason = detection.may_be_partitioned(sender) ||
+    bool has_reason = (sender != kNoRow && core.table[sender].state == MemberState::Dead) ||
+                      detection.may_be_partitioned(sender) ||
                       std::any_of(digests.begin(), digests.end(), [&](const DigestHeard& heard) {
                           return heard.member == accused && heard.at > lately;
                       });

@@ -49,7 +49,7 @@ class EvidenceChecker {
     struct Accusation {
         std::uint64_t subject = 0;  // instance
         std::string accuser;
-        Instant heard;
+        Instant valid_until;
     };
 
     struct Answer {

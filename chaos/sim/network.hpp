@@ -84,6 +84,8 @@ class Network {
     void forget_all(ProcessId process);
 
     void request(Instant now, ProcessId from, const Endpoint& to, Bytes bytes, bool fresh);
+    // As ConnectionTable::set_congestion_allowance().
+    void set_congestion_allowance(Instant now, ProcessId process, Duration allowance);
     void reply(Instant now, ProcessId from, ReplyToken token, Bytes bytes);
 
     // Handles an event of the network. `to` is kNone if no process has to know.
@@ -133,6 +135,7 @@ class Network {
         Instant opened_at;
         Instant unanswered_since = kNever;
         Instant last_used;
+        Duration allowance{};
         Flow out;
         Flow back;
     };
@@ -168,6 +171,7 @@ class Network {
         bool is_frozen = false;
         std::vector<std::pair<PathId, std::uint32_t>> stalled;  // path and connection
         std::vector<PathId> opened;
+        Duration allowance{};
     };
 
     // How long a message takes, or nothing if it is lost.

@@ -5,6 +5,7 @@
 // it waits. A long message takes the extra round trips of slow start.
 #include <algorithm>
 #include <tuple>
+#include <utility>
 
 #include "chaos/sim/network.hpp"
 #include "gossip/wire/codec.hpp"
@@ -16,7 +17,7 @@ using namespace std::chrono_literals;
 
 // As in the agent's transport.
 constexpr Duration kConnectTimeout = 2s;
-constexpr Duration kHandshakeTimeout = 3s;
+constexpr Duration kHandshakeTimeout = 9s;
 constexpr Duration kReplyTimeout = 3s;  // after the oldest unanswered request
 constexpr Duration kIdleTimeout = 60s;
 constexpr Duration kStuckMax = 5s;  // TCP_USER_TIMEOUT
@@ -40,9 +41,21 @@ Duration doubled(Duration first, unsigned times) {
 
 bool Network::has_expired(Instant now, const Connection& connection) {
     const bool is_unanswered =
-        connection.unanswered_since != kNever && now - connection.unanswered_since >= kReplyTimeout;
+        connection.unanswered_since != kNever &&
+        now - connection.unanswered_since >= kReplyTimeout + 2 * connection.allowance;
     return connection.link != Link::None &&
            (is_unanswered || now - connection.last_used >= kIdleTimeout);
+}
+
+void Network::set_congestion_allowance(Instant now, ProcessId process, Duration allowance) {
+    if (std::exchange(parties_[process].allowance, allowance) == allowance) {
+        return;
+    }
+    for (const PathId path : parties_[process].opened) {
+        if (!has_expired(now, connections_[path])) {
+            connections_[path].allowance = allowance;
+        }
+    }
 }
 
 void Network::drop(Flow& flow) {
@@ -77,6 +90,7 @@ void Network::stream_request(Instant now, PathId path, PacketId id, bool fresh) 
         fresh_one.version = version;
         fresh_one.link = Link::Connecting;
         fresh_one.opened_at = now;
+        fresh_one.allowance = parties_[paths_[path].from].allowance;
         ++counters_.connections;
         start_connecting(now, path);
     }

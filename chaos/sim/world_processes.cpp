@@ -169,6 +169,9 @@ void World::let_out(ProcessId id, const Send& send, Bytes bytes) {
 }
 
 void World::send(ProcessId id, const Send& send, Bytes bytes) {
+    if (const auto& agent = processes_[id].agent) {
+        network_.set_congestion_allowance(now_, id, agent->core.engine.congestion_allowance());
+    }
     if (send.reply_to != 0) {
         network_.reply(now_, id, send.reply_to, bytes);
     } else {

@@ -42,15 +42,20 @@ void PendingDeaths::notify_accused(PendingDeath& pending) {
         window_since_ = core_.now;
         sent_count_ = 0;
     }
-    const bool is_sent = sent_count_ < kNotifiedAtOnceMax;
-    if (is_sent || pending.has_accusers) {
+    pending.was_sent = sent_count_ < kNotifiedAtOnceMax;
+    if (pending.was_sent || pending.has_accusers) {
         --pending.notifications_left;
     }
     // The pause between notifications to a member that is reported dead is random, so that
     // rate-limited senders don't all spend their quota on the same accused members.
     pending.next_notification = core_.now + core_.random.between(pause, pause * 3 / 2);
+    // A death without live accusers probably comes from the other side of a partition. The accused
+    // gets much longer to refute it, because the load of healing can delay a handshake by seconds.
+    if (pending.notifications_left == 0 && !pending.has_accusers) {
+        pending.next_notification += core_.timing.silence_max;
+    }
     core_.timers.set(pending.next_notification, TimerKind::PendingDeath, pending.member);
-    if (!is_sent) {
+    if (!pending.was_sent) {
         return;
     }
     ++sent_count_;
@@ -72,18 +77,28 @@ void PendingDeaths::notify_accused(PendingDeath& pending) {
 }
 
 // If a member that is reported dead refuses the connection, it needs no time for a handshake to
-// refute. So it is notified again after the shortest pause, and the refused attempt doesn't count
-// for the rate limit. Congestion after a mass failure would otherwise delay each death at each
+// refute. So it is notified again after the shortest pause, and its share of the rate limit goes to
+// a waiting notification. Congestion after a mass failure would otherwise delay each death at each
 // gossip hop (PROTOCOL.md, "Believing a death").
 void PendingDeaths::on_refused(const Endpoint& address) {
     const Instant next = core_.now + core_.timing.period / 2;
-    for (PendingDeath& pending : pending_) {
-        if (next < pending.next_notification && core_.table.is_live(pending.member) &&
-            core_.endpoint_of(pending.member) == address) {
-            pending.next_notification = next;
-            core_.timers.set(next, TimerKind::PendingDeath, pending.member);
-            sent_count_ -= std::min<std::size_t>(sent_count_, 1);
-        }
+    const auto first_that = [&](const auto& matches) {
+        return std::find_if(pending_.begin(), pending_.end(), [&](const PendingDeath& one) {
+            return next < one.next_notification && core_.table.is_live(one.member) && matches(one);
+        });
+    };
+    const auto refused = first_that(
+        [&](const PendingDeath& one) { return core_.endpoint_of(one.member) == address; });
+    if (refused == pending_.end()) {
+        return;
+    }
+    refused->next_notification = next;
+    core_.timers.set(next, TimerKind::PendingDeath, refused->member);
+    sent_count_ -= std::min<std::size_t>(sent_count_, 1);
+    const auto waiting = first_that([](const PendingDeath& one) { return !one.was_sent; });
+    if (waiting != pending_.end()) {
+        waiting->notifications_left += waiting->has_accusers ? 1 : 0;  // It was counted as sent.
+        notify_accused(*waiting);
     }
 }
 

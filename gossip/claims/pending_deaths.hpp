@@ -22,6 +22,7 @@ struct PendingDeath {
     bool has_accusers = false;  // enough of them are alive in this member's view
     int notifications_left = 0;
     Instant next_notification{};
+    bool was_sent = false;  // the rate limit has let the latest notification pass
 };
 
 class PendingDeaths {

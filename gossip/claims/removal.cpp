@@ -95,6 +95,7 @@ bool Removal::on_timer() {
 bool Removal::begin_attempt() {
     std::vector<Row> asked = std::exchange(reachable_, {});
     std::erase_if(asked, [this](Row row) { return !core_.table.is_live(row); });
+    const std::vector<Row> connected = asked;
     if (asked.size() < std::clamp(core_.table.live() / 2, 2U, kAskedAgainMin)) {
         core_.pick_live(kProbes, {}, asked);
     }
@@ -102,7 +103,7 @@ bool Removal::begin_attempt() {
     asked_at_ = core_.now;
     asked_count_ = asked.size();
     answer_count_ = 0;
-    wait_until(core_.now + core_.timing.probe_timeout_max);
+    wait_until(core_.now + core_.timing.probe_timeout_max + 2 * core_.congestion_allowance);
     ++attempts_;
     for (const Row row : asked) {
         OpenPing open_ping;
@@ -115,7 +116,8 @@ bool Removal::begin_attempt() {
         ++core_.counters.probes;
         core_.begin().message(core_.envelope(), Ping{open_ping.sequence}, 0);
         // The ping uses a new connection, because the old one may be stuck after a partition.
-        core_.request(core_.endpoint_of(row), true);
+        // A peer that has answered since keeps its connection: a handshake may be too slow.
+        core_.request(core_.endpoint_of(row), !is_among(connected, row));
     }
     return !asked.empty();
 }
@@ -147,7 +149,8 @@ bool Removal::on_answer(Row from, const OpenPing& ping, bool considers_self_dead
     }
     if (answer_count_ == 0) {
         const Duration slow = (core_.now - asked_at_) * kQuickestAnswers;
-        wait_until(asked_at_ + std::max(core_.timing.probe_timeout_min, slow));
+        wait_until(asked_at_ +
+                   std::max(core_.timing.probe_timeout_min + core_.congestion_allowance, slow));
     }
     return ++answer_count_ == asked_count_ && finish_attempt();
 }

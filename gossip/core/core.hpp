@@ -80,6 +80,7 @@ class Core {
     Instant healed_at = Instant::min();
     // How long a new connection to a distant member takes until its first answer.
     Duration slowest_handshake{};
+    Duration congestion_allowance{};  // 6 Q; zero without congestion
     Neighbours neighbours;
     std::vector<MembershipEvent> events;
     std::vector<Row> outdated;        // members about which the last message had a stale claim

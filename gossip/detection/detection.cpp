@@ -6,8 +6,6 @@
 #include <utility>
 
 #include "detector/phi.hpp"
-#include "detector/random.hpp"
-#include "gossip/core/observers.hpp"
 
 namespace memberd {
 namespace {
@@ -15,11 +13,12 @@ namespace {
 // The observer forgets an unanswered ping after this time, and ignores a later ack.
 constexpr Duration kOpenPingKept = std::chrono::seconds(20);
 constexpr std::size_t kAskersMax = 1024;
-// For each round of indirect probes, an observer sends ping-reqs to this many other observers of
-// the suspect, and to this many further members (PROTOCOL.md, "Detecting a failure").
-constexpr std::size_t kHelpersOfEachKind = 2;
 // Very late answers from two members within this time are a sign that a partition has healed.
 constexpr Duration kLateTogether = std::chrono::seconds(2);
+
+detector::Action ping_req_about(Row subject, Duration age) {
+    return {detector::ActionKind::SendPingReq, subject, kNoMember, age, false, {}};
+}
 
 }  // namespace
 
@@ -33,7 +32,8 @@ Detection::Detection(
       detector_(core.timing, core.now),
       links_(core, isolation),
       subjects_(core, detector_, links_, isolation),
-      inbound_(core) {}
+      inbound_(core),
+      recipients_(core, detector_, subjects_) {}
 
 void Detection::on_event(const MembershipEvent& event) {
     switch (event.kind) {
@@ -105,7 +105,7 @@ void Detection::on_nack(const Nack& nack, Row sender) {
         if (open_ping->about != core_.self) {
             core_.note_evidence(EvidenceKind::HelperNack, open_ping->about, sender);
         }
-        detector_.on_helper_answer(core_.now, sender, open_ping->sent);
+        detector_.on_helper_answer(core_.now, sender, open_ping->about, open_ping->sent);
     }
 }
 
@@ -120,7 +120,7 @@ void Detection::on_alive(const Alive& alive, Row sender) {
                 {open_ping->cookie, true, core_.now - open_ping->sent, open_ping->way});
             return;
         }
-        detector_.on_helper_answer(core_.now, sender, open_ping->sent);
+        detector_.on_helper_answer(core_.now, sender, open_ping->about, open_ping->sent);
     }
     const Duration age = std::chrono::milliseconds(alive.age_ms);
     const auto proof = alive.is_first_hand ? FailureDetector::Proof::FirstHand
@@ -205,15 +205,25 @@ void Detection::on_link(const LinkEvent& event) {
     if (!detector_.has_suspicion(member)) {
         core_.note_evidence(EvidenceKind::LinkLost, member);
     }
+    const bool was_refusing = detector_.is_refusing(core_.now, member);
     using LinkEnd = FailureDetector::LinkEnd;
     detector_.on_disconnect(core_.now, member,
                             event.state != LinkState::Refused        ? LinkEnd::Closed
                             : core_.table.profile(member).is_program ? LinkEnd::Ended
                                                                      : LinkEnd::Refused);
+    if (!was_refusing) {
+        subjects_.invalidate();
+    }
 }
 
 void Detection::on_message(Row sender) {
     if (sender != kNoRow && !core_.table.is_live(sender)) {
+        // A message from a member that has just been declared dead shows that a short partition has
+        // healed. The other side's deaths are fresh too (PROTOCOL.md, "Believing a death").
+        const Record& record = core_.table[sender];
+        if (record.state == MemberState::Dead && core_.now < record.since + kLateTogether) {
+            core_.healed_at = core_.now;
+        }
         return;  // A message from a dead member doesn't keep this member from being alone.
     }
     detector_.on_message(core_.now);
@@ -282,13 +292,9 @@ void Detection::probe_links() {
             continue;
         }
         detector_.probe(core_.now, probe.member);
+        watch_ping(probe.member);
         if (probe.proof_within > Duration::zero()) {
-            request_indirect_probes({detector::ActionKind::SendPingReq,
-                                     probe.member,
-                                     kNoMember,
-                                     probe.proof_within,
-                                     false,
-                                     {}});
+            request_indirect_probes(ping_req_about(probe.member, probe.proof_within));
         }
     }
 }
@@ -320,6 +326,7 @@ void Detection::run_actions() {
     }
     detector_.actions().clear();
     subjects_.refresh();
+    core_.congestion_allowance = detector_.peers().congestion_allowance();
     report_local_health();
     check_inbound();
     const Instant next =
@@ -378,6 +385,7 @@ void Detection::run_action(const detector::Action& action) {
         case detector::ActionKind::DeclareDead:
             return declare_dead(action);
         case detector::ActionKind::ShowSuspected:
+            subjects_.invalidate();
             return show_suspected(action.subject, true);
         case detector::ActionKind::ShowTrusted:
             return show_suspected(action.subject, false);
@@ -399,11 +407,18 @@ void Detection::run_action(const detector::Action& action) {
     }
 }
 
+void Detection::watch_ping(Row member) {
+    if (links_.is_watched(member)) {
+        links_.monitor().on_ping_sent(core_.now, member, detector_.peers().link_timeout(member));
+    }
+}
+
 void Detection::ping(const detector::Action& action) {
     ++core_.counters.probes;
-    if (links_.is_watched(action.subject)) {
-        links_.monitor().on_ping_sent(core_.now, action.subject,
-                                      detector_.peers().link_timeout(action.subject));
+    // A helper's ping starts no link check. A check asks further helpers, so checks of one silent
+    // peer would spread to all members that use its services (detector/README.md, "Broken links").
+    if (subjects_.is_observed(action.subject)) {
+        watch_ping(action.subject);
     }
     core_.send(core_.endpoint_of(action.subject), Ping{note_open_ping(action.subject, kNoRow)},
                action.is_new);
@@ -418,53 +433,10 @@ void Detection::ping_random_peer() {
 }
 
 void Detection::request_indirect_probes(const detector::Action& action) {
-    std::vector<Row> excluded = detector_.peers().unfit_helpers(core_.now, action.subject);
-    if (action.peer != kNoMember) {
-        if (core_.table.is_live(action.peer) && !is_among(excluded, action.peer)) {
-            request_indirect_probe(action.peer, action);
-        }
-        return;
+    for (const Row helper : recipients_.of_ping_req(action)) {
+        send_ping_req(helper, action.subject, action.age);
+        core_.note_evidence(EvidenceKind::HelperAsked, action.subject, helper);
     }
-    std::vector<Row> helpers;
-    const auto choose = [&](const std::vector<Row>& members, std::size_t count) {
-        for (std::size_t i = 0; i < members.size() && count > 0; ++i) {
-            if (core_.table.is_live(members[i]) && !is_among(excluded, members[i])) {
-                helpers.push_back(members[i]);
-                excluded.push_back(members[i]);
-                --count;
-            }
-        }
-        return count;
-    };
-    std::vector<Row> members;
-    find_observers(core_.table, action.subject, static_cast<int>(core_.timing.ring_count), members);
-    std::erase(members, core_.self);
-    for (std::size_t i = members.size(); i > 1; --i) {
-        std::swap(members[i - 1], members[core_.random.below(i)]);
-    }
-    // Under congestion, an observer requests half as many indirect probes, and prefers helpers that
-    // it observes, because it is connected to them. Otherwise each late ack would cause handshakes
-    // that delay more acks (detector/README.md, "Congestion").
-    const bool is_congested = detector_.peers().is_congested();
-    const std::size_t of_each_kind = is_congested ? kHelpersOfEachKind / 2 : kHelpersOfEachKind;
-    std::size_t missing = choose(members, of_each_kind);
-    // If a suspect refuses connections, only its other observers are asked for indirect probes.
-    // Further helpers would be refused too, and each would have to open a connection to learn that.
-    const bool is_refused = detector_.is_refusing(core_.now, action.subject);
-    missing = choose(detector_.recent_helpers(), missing + (is_refused ? 0 : of_each_kind));
-    if (is_congested) {
-        missing = choose(core_.neighbours.subjects(), missing);
-    }
-    core_.pick_live(missing, excluded, members);
-    choose(members, missing);
-    for (const Row helper : helpers) {
-        request_indirect_probe(helper, action);
-    }
-}
-
-void Detection::request_indirect_probe(Row helper, const detector::Action& action) {
-    send_ping_req(helper, action.subject, action.age);
-    core_.note_evidence(EvidenceKind::HelperAsked, action.subject, helper);
 }
 
 void Detection::send_ping_req(Row helper, Row subject, Duration age) {
@@ -501,22 +473,28 @@ void Detection::accuse(const detector::Action& action) {
         core_.note_evidence(EvidenceKind::Suspected, action.subject, kNoRow, action.age,
                             phi_of(core_.now, action.subject));
     }
-    std::vector<Row> audience;
-    find_observers(core_.table, action.subject, static_cast<int>(core_.timing.ring_count),
-                   audience);
-    audience.insert(audience.end(), action.members.begin(), action.members.end());
-    std::sort(audience.begin(), audience.end());
-    audience.erase(std::unique(audience.begin(), audience.end()), audience.end());
     SuspicionEntry entry;
     entry.subject = core_.name_of(action.subject);
     entry.subject_instance = core_.table.profile(action.subject).instance;
     entry.age_ms = to_wire_ms(action.age);
     core_.scratch.clear();
     Encoder(core_.scratch).entry(entry);
-    for (const Row member : audience) {
-        if (member != core_.self && core_.table.is_live(member) &&
-            !detector_.is_refusing(core_.now, member)) {
-            core_.send(core_.endpoint_of(member), Suspicion{{core_.scratch, 1}});
+    const Suspicion accusation{{core_.scratch, 1}};
+    const std::vector<Row> recipients = recipients_.of_accusation(action);
+    for (const Row member : recipients) {
+        core_.send(core_.endpoint_of(member), accusation);
+    }
+    if (!detector_.is_refusing(core_.now, action.subject)) {
+        return;
+    }
+    // Other members that have accused a refusing suspect to this one get the accusation on their
+    // own connection, so that they reach the quorum without a handshake (detector/README.md, "Mass
+    // failure").
+    for (const Asker& asker : askers_) {
+        if (asker.subject == action.subject && asker.sequence == 0 && asker.token != 0 &&
+            !is_among(recipients, asker.member)) {
+            core_.begin().message(core_.envelope(), accusation, 0);
+            core_.reply(asker.token);
         }
     }
 }

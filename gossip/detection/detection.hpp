@@ -15,6 +15,7 @@
 #include "gossip/core/core.hpp"
 #include "gossip/detection/inbound_check.hpp"
 #include "gossip/detection/observed_members.hpp"
+#include "gossip/detection/recipients.hpp"
 #include "gossip/detection/watched_links.hpp"
 
 namespace memberd {
@@ -83,10 +84,8 @@ class Detection {
         return detector_.doubt() == DoubtReason::None ? 0 : 1;
     }
 
-    // True if a message to the member would probably be lost: it is suspected, or refuses
-    // connections.
     [[nodiscard]] bool is_unresponsive(Row member) const {
-        return detector_.has_suspicion(member) || detector_.is_refusing(core_.now, member);
+        return detector_.is_unresponsive(core_.now, member);
     }
 
   private:
@@ -106,13 +105,13 @@ class Detection {
     void note_sign_of_life(Row member);
     void note_ack(Row member, Instant sent);
     void probe_links();
+    void watch_ping(Row member);
     void check_inbound();
 
     void run_action(const detector::Action& action);
     void ping(const detector::Action& action);
     void ping_random_peer();
     void request_indirect_probes(const detector::Action& action);
-    void request_indirect_probe(Row helper, const detector::Action& action);
     void send_ping_req(Row helper, Row subject, Duration age);
     void answer_asker(const detector::Action& action);
     void accuse(const detector::Action& action);
@@ -130,6 +129,7 @@ class Detection {
     WatchedLinks links_;
     ObservedMembers subjects_;
     InboundCheck inbound_;
+    Recipients recipients_;
     std::vector<Asker> askers_;
     Row late_ = kNoRow;  // the last member that answered too late
     Instant late_at_ = Instant::min();

@@ -9,6 +9,8 @@ namespace memberd {
 namespace {
 
 constexpr int kTemporarySubjectsMax = 4;
+// On the first ring, whose observers accuse first in a mass failure.
+constexpr int kFirstRingTemporarySubjectsMax = 12;
 
 }  // namespace
 
@@ -95,16 +97,21 @@ void ObservedMembers::refresh() {
 // observes the following members, up to the first unsuspected one: their own observers may have
 // died too, which would delay detection. Gossip also uses these links to bridge gaps in the rings
 // (PROTOCOL.md, "Observers and pings").
-void ObservedMembers::add_temporary_subjects(std::vector<Row>& observed) const {
+void ObservedMembers::add_temporary_subjects(std::vector<Row>& observed) {
+    on_first_ring_.clear();
     for (int ring = 0; ring < static_cast<int>(core_.timing.ring_count); ++ring) {
+        const int most = ring == 0 ? kFirstRingTemporarySubjectsMax : kTemporarySubjectsMax;
         Row member = core_.neighbours.next_subject(ring, kNoRow);
-        for (int i = 0;
-             i < kTemporarySubjectsMax && member != kNoRow && detector_.has_suspicion(member);
-             ++i) {
-            member = core_.neighbours.next_subject(ring, member);
-            if (member != kNoRow && !is_among(observed, member)) {
+        for (int i = 0; i <= most && member != kNoRow; ++i) {
+            if (ring == 0) {
+                on_first_ring_.push_back(member);
+            }
+            if (!is_among(observed, member)) {
                 observed.push_back(member);
             }
+            const bool is_gap =
+                detector_.has_suspicion(member) && detector_.is_unresponsive(core_.now, member);
+            member = is_gap ? core_.neighbours.next_subject(ring, member) : kNoRow;
         }
     }
 }

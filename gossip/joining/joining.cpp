@@ -11,6 +11,7 @@ namespace {
 // "Joining").
 constexpr std::size_t kSeedsAtOnce = 16;
 constexpr std::size_t kNameChecksMax = 64;
+constexpr std::uint32_t kContactsMin = 32;
 constexpr int kCheckPings = 4;
 // If a newcomer wants a name that is in use, the seed pings the name's holder. It remembers for
 // this long whether the holder answered, so that it can decide the newcomer's next join.
@@ -19,6 +20,8 @@ constexpr Duration kCheckResultKept = std::chrono::seconds(10);
 }  // namespace
 
 void Joining::start() {
+    // Members take the dead in turn from different starts, so that they don't all contact the same.
+    next_dead_ = static_cast<Row>(core_.table.profile(core_.self).key % kRecordCountMax);
     core_.timers.set(core_.now + core_.random.between(Duration::zero(),
                                                       core_.timing.membership.contact_interval),
                      TimerKind::Contact);
@@ -408,8 +411,16 @@ void Joining::contact_seed() {
 }
 
 void Joining::contact_dead() {
+    // In a large cluster, only a random few members contact the dead in each round. When a
+    // partition heals, the handshakes of all others would overload its small side (PROTOCOL.md,
+    // "Joining").
+    const auto wanted = std::max(kContactsMin, 2 * core_.table.count(MemberState::Dead));
+    if (core_.table.count(MemberState::Dead) == 0 ||
+        (core_.table.live() > wanted && core_.random.below(core_.table.live()) >= wanted)) {
+        return;
+    }
     const std::uint32_t rows = core_.table.row_count();
-    for (Row i = 0; core_.table.count(MemberState::Dead) > 0 && i < rows; ++i) {
+    for (Row i = 0; i < rows; ++i) {
         const Row row = (next_dead_ + i) % rows;
         const Record& record = core_.table[row];
         if (!record.used || record.state != MemberState::Dead || record.is_forgettable) {

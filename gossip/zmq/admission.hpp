@@ -35,7 +35,7 @@ struct AdmissionTicket {
 
 class Admission {
   public:
-    // A connection that would have to wait longer is dropped, as libzmq's handshake has timed out.
+    // A connection that would have to wait longer is dropped, as its peer has usually given up.
     static constexpr Duration kWaitMax = std::chrono::seconds(3);
     static constexpr std::size_t kWaitingMax = 1024;
     static constexpr std::size_t kSourcesMax = 4096;

@@ -117,7 +117,7 @@ Instant ConnectionTable::deadline_of(const Connection& connection) const {
     if (connection.unanswered_since == kNever) {
         return idle;
     }
-    return std::min(idle, connection.unanswered_since + limits_.reply_timeout);
+    return std::min(idle, connection.unanswered_since + limits_.reply_timeout + 2 * allowance_);
 }
 
 }  // namespace memberd

@@ -86,6 +86,10 @@ class ConnectionTable {
     // tries each of them several times (PROTOCOL.md, "Detecting a failure").
     [[nodiscard]] bool has_refused(Instant now, const Endpoint& peer) const;
 
+    // Extends the reply timeout by twice this time. Under congestion, a replaced connection would
+    // cost a handshake that adds to the load, and then times out too (PROTOCOL.md, "Connections").
+    void set_congestion_allowance(Duration allowance) { allowance_ = allowance; }
+
     // A connection that has to be closed now, or nothing. O(1) before next_deadline().
     [[nodiscard]] std::optional<Expired> expired(Instant now);
 
@@ -96,6 +100,7 @@ class ConnectionTable {
     [[nodiscard]] Instant deadline_of(const Connection& connection) const;
 
     Limits limits_;
+    Duration allowance_{};
     std::uint64_t next_id_ = 1;
     Instant deadline_ = kNever;
     std::unordered_map<Endpoint, Connection, EndpointHash> connections_;

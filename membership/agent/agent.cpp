@@ -209,7 +209,7 @@ void Agent::run_once(Instant planned) {
     core_.engine.set_clock(Duration(core_.wall.nanoseconds) - core_.now.time_since_epoch());
     watch_.begin(core_.now, os_cpu_time());
     watch_.enter("connections", core_.now);
-    machine_.transport->advance(core_.now);
+    machine_.transport->advance(core_.now, core_.engine.congestion_allowance());
     const Duration late = core_.now - planned;
     if (late > notable_pause(core_.timing)) {
         recover_from_pause(late);

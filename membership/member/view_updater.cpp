@@ -177,6 +177,7 @@ void ViewUpdater::begin_ring(std::size_t points_in_loop_max) {
     next_ring_ =
         core_.now + std::min(kRingPause * static_cast<std::int64_t>(points), kRingPauseMax);
     if (points > points_in_loop_max && inbox_) {
+        next_ring_ += core_.engine.congestion_allowance();  // Failure detection needs the CPU.
         if (!ring_worker_) {
             ring_worker_ = std::make_unique<Worker>(1);
         }

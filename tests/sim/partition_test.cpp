@@ -123,7 +123,10 @@ TEST(CutOff, AMachineTellsItsProgramsWhenTheOthersActOnIt) {
             cluster.run_until([&] { return cluster.death_count(1) > 0; }, detection_limit(16)));
         const Instant acted = cluster.now();
         EXPECT_TRUE(cluster.run_until(
-            [&] { return cluster.seen_by_programs(1).view().problem().kind == ProblemKind::Doubt; },
+            [&] {
+                const ProblemKind kind = cluster.seen_by_programs(1).view().problem().kind;
+                return kind == ProblemKind::Doubt || kind == ProblemKind::Alone;
+            },
             1s))
             << cluster.explain();
         late += cluster.now() - acted;

@@ -270,7 +270,11 @@ TEST(Streams, ReleaseAllPackets) {
     }
     set_loss(rig, 0.0);
 
-    rig.run_for(200s);
+    rig.run_for(100s);
+    for (std::uint32_t i = 0; i < 4; ++i) {  // An expired connection is closed at its next use.
+        rig.send(i, (i + 1) % 4, i);
+    }
+    rig.run_for(100s);
 
     EXPECT_TRUE(rig.events.empty());
     EXPECT_EQ(rig.packets.in_use(), 0U);

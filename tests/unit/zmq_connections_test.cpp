@@ -88,6 +88,16 @@ TEST(ConnectionTable, NewsNeedNoAnswerOnceThePeerHasAnswered) {
     EXPECT_TRUE(table.expired(kStart + 90s));
 }
 
+TEST(ConnectionTable, WaitsLongerForAnAnswerUnderCongestion) {
+    ConnectionTable table = table_of(2);
+    table.note_request(kStart, table.add(kStart, peer(1)));
+
+    table.set_congestion_allowance(2s);
+
+    EXPECT_FALSE(table.expired(kStart + 7s - 1ns));
+    EXPECT_TRUE(table.expired(kStart + 7s));
+}
+
 TEST(ConnectionTable, ReportsEachExpiryOnce) {
     ConnectionTable table = table_of(8);
     for (std::uint16_t port = 1; port <= 8; ++port) {

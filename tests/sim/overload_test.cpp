@@ -1,0 +1,105 @@
+// A failure must not cause so many handshakes that they overload the surviving members.
+#include <cstdint>
+#include <vector>
+
+#include <gtest/gtest.h>
+
+#include "tests/sim/support/cluster_case.hpp"
+
+namespace memberd::sim {
+namespace {
+
+using namespace std::chrono_literals;
+
+std::uint64_t connection_attempts(const Cluster& cluster) {
+    return cluster.world().network().counters().connections;
+}
+
+std::uint64_t ping_reqs_of_all(const Cluster& cluster) {
+    std::uint64_t count = 0;
+    for (const Member member : cluster.up()) {
+        count += cluster.engine(member).counters().ping_reqs;
+    }
+    return count;
+}
+
+TEST(Overload, SurvivorsOfAMassFailureSendFewPingReqs) {
+    Cluster cluster(options_of(200));
+    cluster.run_for(15s);
+
+    for (Member member = 0; member < 100; ++member) {
+        cluster.kill(member);
+    }
+
+    EXPECT_TRUE(sees_all(cluster, 1300ms)) << cluster.explain();
+    EXPECT_LT(ping_reqs_of_all(cluster) / 100, 10U);
+    expect_sound(cluster);
+}
+
+TEST(Overload, ChecksOfTheLinkToASilentMemberDoNotSpreadToItsOtherUsers) {
+    ClusterOptions options = options_of(100);
+    options.has_services = true;
+    options.timing.silence_min = options.timing.silence_max = 20s;
+    Cluster cluster(options);
+    for (const Member member : cluster.up()) {
+        cluster.world().use_service(member, kSimulatedService);
+    }
+    cluster.run_for(15s);
+
+    cluster.power_off(1);
+
+    EXPECT_TRUE(sees_all(cluster, 25s)) << cluster.explain();
+    EXPECT_LT(ping_reqs_of_all(cluster), 300U);
+    expect_sound(cluster);
+}
+
+TEST(Overload, OnlyAFewMembersOfALargeClusterContactADeadOne) {
+    Cluster cluster(options_of(200));
+    cluster.run_for(15s);
+    cluster.power_off(1);
+    ASSERT_TRUE(sees_all(cluster, 5s)) << cluster.explain();
+    const auto before = connection_attempts(cluster);
+
+    cluster.run_for(30s);
+
+    EXPECT_LT((connection_attempts(cluster) - before) / 30, 20U);
+    expect_sound(cluster);
+}
+
+// The longer delay looks like congestion, under which observers begin with fewer helpers.
+TEST(Overload, CongestedObserversFindTheTwoMembersThatBridgeAPartition) {
+    for (int run = 0; run < 4; ++run) {
+        Cluster cluster(options_of(40));
+        cluster.run_for(10s);
+        cluster.delay(80ms, 0ms);
+        cluster.run_for(10s + run * 1700ms);
+        ASSERT_GT(cluster.engine(0).congestion_allowance(), 0s);
+
+        for (Member left = 2; left < 21; ++left) {
+            for (Member right = 21; right < 40; ++right) {
+                cluster.cut(left, right);
+            }
+        }
+        cluster.run_for(10s);
+
+        EXPECT_TRUE(cluster.deaths().empty()) << cluster.explain();
+    }
+}
+
+TEST(Overload, ASoleSurvivorIsSoonAloneAlsoAfterCongestion) {
+    Cluster cluster(options_of(5));
+    cluster.run_for(10s);
+    cluster.delay(100ms, 0ms);
+    cluster.run_for(20s);
+    ASSERT_GT(cluster.engine(0).congestion_allowance(), 0s);
+
+    for (Member member = 1; member < 5; ++member) {
+        cluster.kill(member);
+    }
+
+    EXPECT_TRUE(cluster.run_until([&] { return cluster.status(0).is_alone; }, 5s));
+    expect_sound(cluster);
+}
+
+}  // namespace
+}  // namespace memberd::sim
