@@ -9,8 +9,6 @@
 #include <string>
 #include <sys/prctl.h>
 #include <unistd.h>
-#include <utility>
-#include <vector>
 
 #include <fmt/format.h>
 

@@ -1,7 +1,6 @@
 #include "detector/phi.hpp"
 
 #include <algorithm>
-#include <cmath>
 #include <numbers>
 
 #include "detector/check.hpp"

@@ -1,7 +1,6 @@
 #include "cli/commands/events.hpp"
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <map>
 #include <utility>

@@ -1,7 +1,6 @@
 #include "cli/commands/members.hpp"
 
 #include <algorithm>
-#include <array>
 #include <tuple>
 #include <vector>
 

@@ -9,8 +9,6 @@
 #include <unistd.h>
 #include <vector>
 
-#include <fmt/format.h>
-
 #include "cli/commands/run_service.hpp"
 #include "cli/failover/process/survivors.hpp"
 #include "cli/failover/units/drop_ins.hpp"

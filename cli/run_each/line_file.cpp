@@ -1,6 +1,5 @@
 #include "cli/run_each/line_file.hpp"
 
-#include <algorithm>
 #include <cerrno>
 #include <fcntl.h>
 #include <sys/stat.h>

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <poll.h>
-#include <string_view>
 #include <sys/un.h>
 #include <system_error>
 #include <utility>

@@ -6,7 +6,6 @@
 #include <csignal>
 #include <fcntl.h>
 #include <filesystem>
-#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <cmath>
 #include <ctime>
-#include <utility>
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>

@@ -1,9 +1,7 @@
 #include "cli/terminal/text.hpp"
 
-#include <algorithm>
 #include <array>
 #include <cstdint>
-#include <utility>
 
 #include "membership/msgpack_scan.hpp"
 

@@ -1,7 +1,6 @@
 #include "gossip/claims/claims.hpp"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "detector/check.hpp"

@@ -1,6 +1,5 @@
 #include "gossip/detection/evidence_exchange.hpp"
 
-#include <algorithm>
 #include <cmath>
 #include <limits>
 #include <utility>

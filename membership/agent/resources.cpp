@@ -1,6 +1,5 @@
 #include "membership/agent/resources.hpp"
 
-#include <algorithm>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>

@@ -5,7 +5,6 @@
 #include <future>
 #include <new>
 #include <set>
-#include <string>
 #include <sys/eventfd.h>
 #include <unistd.h>
 

@@ -5,7 +5,6 @@
 #include <condition_variable>
 #include <future>
 #include <mutex>
-#include <thread>
 #include <unistd.h>
 
 #include "membership/base/thread.hpp"

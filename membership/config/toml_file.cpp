@@ -1,7 +1,6 @@
 #include "membership/config/toml_file.hpp"
 
 #include <algorithm>
-#include <utility>
 
 #include <fmt/format.h>
 

@@ -1,7 +1,6 @@
 #include "membership/os/worker.hpp"
 
 #include <atomic>
-#include <cerrno>
 #include <condition_variable>
 #include <cstdio>
 #include <cstdlib>

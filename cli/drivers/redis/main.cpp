@@ -8,8 +8,6 @@
 #include <string_view>
 #include <utility>
 
-#include <fmt/format.h>
-
 #include "cli/drivers/redis/verbs.hpp"
 
 namespace memberd::redis {

@@ -1,6 +1,5 @@
 #include "membership/agent/api/long_answers.hpp"
 
-#include <algorithm>
 #include <utility>
 
 #include <fmt/format.h>

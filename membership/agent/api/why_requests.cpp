@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include <fmt/format.h>
-
 #include "membership/member/core/arguments.hpp"
 #include "membership/member/core/unknown_member.hpp"
 

@@ -7,7 +7,6 @@
 #include <condition_variable>
 #include <fcntl.h>
 #include <mutex>
-#include <string_view>
 #include <sys/wait.h>
 #include <system_error>
 #include <unistd.h>

@@ -1,6 +1,5 @@
 #include "membership/agent/services/offered_services.hpp"
 
-#include <algorithm>
 #include <utility>
 
 #include <fmt/format.h>

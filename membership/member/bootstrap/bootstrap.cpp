@@ -1,7 +1,6 @@
 #include "membership/member/bootstrap/bootstrap.hpp"
 
 #include <algorithm>
-#include <iterator>
 #include <utility>
 
 #include <fmt/format.h>

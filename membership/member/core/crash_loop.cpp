@@ -1,6 +1,5 @@
 #include "membership/member/core/crash_loop.hpp"
 
-#include <algorithm>
 #include <chrono>
 
 namespace memberd {

@@ -2,7 +2,6 @@
 
 #include <cerrno>
 #include <filesystem>
-#include <iterator>
 #include <sys/stat.h>
 #include <system_error>
 #include <unistd.h>

@@ -1,9 +1,6 @@
 #include "membership/servers/consul/consul_service_file.hpp"
 
 #include <algorithm>
-#include <array>
-#include <cctype>
-#include <initializer_list>
 #include <sstream>
 #include <utility>
 

@@ -1,7 +1,6 @@
 #include "membership/servers/http/event_stream.hpp"
 
 #include <utility>
-#include <vector>
 
 #include <nlohmann/json.hpp>
 

@@ -1,6 +1,5 @@
 #include "membership/servers/http/http_message.hpp"
 
-#include <algorithm>
 #include <charconv>
 #include <optional>
 #include <utility>

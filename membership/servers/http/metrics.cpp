@@ -1,8 +1,6 @@
 #include "membership/servers/http/metrics.hpp"
 
-#include <algorithm>
 #include <array>
-#include <cstdint>
 #include <dirent.h>
 #include <fstream>
 #include <set>
