@@ -49,6 +49,8 @@ std::optional<Endpoint> parse_endpoint(std::string_view text);
 struct HostPort {
     std::string host;
     std::uint16_t port = 0;
+
+    bool operator==(const HostPort&) const = default;
 };
 
 // Splits "HOST:PORT" or "[HOST]:PORT". The host may be empty, the port 0. Nothing without a port.

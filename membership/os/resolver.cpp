@@ -14,10 +14,6 @@
 namespace memberd {
 namespace {
 
-bool is_same(const HostPort& a, const HostPort& b) {
-    return a.host == b.host && a.port == b.port;
-}
-
 Endpoint endpoint_of(const addrinfo& info, std::uint16_t port) {
     Endpoint endpoint;
     endpoint.port = port;
@@ -97,8 +93,7 @@ Resolver::Resolver(ResolveFunction resolve, std::shared_ptr<Inbox> inbox)
       inbox_(std::move(inbox)) {}
 
 bool Resolver::request(const HostPort& name) {
-    if (std::any_of(waiting_.begin(), waiting_.end(),
-                    [&name](const HostPort& waiting) { return is_same(waiting, name); })) {
+    if (std::find(waiting_.begin(), waiting_.end(), name) != waiting_.end()) {
         return true;
     }
     if (waiting_.size() + answers_.size() >= kWaitingMax) {
@@ -108,8 +103,7 @@ bool Resolver::request(const HostPort& name) {
     const auto put = [this, inbox = inbox_, name](Addresses addresses) {
         // `this` is only used by answer().
         inbox->put([this, answer = Answer{name, std::move(addresses)}] {
-            std::erase_if(waiting_,
-                          [&](const HostPort& waiting) { return is_same(waiting, answer.name); });
+            std::erase(waiting_, answer.name);
             answers_.push_back(answer);
         });
     };

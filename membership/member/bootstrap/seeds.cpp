@@ -6,10 +6,6 @@
 namespace memberd {
 namespace {
 
-bool same(const HostPort& a, const HostPort& b) {
-    return a.host == b.host && a.port == b.port;
-}
-
 Seed make_seed(const HostPort& configured) {
     Seed seed;
     seed.configured = configured;
@@ -34,9 +30,8 @@ Seeds::Seeds(Instant now, std::span<const HostPort> configured, std::vector<Endp
 
 void Seeds::add(Instant now, std::span<const HostPort> more) {
     for (const HostPort& entry : more) {
-        const bool known = std::any_of(seeds_.begin(), seeds_.end(), [&](const Seed& seed) {
-            return same(seed.configured, entry);
-        });
+        const bool known = std::any_of(seeds_.begin(), seeds_.end(),
+                                       [&](const Seed& seed) { return seed.configured == entry; });
         if (!known) {
             seeds_.push_back(make_seed(entry));
             next_ = seeds_.back().is_name ? now : next_;
@@ -46,8 +41,7 @@ void Seeds::add(Instant now, std::span<const HostPort> more) {
 
 void Seeds::replace(Instant now, std::span<const HostPort> configured) {
     std::erase_if(seeds_, [&](const Seed& seed) {
-        return std::none_of(configured.begin(), configured.end(),
-                            [&](const HostPort& entry) { return same(seed.configured, entry); });
+        return std::find(configured.begin(), configured.end(), seed.configured) == configured.end();
     });
     add(now, configured);
 }
@@ -77,7 +71,7 @@ Instant Seeds::next_deadline() const {
 bool Seeds::resolved(const HostPort& name, const Result<std::vector<Endpoint>>& addresses) {
     bool changed = false;
     for (Seed& seed : seeds_) {
-        if (!seed.is_name || !same(seed.configured, name)) {
+        if (!seed.is_name || seed.configured != name) {
             continue;
         }
         if (!addresses) {
@@ -111,13 +105,13 @@ std::vector<Endpoint> Seeds::addresses() const {
 
 std::vector<Endpoint> Seeds::addresses_of(const HostPort& name) const {
     const auto found = std::find_if(seeds_.begin(), seeds_.end(),
-                                    [&](const Seed& seed) { return same(seed.configured, name); });
+                                    [&](const Seed& seed) { return seed.configured == name; });
     return found == seeds_.end() ? std::vector<Endpoint>{} : found->addresses;
 }
 
 std::optional<std::string> Seeds::error_of(const HostPort& name) const {
     const auto found = std::find_if(seeds_.begin(), seeds_.end(),
-                                    [&](const Seed& seed) { return same(seed.configured, name); });
+                                    [&](const Seed& seed) { return seed.configured == name; });
     return found == seeds_.end() ? std::nullopt : found->error;
 }
 

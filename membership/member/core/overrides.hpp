@@ -18,10 +18,6 @@ namespace memberd {
 
 using TagList = std::vector<std::pair<std::string, std::string>>;  // sorted by key
 
-inline bool operator==(const HostPort& a, const HostPort& b) {
-    return a.host == b.host && a.port == b.port;
-}
-
 // This machine is about to be repaired or rebooted, so it should get no work.
 struct Maintenance {
     std::string reason;          // may be empty
