@@ -18,14 +18,6 @@
 namespace memberd::consul {
 namespace {
 
-Error bad_check(std::string sentence) {
-    return Error{ErrorCode::BadInput, std::move(sentence)};
-}
-
-Error unsupported_check(std::string_view what) {
-    return bad_check(fmt::format("memberd doesn't support {}", what));
-}
-
 // The first unsupported setting of a check. It is refused rather than ignored, because the check
 // would then test something else than its author meant.
 std::string strange_setting(const Document& check) {
@@ -55,6 +47,14 @@ std::string status_of(const Document& check) {
 }
 
 }  // namespace
+
+Error bad_input(std::string sentence) {
+    return Error{ErrorCode::BadInput, std::move(sentence)};
+}
+
+Error not_supported(std::string_view what) {
+    return bad_input(fmt::format("memberd doesn't support {}", what));
+}
 
 const Document* value_at(const Document& map, std::string_view key) {
     const auto plain = [](std::string_view text) {
@@ -99,7 +99,7 @@ Result<Document> checks_in(const Document& body, const std::string& id, const st
     }
     for (std::size_t i = 0; i < checks.size(); ++i) {
         if (!checks[i].is_object()) {
-            return bad_check("a check must be an object");
+            return bad_input("a check must be an object");
         }
         const std::string given = text_at(checks[i], "CheckID");
         const std::string label = text_at(checks[i], "Name");
@@ -184,7 +184,7 @@ Status add_limits(const Document& check, toml::table& table) {
         const std::string text = text_at(check, key);
         const auto time = text.empty() ? std::nullopt : go_duration(text);
         if (!text.empty() && !time) {
-            return bad_check(fmt::format("the {} \"{}\" of a check is no time", key, text));
+            return bad_input(fmt::format("the {} \"{}\" of a check is no time", key, text));
         }
         if (time && *time > Duration::zero()) {
             table.insert_or_assign(
@@ -209,15 +209,15 @@ Status add_limits(const Document& check, toml::table& table) {
 // Translates a Consul health check, except for its id, into the settings of a service file.
 Result<toml::table> check_table(const Document& check) {
     if (const std::string key = strange_setting(check); !key.empty()) {
-        return unsupported_check("a check with " + key);
+        return not_supported("a check with " + key);
     }
     if (const std::string status = text_at(check, "Status");
         !status.empty() && !is_status(status)) {
-        return bad_check("the Status of a check must be passing, warning or critical");
+        return bad_input("the Status of a check must be passing, warning or critical");
     }
     if (const std::string limit = text_at(check, "DeregisterCriticalServiceAfter");
         !limit.empty() && !go_duration(limit)) {
-        return bad_check(
+        return bad_input(
             fmt::format("DeregisterCriticalServiceAfter has the invalid duration \"{}\"",
                         limit));  // Clients of Consul look for `invalid duration`.
     }
@@ -230,23 +230,23 @@ Result<toml::table> check_table(const Document& check) {
     }
     const std::string ttl = text_at(check, "TTL");
     if (result.size() + (ttl.empty() ? 0 : 1) != 1) {
-        return unsupported_check("a check without exactly one of HTTP, TCP, GRPC and TTL");
+        return not_supported("a check without exactly one of HTTP, TCP, GRPC and TTL");
     }
     if (!ttl.empty()) {
         if (!go_duration(ttl)) {
-            return bad_check(fmt::format("the TTL \"{}\" of a check is no time", ttl));
+            return bad_input(fmt::format("the TTL \"{}\" of a check is no time", ttl));
         }
         return toml::table{{"reported", true}};
     }
     if (const std::string url = text_at(check, "HTTP");
         !url.empty() && !url.starts_with("http://") && !url.starts_with("https://")) {
-        return bad_check(fmt::format("\"{}\" is no URL", url));
+        return bad_input(fmt::format("\"{}\" is no URL", url));
     }
     std::string server = text_at(check, "TCP") + text_at(check, "GRPC");
     server.insert(0, server.starts_with(':') ? "localhost" : "");
     const auto address = split_host_port(server.substr(0, server.find('/')));
     if (!server.empty() && (!address || address->host.empty() || address->port == 0)) {
-        return bad_check(
+        return bad_input(
             fmt::format("a check needs an address such as 127.0.0.1:80, not \"{}\"", server));
     }
     if (!text_at(check, "HTTP").empty()) {
@@ -324,7 +324,7 @@ Result<toml::array> check_tables(const Document& registration) {
         tables.push_back(toml::table{{"reported", true}});
     }
     if (tables.size() > CheckHelper::kChecksMax) {
-        return bad_check(fmt::format("a service has at most {} checks, not {}",
+        return bad_input(fmt::format("a service has at most {} checks, not {}",
                                      CheckHelper::kChecksMax, tables.size()));
     }
     return tables;

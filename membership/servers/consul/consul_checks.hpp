@@ -16,6 +16,9 @@
 
 namespace memberd::consul {
 
+Error bad_input(std::string sentence);
+Error not_supported(std::string_view what);
+
 // The value of a key. Clients write `ServiceID`, `serviceid` or `service_id`. Returns nullptr if
 // there is none, or null.
 const Document* value_at(const Document& map, std::string_view key);

@@ -16,10 +16,6 @@ namespace {
 
 constexpr std::size_t kFileNameMax = 250;
 
-Error bad_entry(std::string sentence) {
-    return Error{ErrorCode::BadInput, std::move(sentence)};
-}
-
 bool is_true(const Document& body, const char* key) {
     const Document* const value = value_at(body, key);
     return value != nullptr && *value == true;
@@ -46,7 +42,7 @@ Result<Document> node_registration(const Document& body, const std::string& node
 Result<Document> external_service(Document service, const std::string& node) {
     service["Name"] = text_at(service, "Service");
     if (service["Name"] == kNodesService) {
-        return bad_entry(fmt::format("memberd needs the name {} for itself", kNodesService));
+        return bad_input(fmt::format("memberd needs the name {} for itself", kNodesService));
     }
     if (const Document* const weights = value_at(service, "Weights");
         weights != nullptr && *weights == Document{{"Passing", 0}, {"Warning", 0}}) {
@@ -78,11 +74,11 @@ Result<Document> external_checks(const Document& body) {
         const std::string name = check.is_object() ? text_at(check, "Name") : "";
         const std::string id = check.is_object() ? text_at(check, "CheckID") : "";
         if (name.empty() && id.empty()) {
-            return bad_entry("a check must have a Name or a CheckID");
+            return bad_input("a check must have a Name or a CheckID");
         }
         const std::string status = text_at(check, "Status");
         if (!status.empty() && !is_status(status)) {
-            return bad_entry("the Status of a check must be passing, warning or critical");
+            return bad_input("the Status of a check must be passing, warning or critical");
         }
         check["CheckID"] = id.empty() ? name : id;
         check["Name"] = name.empty() ? id : name;
@@ -167,7 +163,7 @@ Result<RegisteredByFile> register_external(const Document& body, const Registere
     const std::string node_file = Folder::node_file(node);
     const bool keeps_node = is_true(body, "SkipNodeUpdate");
     if (node.empty() || (text_at(body, "Address").empty() && !keeps_node)) {
-        return bad_entry("the catalog needs the Node and its Address");
+        return bad_input("the catalog needs the Node and its Address");
     }
     RegisteredByFile changed;
     const auto known_node = known.find(node_file);
@@ -193,7 +189,7 @@ Result<RegisteredByFile> register_external(const Document& body, const Registere
         const std::string service_file =
             Folder::external_file(node, (*registration)["ID"].get<std::string>());
         if (service_file.size() > kFileNameMax) {
-            return bad_entry("the Node and the ID of a service are too long together");
+            return bad_input("the Node and the ID of a service are too long together");
         }
         changed[service_file] = *std::move(registration);
     }
@@ -214,7 +210,7 @@ Result<RegisteredByFile> deregister_external(const Document& body, const Registe
     const std::string service = text_at(body, "ServiceID");
     const std::string check = text_at(body, "CheckID");
     if (node.empty()) {
-        return bad_entry("the Node is missing");
+        return bad_input("the Node is missing");
     }
     RegisteredByFile changed;
     for (const auto& [file, registration] : known) {

@@ -24,14 +24,6 @@ constexpr std::size_t kIdBytesMax = 80;
 constexpr std::uint64_t kWeightMax = 100;
 constexpr std::string_view kHead = CheckHelper::kRegistered;
 
-Error bad(std::string sentence) {
-    return Error{ErrorCode::BadInput, std::move(sentence)};
-}
-
-Error unsupported(std::string_view what) {
-    return bad(fmt::format("memberd doesn't support {}", what));
-}
-
 bool is_list_of_texts(const Document& list) {
     return list.is_array() &&
            std::all_of(list.begin(), list.end(), [](const auto& one) { return one.is_string(); });
@@ -98,20 +90,20 @@ Result<Document> service_registration(const Document& body) {
     const std::string name = text_at(body, "Name");
     const std::string id = text_at(body, "ID").empty() ? name : text_at(body, "ID");
     if (!is_service_name(name) || id.size() > kIdBytesMax) {
-        return bad(
+        return bad_input(
             fmt::format("a service needs a Name of at most {} bytes without spaces and /, "
                         "and an ID of at most {} bytes",
                         kServiceBytesMax, kIdBytesMax));
     }
     for (const char* key : {"Connect", "Proxy", "Kind"}) {
         if (!first_used(body, {key}).empty()) {
-            return unsupported(fmt::format("{} of a service", key));
+            return not_supported(fmt::format("{} of a service", key));
         }
     }
     const Document* const port = value_at(body, "Port");
     if (port != nullptr &&
         (!port->is_number_unsigned() || port->get<std::uint64_t>() > std::uint64_t{65535})) {
-        return bad("the Port of a service must be a number from 0 to 65535");
+        return bad_input("the Port of a service must be a number from 0 to 65535");
     }
     const Document* const tags = value_at(body, "Tags");
     const Document* const meta = value_at(body, "Meta");
@@ -119,11 +111,12 @@ Result<Document> service_registration(const Document& body) {
         (meta != nullptr && (!meta->is_object() ||
                              std::any_of(meta->begin(), meta->end(),
                                          [](const auto& value) { return !value.is_string(); })))) {
-        return bad("the Tags of a service must be a list of strings, and its Meta a map of them");
+        return bad_input(
+            "the Tags of a service must be a list of strings, and its Meta a map of them");
     }
     if (const Document* const weights = value_at(body, "Weights");
         weights != nullptr && passing_weight(*weights) == 0) {
-        return bad("the Weights of a service must have a number for Passing, from 1");
+        return bad_input("the Weights of a service must have a number for Passing, from 1");
     }
     Result<Document> checks = checks_in(body, id, name);
     if (!checks) {
@@ -145,7 +138,8 @@ Result<Document> check_registration(const Document& body) {
     id = id.empty() ? text_at(body, "ID") : id;
     id = id.empty() ? name : id;
     if (name.empty() || id.size() > kIdBytesMax) {
-        return bad(fmt::format("a check needs a Name, and an ID of at most {} bytes", kIdBytesMax));
+        return bad_input(
+            fmt::format("a check needs a Name, and an ID of at most {} bytes", kIdBytesMax));
     }
     Document check = body;
     check["CheckID"] = id;
