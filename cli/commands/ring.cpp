@@ -1,9 +1,7 @@
 #include "cli/commands/ring.hpp"
 
 #include <algorithm>
-#include <array>
-#include <cerrno>
-#include <system_error>
+#include <cstdint>
 #include <unistd.h>
 
 #include <fmt/format.h>
@@ -11,6 +9,7 @@
 #include "cli/terminal/format.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
+#include "membership/os/text_lines.hpp"
 
 namespace memberd::ctl {
 namespace {
@@ -44,23 +43,6 @@ std::string text_or(const std::string& text, std::string_view otherwise) {
     return text.empty() ? std::string(otherwise) : text;
 }
 
-Result<std::string> read_stdin() {
-    std::string text;
-    std::array<char, 65536> buffer{};
-    while (true) {
-        const ssize_t count = ::read(STDIN_FILENO, buffer.data(), buffer.size());
-        if (count == 0) {
-            return text;
-        }
-        if (count > 0) {
-            text.append(buffer.data(), static_cast<std::size_t>(count));
-        } else if (errno != EINTR) {
-            return Error{ErrorCode::System,
-                         "stdin can't be read: " + std::generic_category().message(errno)};
-        }
-    }
-}
-
 // The keys of the command line. Replaces "-" by the keys from stdin.
 Result<std::vector<std::string>> wanted_keys(const std::vector<std::string>& words) {
     std::vector<std::string> keys;
@@ -69,9 +51,9 @@ Result<std::vector<std::string>> wanted_keys(const std::vector<std::string>& wor
             keys.push_back(word);
             continue;
         }
-        const Result<std::string> text = read_stdin();
+        const Result<std::string> text = read_to_end(STDIN_FILENO, SIZE_MAX);
         if (!text) {
-            return text.error();
+            return Error{ErrorCode::System, "stdin can't be read: " + text.error().text};
         }
         const std::vector<std::string> lines = keys_of_lines(*text);
         keys.insert(keys.end(), lines.begin(), lines.end());
