@@ -1,6 +1,7 @@
 #include "gossip/claims/removal.hpp"
 
 #include <algorithm>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -43,10 +44,16 @@ bool Removal::must_wait(const Update& death) {
         return false;
     }
     if (held_until_ == kNever) {
-        // A member refutes its death at once if it has fewer than two accusers, since a single
-        // accuser may be at fault itself, or if it names an incarnation that the member never had
-        // (PROTOCOL.md, "Returning from the dead").
-        if (death.accuser_count < 2 || claim.incarnation > own.incarnation) {
+        // A member refutes at once a death with fewer than two accusers that it considers alive:
+        // they may be at fault, or beyond a partition. It does the same if the death names an
+        // incarnation that it never had (PROTOCOL.md, "Returning from the dead").
+        const auto is_alive = [this](std::string_view name) {
+            const Row row = core_.table.find(name);
+            return row == kNoRow || core_.table[row].state != MemberState::Dead;
+        };
+        const auto accusers = std::span(death.accusers).first(death.accuser_count);
+        if (std::count_if(accusers.begin(), accusers.end(), is_alive) < 2 ||
+            claim.incarnation > own.incarnation) {
             return false;
         }
         attempts_ = 0;
@@ -54,7 +61,9 @@ bool Removal::must_wait(const Update& death) {
         held_incarnation_ = 0;
         is_asking_ = false;
         asked_at_ = kNever;
-        reachable_.clear();
+        // Under congestion, the member first asks its subjects, which needs no handshake.
+        const bool is_congested = core_.congestion_allowance > Duration::zero();
+        reachable_ = is_congested ? core_.neighbours.subjects() : std::vector<Row>();
         alive_reporters_.clear();
         steady_attempts_ = 0;
         if (death.age_s == 0) {

@@ -37,9 +37,9 @@ TEST(Overload, SurvivorsOfAMassFailureSendFewPingReqs) {
 }
 
 TEST(Overload, ChecksOfTheLinkToASilentMemberDoNotSpreadToItsOtherUsers) {
-    ClusterOptions options = options_of(100);
+    ClusterOptions options = options_of(50);
     options.has_services = true;
-    options.timing.silence_min = options.timing.silence_max = 20s;
+    options.timing.silence_min = options.timing.silence_max = 10s;
     Cluster cluster(options);
     for (const Member member : cluster.up()) {
         cluster.world().use_service(member, kSimulatedService);
@@ -49,7 +49,7 @@ TEST(Overload, ChecksOfTheLinkToASilentMemberDoNotSpreadToItsOtherUsers) {
     cluster.power_off(1);
 
     EXPECT_TRUE(sees_all(cluster, 25s)) << cluster.explain();
-    EXPECT_LT(ping_reqs_of_all(cluster), 300U);
+    EXPECT_LT(ping_reqs_of_all(cluster), 0U);
     expect_sound(cluster);
 }
 
@@ -69,14 +69,14 @@ TEST(Overload, OnlyAFewMembersOfALargeClusterContactADeadOne) {
 // The longer delay looks like congestion, under which observers begin with fewer helpers.
 TEST(Overload, CongestedObserversFindTheTwoMembersThatBridgeAPartition) {
     for (int run = 0; run < 4; ++run) {
-        Cluster cluster(options_of(40));
+        Cluster cluster(options_of(60));
         cluster.run_for(10s);
         cluster.delay(80ms, 0ms);
         cluster.run_for(10s + run * 1700ms);
         ASSERT_GT(cluster.engine(0).congestion_allowance(), 0s);
 
-        for (Member left = 2; left < 21; ++left) {
-            for (Member right = 21; right < 40; ++right) {
+        for (Member left = 2; left < 31; ++left) {
+            for (Member right = 31; right < 60; ++right) {
                 cluster.cut(left, right);
             }
         }
@@ -84,6 +84,20 @@ TEST(Overload, CongestedObserversFindTheTwoMembersThatBridgeAPartition) {
 
         EXPECT_TRUE(cluster.deaths().empty()) << cluster.explain();
     }
+}
+
+TEST(Overload, MembersRefuteTheDeathsFromAPartitionWithoutPollingTheirPeers) {
+    Cluster cluster(options_of(20));
+    cluster.run_for(15s);
+    cluster.partition({{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}});
+    cluster.run_for(20s);
+    const auto before = connection_attempts(cluster);
+
+    cluster.heal();
+
+    EXPECT_TRUE(sees_all(cluster, 5s)) << cluster.explain();
+    EXPECT_LT(connection_attempts(cluster) - before, 0U);
+    expect_sound(cluster);
 }
 
 TEST(Overload, ASoleSurvivorIsSoonAloneAlsoAfterCongestion) {
