@@ -12,7 +12,6 @@
 #include "cli/commands/job_mover.hpp"
 #include "cli/failover/store_admin/run_store.hpp"
 #include "cli/failover/units/wait_notes.hpp"
-#include "cli/service_files/service_file.hpp"
 #include "cli/terminal/open_requests.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"

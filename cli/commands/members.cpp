@@ -11,7 +11,6 @@
 #include "cli/terminal/format.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
-#include "membership/member_info.hpp"
 
 namespace memberd::ctl {
 namespace {

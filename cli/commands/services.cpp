@@ -13,7 +13,6 @@
 #include "cli/commands/status.hpp"
 #include "cli/failover/store_admin/settings.hpp"
 #include "cli/failover/units/wait_notes.hpp"
-#include "cli/terminal/format.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
 #include "membership/balancer/eligibility.hpp"

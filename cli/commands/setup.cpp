@@ -21,7 +21,6 @@
 #include "cli/terminal/text.hpp"
 #include "gossip/wire/endpoint.hpp"
 #include "membership/agent/api/invitations.hpp"
-#include "membership/config/config.hpp"
 #include "membership/keyring/key_files.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/child.hpp"

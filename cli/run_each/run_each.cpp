@@ -14,7 +14,6 @@
 #include "cli/run_each/line_owner.hpp"
 #include "cli/run_each/line_processes.hpp"
 #include "cli/terminal/find_agent.hpp"
-#include "cli/terminal/format.hpp"
 #include "cli/terminal/session.hpp"
 #include "membership/client.hpp"
 #include "membership/os/os_clock.hpp"

@@ -25,7 +25,6 @@
 #include "cli/checks/network_checks.hpp"
 #include "cli/checks/offered_checks.hpp"
 #include "cli/service_files/declared_files.hpp"
-#include "cli/service_files/pid_file.hpp"
 #include "cli/service_files/service_file.hpp"
 #include "cli/service_files/service_program.hpp"
 #include "cli/systemd/crashes.hpp"

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "detector/check.hpp"
-
 namespace memberd {
 namespace {
 

@@ -91,10 +91,10 @@ void Neighbours::apply_change(Row member) {
     for (int ring = 0; ring < ring_count_; ++ring) {
         const auto k = static_cast<std::size_t>(ring);
         if (nearest_subjects_[k].member == member) {
-            scan(nearest_subjects_, ring, RingDirection::Clockwise);
+            nearest_subjects_[k] = nearest_to(self_, ring, RingDirection::Clockwise);
         }
         if (nearest_observers_[k].member == member) {
-            scan(nearest_observers_, ring, RingDirection::Counterclockwise);
+            nearest_observers_[k] = nearest_to(self_, ring, RingDirection::Counterclockwise);
         }
     }
     if (table_.is_live(member)) {
@@ -102,15 +102,16 @@ void Neighbours::apply_change(Row member) {
     }
 }
 
-void Neighbours::scan(Rings& rings, int ring, RingDirection direction) {
-    const auto k = static_cast<std::size_t>(ring);
-    rings[k] = {};
+Neighbours::Nearest Neighbours::nearest_to(Row member, int ring, RingDirection direction) const {
+    const std::uint64_t from = ring_position(table_.profile(member).key, ring);
+    Nearest nearest;
     for (Row row = 0; row < table_.row_count(); ++row) {
-        if (row != self_ && table_.is_live(row)) {
+        if (row != member && table_.is_live(row)) {
             const std::uint64_t position = ring_position(table_.profile(row).key, ring);
-            keep_nearer(rings[k], row, ring_distance(own_positions_[k], position, direction));
+            keep_nearer(nearest, row, ring_distance(from, position, direction));
         }
     }
+    return nearest;
 }
 
 void Neighbours::compare(Row member) {
@@ -130,14 +131,7 @@ Row Neighbours::next_subject(int ring, Row previous) const {
     if (previous == kNoRow) {
         return nearest_subjects_[static_cast<std::size_t>(ring)].member;
     }
-    const std::uint64_t from = ring_position(table_.profile(previous).key, ring);
-    Nearest next;
-    for (Row row = 0; row < table_.row_count(); ++row) {
-        if (row != previous && table_.is_live(row)) {
-            const std::uint64_t position = ring_position(table_.profile(row).key, ring);
-            keep_nearer(next, row, ring_distance(from, position, RingDirection::Clockwise));
-        }
-    }
+    const Nearest next = nearest_to(previous, ring, RingDirection::Clockwise);
     return next.member == self_ ? kNoRow : next.member;
 }
 

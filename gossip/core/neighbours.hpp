@@ -46,7 +46,7 @@ class Neighbours {
     [[nodiscard]] bool observes_all() const;
     void find_all();
     void apply_change(Row member);
-    void scan(Rings& rings, int ring, RingDirection direction);
+    [[nodiscard]] Nearest nearest_to(Row member, int ring, RingDirection direction) const;
     void compare(Row member);
     void list(const Rings& rings, std::vector<Row>& members) const;
 

@@ -16,10 +16,6 @@ constexpr std::size_t kAskersMax = 1024;
 // Very late answers from two members within this time are a sign that a partition has healed.
 constexpr Duration kLateTogether = std::chrono::seconds(2);
 
-detector::Action ping_req_about(Row subject, Duration age) {
-    return {detector::ActionKind::SendPingReq, subject, kNoMember, age, false, {}};
-}
-
 }  // namespace
 
 Detection::Detection(
@@ -294,7 +290,8 @@ void Detection::probe_links() {
         detector_.probe(core_.now, probe.member);
         watch_ping(probe.member);
         if (probe.proof_within > Duration::zero()) {
-            request_indirect_probes(ping_req_about(probe.member, probe.proof_within));
+            const auto kind = detector::ActionKind::SendPingReq;
+            request_indirect_probes({kind, probe.member, kNoMember, probe.proof_within, false, {}});
         }
     }
 }

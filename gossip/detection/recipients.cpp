@@ -39,7 +39,11 @@ std::vector<Row> Recipients::of_ping_req(const detector::Action& action) {
     const bool is_frugal =
         peers.is_overloaded() || (peers.is_congested() && action.age < peers.ack_limit() * 3 / 2);
     const std::size_t of_each_kind = is_frugal ? kHelpersOfEachKind / 2 : kHelpersOfEachKind;
-    fill_up(of_each_kind, shuffled(other_observers_of(action.subject)));
+    std::vector<Row> others = other_observers_of(action.subject);
+    for (std::size_t i = others.size(); i > 1; --i) {
+        std::swap(others[i - 1], others[core_.random.below(i)]);
+    }
+    fill_up(of_each_kind, others);
     // If a suspect refuses connections, only its other observers are asked for indirect probes.
     // Further helpers would be refused too, and each would have to open a connection to learn that.
     const std::size_t count =
@@ -48,7 +52,6 @@ std::vector<Row> Recipients::of_ping_req(const detector::Action& action) {
     if (is_frugal) {
         fill_up(count, core_.neighbours.subjects());
     }
-    std::vector<Row> others;
     core_.pick_live(count - helpers.size(), excluded, others);
     fill_up(count, others);
     return helpers;
@@ -97,13 +100,6 @@ std::vector<Row> Recipients::other_observers_of(Row suspect) const {
     std::vector<Row> members;
     find_observers(core_.table, suspect, static_cast<int>(core_.timing.ring_count), members);
     std::erase(members, core_.self);
-    return members;
-}
-
-std::vector<Row> Recipients::shuffled(std::vector<Row> members) {
-    for (std::size_t i = members.size(); i > 1; --i) {
-        std::swap(members[i - 1], members[core_.random.below(i)]);
-    }
     return members;
 }
 

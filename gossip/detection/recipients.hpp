@@ -29,7 +29,6 @@ class Recipients {
   private:
     [[nodiscard]] std::vector<Row> other_observers_of(Row suspect) const;
     [[nodiscard]] std::optional<std::vector<Row>> in_mass_failure(Row suspect) const;
-    [[nodiscard]] std::vector<Row> shuffled(std::vector<Row> members);
 
     Core& core_;
     const FailureDetector& detector_;

@@ -14,7 +14,6 @@
 #include "cli/failover/store_admin/admin.hpp"
 #include "cli/failover/store_admin/commands.hpp"
 #include "cli/failover/store_admin/discovery.hpp"
-#include "cli/terminal/format.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/settings_file.hpp"
 #include "cli/terminal/text.hpp"

@@ -8,7 +8,6 @@
 #include <nlohmann/json.hpp>
 #include <toml++/toml.h>
 
-#include "gossip/wire/endpoint.hpp"
 #include "gossip/wire/messages.hpp"
 #include "membership/agent/services/check_helper.hpp"
 #include "membership/agent/services/consul_tags.hpp"
