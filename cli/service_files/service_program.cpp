@@ -51,8 +51,8 @@ PresenceOptions ServiceProgram::presence_options(const AgentLink::FindSocket& fi
     options.source = file_.name;
     options.needs_lease = file_.policy.active > 0;
     options.may_be_known = true;
-    // Clients of Consul expect that what they register is listed, healthy or not. The lease store's
-    // members are listed too, because none is healthy before a quorum of them has been found.
+    // List these even if they have never passed a check: Consul's clients expect to see what they
+    // register, and the lease store's members must find a quorum before any of them is healthy.
     options.is_always_shown =
         file_.offer.service == kStoreService ||
         file_.policy.is_address_only ||  // The same checks have passed on the standby.

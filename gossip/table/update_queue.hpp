@@ -35,8 +35,8 @@ class UpdateQueue {
 
     // Adds an entry, or replaces the member's old one.
     void add(Row member, UpdateClass kind);
-    // Marks the member's update as first-hand: this member has declared the death, or was the seed
-    // of the join, so no other member knows it yet.
+    // Marks a death that this member declared, or a join that it seeded. No peer knows it yet, so
+    // keep() retains the update, and gossip may go to this member's observers too.
     void mark_first_hand(Row member);
     void remove(Row member);
     // Removes the entries of all these members. O(members + queue).

@@ -86,7 +86,7 @@ class ConnectionTable {
     // tries each of them several times (PROTOCOL.md, "Detecting a failure").
     [[nodiscard]] bool has_refused(Instant now, const Endpoint& peer) const;
 
-    // Extends the reply timeout by twice this time. Under congestion, a replaced connection would
+    // Extends the reply timeout by twice `allowance`. Under congestion, a new connection would
     // cost a handshake that adds to the load, and then times out too (PROTOCOL.md, "Connections").
     void set_congestion_allowance(Duration allowance) { allowance_ = allowance; }
 

@@ -254,8 +254,8 @@ void Agent::recover_from_pause(Duration gap) {
     watch_.note_pause();
     core_.log->warn("this agent did not run for {:.1f} s: suspended, or short of CPU time",
                     seconds(gap));
-    // Record the members for which a key rotation must wait (the roster) first: on resuming, the
-    // member list drops the members that left before this process was paused.
+    // This member updates its roster first, because resuming drops departed members from
+    // its view. A key rotation could otherwise end without them, and lock them out.
     keys_.observe_members();
     PauseBacklog kept(*machine_.transport);
     machine_.transport->forget_all();

@@ -243,8 +243,8 @@ void JoinedSource::pass(Duration timeout) {
     running.transport->advance(now.at, member.core.engine.congestion_allowance());
     if (now.at - running.due > notable_pause(member.core.timing)) {
         if (running.keys) {
-            // Record the members for which a key rotation must wait (the roster) first: on
-            // resuming, the member list drops the members that left before this process was paused.
+            // This member updates its roster first, because resuming drops departed members from
+            // its view. A key rotation could otherwise end without them, and lock them out.
             running.keys->observe_members();
         }
         member.recover_from_pause(now, now.at - running.due,
