@@ -49,7 +49,7 @@ TEST(Overload, ChecksOfTheLinkToASilentMemberDoNotSpreadToItsOtherUsers) {
     cluster.power_off(1);
 
     EXPECT_TRUE(sees_all(cluster, 25s)) << cluster.explain();
-    EXPECT_LT(ping_reqs_of_all(cluster), 0U);
+    EXPECT_LT(ping_reqs_of_all(cluster), 400U);
     expect_sound(cluster);
 }
 
@@ -96,7 +96,7 @@ TEST(Overload, MembersRefuteTheDeathsFromAPartitionWithoutPollingTheirPeers) {
     cluster.heal();
 
     EXPECT_TRUE(sees_all(cluster, 5s)) << cluster.explain();
-    EXPECT_LT(connection_attempts(cluster) - before, 0U);
+    EXPECT_LT(connection_attempts(cluster) - before, 120U);
     expect_sound(cluster);
 }
 
