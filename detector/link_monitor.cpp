@@ -212,9 +212,4 @@ std::vector<MemberId> LinkMonitor::broken() const {
     return members;
 }
 
-bool LinkMonitor::has_broken() const {
-    return std::any_of(links_.begin(), links_.end(),
-                       [](const Link& link) { return link.is_broken; });
-}
-
 }  // namespace memberd

@@ -61,7 +61,6 @@ class LinkMonitor {
     [[nodiscard]] Instant deadline() const;
 
     [[nodiscard]] std::vector<MemberId> broken() const;
-    [[nodiscard]] bool has_broken() const;
 
   private:
     // A link on which a ping waits for its ack.

@@ -383,7 +383,7 @@ Duration Engine::congestion_allowance() const {
 }
 
 bool Engine::has_link_trouble() const {
-    return impl_->detection.links().monitor().has_broken() || impl_->detection.is_poorly_reached();
+    return !broken_links().empty() || impl_->detection.is_poorly_reached();
 }
 
 std::vector<std::string_view> Engine::broken_links() const {

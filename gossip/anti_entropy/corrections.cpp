@@ -92,8 +92,7 @@ void Corrections::send(const Message& message, ReplyToken token, Row sender, boo
 // it repeats them at all because they may get lost. Stale claims about the member itself are always
 // answered (PROTOCOL.md, "Correcting others").
 bool Corrections::is_repetition(Row receiver, const std::vector<Row>& members) {
-    const bool is_of_self = std::find(members.begin(), members.end(), core_.self) != members.end();
-    if (is_of_self) {
+    if (is_among(members, core_.self)) {
         return false;
     }
     std::uint64_t key = core_.table.profile(receiver).instance;

@@ -176,7 +176,6 @@ void Claims::accept_alive(Row row, const Update& update) {
     const MemberState previous = core_.shown_state(row);
     const Record before = core_.table[row];
     core_.retire_profile(before.profile);
-    core_.pool.retain(before.profile);
     const bool other_content = before.profile != profile;
     const bool restarted = update.claim.generation != before.generation ||
                            update.claim.instance != core_.table.claim(row).instance;
@@ -228,7 +227,6 @@ void Claims::accept_death_of_later_run(Row row, const Update& update) {
     }
     const MemberState previous = core_.shown_state(row);
     core_.retire_profile(core_.table[row].profile);
-    core_.pool.retain(core_.table[row].profile);
     core_.table.update(row, update.claim, profile, time_of(update));
     core_.view_changed_at = core_.now;
     const bool was_listed = core_.table[row].is_listed;
@@ -330,7 +328,6 @@ void Claims::accept_left(Row row, const Update& update) {
     isolation_.show_again(row);
     const MemberState previous = core_.shown_state(row);
     core_.retire_profile(core_.table[row].profile);
-    core_.pool.retain(core_.table[row].profile);
     core_.table.set_suspected(row, false);
     core_.table.update(row, update.claim, profile, time_of(update));
     core_.forget_death(row);

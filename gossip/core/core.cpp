@@ -74,10 +74,8 @@ void Core::request(const Endpoint& to, bool fresh) {
 }
 
 void Core::reply(ReplyToken to) {
-    const auto size = static_cast<std::uint32_t>(message_bytes());
-    out->sends.push_back({{}, to, false, static_cast<std::uint32_t>(message_start_), size});
-    ++counters.sent;
-    counters.sent_bytes += size;
+    request({});
+    out->sends.back().reply_to = to;
 }
 
 void Core::answer(ReplyToken token, const Endpoint& otherwise) {
@@ -209,7 +207,6 @@ std::vector<ServiceInstance> Core::services_of(Row row) const {
 
 void Core::note_change(ChangeKind kind, Row row, MemberState previous, bool is_new) {
     out->changes.push_back({view_of(row), kind, is_new, previous});
-    pool.retain(table[row].profile);
     retire_profile(table[row].profile);
 }
 
@@ -279,6 +276,7 @@ void Core::pick_live(std::size_t count, std::span<const Row> excluded, std::vect
 }
 
 void Core::retire_profile(ProfileId profile) {
+    pool.retain(profile);
     retired_.push_back(profile);
 }
 

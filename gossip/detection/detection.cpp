@@ -201,15 +201,14 @@ void Detection::on_link(const LinkEvent& event) {
     if (!detector_.has_suspicion(member)) {
         core_.note_evidence(EvidenceKind::LinkLost, member);
     }
-    const bool was_refusing = detector_.is_refusing(core_.now, member);
+    if (!detector_.is_refusing(core_.now, member)) {
+        subjects_.invalidate();
+    }
     using LinkEnd = FailureDetector::LinkEnd;
     detector_.on_disconnect(core_.now, member,
                             event.state != LinkState::Refused        ? LinkEnd::Closed
                             : core_.table.profile(member).is_program ? LinkEnd::Ended
                                                                      : LinkEnd::Refused);
-    if (!was_refusing) {
-        subjects_.invalidate();
-    }
 }
 
 void Detection::on_message(Row sender) {

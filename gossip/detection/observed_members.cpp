@@ -38,14 +38,11 @@ void ObservedMembers::apply_restart_grace(Row member) {
 }
 
 Row ObservedMembers::find_probed(const Endpoint& endpoint) const {
-    for (const Row member : observed_) {
-        if (core_.endpoint_of(member) == endpoint) {
-            return member;
-        }
-    }
-    for (const Row member : core_.neighbours.observers()) {
-        if (core_.endpoint_of(member) == endpoint) {
-            return member;
+    for (const auto* members : {&observed_, &core_.neighbours.observers()}) {
+        for (const Row member : *members) {
+            if (core_.endpoint_of(member) == endpoint) {
+                return member;
+            }
         }
     }
     for (const OpenPing& open_ping : core_.open_pings.all()) {

@@ -54,7 +54,7 @@ TEST_F(LinkMonitorTest, BlamesNoLinkForAMemberThatWasPaused) {
     EXPECT_FALSE(monitor.on_indirect_ack(kStart + 2500ms, 1, kStart + 2s));
     EXPECT_FALSE(monitor.on_indirect_ack(kStart + 2501ms, 1, kStart + 2400ms));
     EXPECT_FALSE(monitor.on_ack(kStart + 2502ms, 1, kStart));
-    EXPECT_FALSE(monitor.has_broken());
+    EXPECT_TRUE(monitor.broken().empty());
 }
 
 TEST_F(LinkMonitorTest, ProbesEveryUsedPeerButOnlyTwiceASecond) {
