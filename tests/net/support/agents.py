@@ -51,6 +51,7 @@ class Node:
 
     def __exit__(self, *_):
         self.stop_agent(signal.SIGKILL)
+        self.agent.stdout.close()
 
     def start_agent(self):
         self.agent = launch_agent(self.command, self.log)
@@ -58,7 +59,6 @@ class Node:
     def stop_agent(self, number=signal.SIGTERM, limit_s=90):
         self.agent.send_signal(number)
         self.agent.wait(limit_s)
-        self.agent.stdout.close()
 
     def reload(self):
         self.agent.send_signal(signal.SIGHUP)
