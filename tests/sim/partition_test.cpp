@@ -125,7 +125,8 @@ TEST(CutOff, AMachineTellsItsProgramsWhenTheOthersActOnIt) {
         EXPECT_TRUE(cluster.run_until(
             [&] {
                 const ProblemKind kind = cluster.seen_by_programs(1).view().problem().kind;
-                return kind == ProblemKind::Doubt || kind == ProblemKind::Alone;
+                const bool suspects_all = cluster.status(1).alive <= 1;
+                return kind == (suspects_all ? ProblemKind::Alone : ProblemKind::Doubt);
             },
             1s))
             << cluster.explain();
