@@ -307,9 +307,9 @@ class Cluster {
     //     auto me = cluster.keep("game", 7000, {.give = write, .forget = forget});
     //     if (const auto held = me.hold(player)) { ... }  // for each request; false: ask the owner
     //
-    // The instance gets its keys once the program listens on its port. It hands them off with
-    // stop(), with the last handle (see Keeping), with the Cluster, at SIGTERM if that has no
-    // handler and isn't blocked, and at exit() if the main thread calls both keep() and exit().
+    // The instance gets its keys once the program listens on its port. It hands them off at
+    // stop(), or when the last handle or the Cluster ends. So it does at a SIGTERM that is neither
+    // handled nor blocked, and at exit() if the main thread calls both keep() and exit().
     // Throws ClusterError if an option is out of range.
     [[nodiscard]] MEMBERD_ABI Keeping keep(const std::string& service,
                                            std::uint16_t port,

@@ -483,9 +483,8 @@ void Detection::accuse(const detector::Action& action) {
     if (!detector_.is_refusing(core_.now, action.subject)) {
         return;
     }
-    // Other members that have accused a refusing suspect to this one get the accusation on their
-    // own connection, so that they reach the quorum without a handshake (detector/README.md, "Mass
-    // failure").
+    // This member also answers each accuser of a refusing suspect with its own accusation. The
+    // accuser then reaches the quorum without a handshake (detector/README.md, "Mass failure").
     for (const Asker& asker : askers_) {
         if (asker.subject == action.subject && asker.sequence == 0 && asker.token != 0 &&
             !is_among(recipients, asker.member)) {
