@@ -11,7 +11,8 @@
 //     send_request(web->address());
 //
 // One background thread follows the agent for ever, also when the agent restarts. So all answers
-// come from memory. owner(), owners() and pick() never wait, from any number of threads.
+// come from memory. owner(), owners() and pick() never wait, from any number of threads. Only a
+// program's first lookup of a key in a service computes that service's ring.
 //
 // After fork(), the child has a connection of its own: its first call waits for it, 1 s at most.
 // Instances, callbacks and leases stay with the process that created them.

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <string_view>
+#include <vector>
 
 #include "membership/ring/ring.hpp"
 #include "membership/view.hpp"
@@ -12,6 +13,8 @@
 namespace memberd {
 
 RingMember ring_member(const MemberInfo& member, const ServiceInstance& instance);
+// Sorted by name.
+std::vector<RingMember> service_ring_members(const View& view, std::string_view service);
 
 // Builds the ring of a service. Its members are instances, named as instance_name() says. Build it
 // once after each change, not for each key.

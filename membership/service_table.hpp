@@ -18,6 +18,7 @@
 
 namespace memberd {
 
+class LazyRing;
 class MachineRequests;
 
 class ServiceTable {
@@ -46,7 +47,8 @@ class ServiceTable {
     // All instances on the ring, sorted by name, including ended ones that retain their keys.
     [[nodiscard]] const std::vector<Entry>& entries() const MEMBERD_BORROWED { return entries_; }
 
-    [[nodiscard]] const Ring& ring() const MEMBERD_BORROWED { return ring_; }
+    // A program's first lookup of a key computes the ring. From then on, updated() does.
+    [[nodiscard]] const Ring& ring() const MEMBERD_BORROWED;
 
     // The entry with this name, or nullptr.
     [[nodiscard]] Entry find(std::string_view name) const;
@@ -89,10 +91,10 @@ class ServiceTable {
     std::shared_ptr<const Bell> bell_;
     std::shared_ptr<MachineRequests> machine_;  // shared by all services; may be nullptr
     std::vector<Entry> entries_;                // in the order of ring_.members()
-    Ring ring_;
+    std::shared_ptr<const LazyRing> ring_;      // shared by copies of this table
     std::vector<Entry> ready_;                // without the ejected ones, as ready_ring_.members()
     std::vector<std::uint64_t> weight_sums_;  // of ready_, up to and including each
-    Ring ready_ring_;
+    std::shared_ptr<const LazyRing> ready_ring_;
     std::string zone_;                          // of this machine; empty if it isn't known
     std::shared_ptr<const ServiceTable> near_;  // shared by copies of this table; may be nullptr
 };

@@ -8,6 +8,7 @@
 
 #include "membership/balancer/eligibility.hpp"
 #include "membership/balancer/inflight_table.hpp"
+#include "membership/balancer/lazy_ring.hpp"
 #include "membership/service_ring.hpp"
 
 namespace memberd {
@@ -36,7 +37,13 @@ ServiceTable::ServiceTable(std::shared_ptr<const Bell> bell,
                            std::shared_ptr<MachineRequests> machine)
     : load_(std::make_shared<ServiceLoad>()),
       bell_(std::move(bell)),
-      machine_(std::move(machine)) {}
+      machine_(std::move(machine)),
+      ring_(std::make_shared<LazyRing>()),
+      ready_ring_(ring_) {}
+
+const Ring& ServiceTable::ring() const {
+    return ring_->ring();
+}
 
 ServiceTable ServiceTable::updated(const View& view, std::string_view service) const {
     ServiceTable next;
@@ -60,7 +67,7 @@ ServiceTable ServiceTable::updated(const View& view, std::string_view service) c
     }
     std::sort(next.entries_.begin(), next.entries_.end(),
               [](const Entry& a, const Entry& b) { return a->name < b->name; });
-    next.ring_ = service_ring(view, service, ring_);
+    next.ring_ = std::make_shared<LazyRing>(service_ring_members(view, service), *ring_);
     if (const MemberInfo* const here = view.find(view.agent())) {
         next.zone_ = here->zone;
     }
@@ -156,18 +163,17 @@ void ServiceTable::choose_from(std::vector<Entry> ready) {
     ready_ = std::move(ready);
     weight_sums_.clear();
     std::uint64_t sum = 0;
-    std::vector<std::string> others;
-    auto next = ready_.begin();
-    for (const Entry& entry : entries_) {
-        if (next != ready_.end() && *next == entry) {
-            ++next;
-            sum += entry->weight_milli;
+    std::vector<RingMember> members;
+    for (std::size_t i = 0; i < entries_.size() && members.size() < ready_.size(); ++i) {
+        if (entries_[i] == ready_[members.size()]) {
+            members.push_back(ring_->members()[i]);
+            sum += entries_[i]->weight_milli;
             weight_sums_.push_back(sum);
-        } else {
-            others.push_back(entry->name);
         }
     }
-    ready_ring_ = others.empty() ? ring_ : ring_.change({}, others);
+    ready_ring_ = ready_.size() == entries_.size()
+                      ? ring_
+                      : std::make_shared<LazyRing>(std::move(members), *ring_);
 }
 
 bool ServiceTable::is_same(const ServiceTable& other) const {
@@ -176,11 +182,8 @@ bool ServiceTable::is_same(const ServiceTable& other) const {
                           [](const Entry& a, const Entry& b) { return a == b || a->is_same(*b); });
     };
     // Compare the rings too: an instance's ring weight can change while its request weight stays.
-    const auto& members = ring_.members();
-    const auto& others = other.ring_.members();
-    return std::equal(members.begin(), members.end(), others.begin(), others.end()) &&
-           are_same(entries_, other.entries_) && are_same(ready_, other.ready_) &&
-           are_same(near().ready_, other.near().ready_);
+    return ring_->members() == other.ring_->members() && are_same(entries_, other.entries_) &&
+           are_same(ready_, other.ready_) && are_same(near().ready_, other.near().ready_);
 }
 
 ServiceTable::Entry ServiceTable::find(std::string_view name) const {
@@ -191,14 +194,14 @@ ServiceTable::Entry ServiceTable::find(std::string_view name) const {
 }
 
 ServiceTable::Entry ServiceTable::owner(std::uint64_t key_hash) const {
-    return at_ring_member(ring_, entries_, ring_.owner(key_hash));
+    return at_ring_member(ring(), entries_, ring().owner(key_hash));
 }
 
 std::vector<ServiceTable::Entry> ServiceTable::owners(std::uint64_t key_hash,
                                                       std::size_t count) const {
     std::vector<Entry> owners;
-    for (const RingMember* member : ring_.preference(key_hash, count)) {
-        owners.push_back(at_ring_member(ring_, entries_, member));
+    for (const RingMember* member : ring().preference(key_hash, count)) {
+        owners.push_back(at_ring_member(ring(), entries_, member));
     }
     return owners;
 }
@@ -253,8 +256,9 @@ ServiceTable::Entry ServiceTable::pick_by_key(std::uint64_t key_hash) const {
     const RingLoads loads{[this](std::size_t i) { return ready_[i]->load->requests(); },
                           load_->in_flight.load(std::memory_order_relaxed) +
                               load_->of_others.load(std::memory_order_relaxed)};
-    const Entry chosen =
-        at_ring_member(ready_ring_, ready_, ready_ring_.pick(key_hash, loads, kLoadBound));
+    static_cast<void>(ring());  // Later tables derive the ring of the ready instances from it.
+    const Ring& ready = ready_ring_->ring();
+    const Entry chosen = at_ring_member(ready, ready_, ready.pick(key_hash, loads, kLoadBound));
     return chosen != nullptr ? chosen : pick_in_turn(key_hash);  // No ready instance owns keys.
 }
 

@@ -115,6 +115,10 @@ bool is_seen(const Event& event) {
     return event.type != EventType::Keys;
 }
 
+bool may_change_services(const Event& event) {
+    return is_seen(event) && event.type != EventType::Ring;
+}
+
 // Queues events for an application's callback. If it is too slow, they are replaced by `resynced`,
 // which tells it to read the view.
 void add(const Batch& news, Batch& waiting) {
@@ -271,8 +275,8 @@ void ClusterCore::read_source(std::chrono::milliseconds timeout) {
             return;  // The view is frozen from now on.
         }
         const Batch news = source->poll();
-        const bool is_new =
-            news.resynced || std::any_of(news.events.begin(), news.events.end(), is_seen);
+        const bool is_new = news.resynced || std::any_of(news.events.begin(), news.events.end(),
+                                                         may_change_services);
         note_return();
         for (const auto& [name, service] : services) {
             if (is_new || service->table.read(

@@ -123,6 +123,17 @@ std::vector<MovedRange> moved_ranges(const Ring& before, const Ring& after) {
     return ranges;
 }
 
+Ring with_members(const Ring& before, std::span<const RingMember> members) {
+    const auto successors = namesakes(before.members(), members);
+    std::vector<std::string> gone;
+    for (std::size_t i = 0; i < successors.size(); ++i) {
+        if (successors[i] == kNoOwner) {
+            gone.push_back(before.members()[i].name);
+        }
+    }
+    return std::ranges::equal(before.members(), members) ? before : before.change(members, gone);
+}
+
 RingPlan plan_change(const Ring& before, const Ring& after) {
     RingPlan plan;
     plan.balance_before = before.balance();

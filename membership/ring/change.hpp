@@ -9,6 +9,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -54,5 +55,8 @@ struct RingPlan {
 // Sums up what would move between the two rings. O(p + t log t) for p points in both rings and t
 // moved ranges.
 RingPlan plan_change(const Ring& before, const Ring& after);
+
+// The ring of exactly these members, which are sorted by name. Reuses the points of `before`.
+Ring with_members(const Ring& before, std::span<const RingMember> members);
 
 }  // namespace memberd

@@ -1,10 +1,8 @@
 #include "membership/service_ring.hpp"
 
-#include <set>
-#include <string>
-#include <utility>
-#include <vector>
+#include <algorithm>
 
+#include "membership/ring/change.hpp"
 #include "membership/service_document.hpp"
 
 namespace memberd {
@@ -18,29 +16,22 @@ RingMember ring_member(const MemberInfo& member, const ServiceInstance& instance
             instance.request_weight()};
 }
 
-Ring service_ring(const View& view, std::string_view service, const Ring& before) {
-    std::vector<RingMember> changed;
-    std::set<std::string, std::less<>> present;
+std::vector<RingMember> service_ring_members(const View& view, std::string_view service) {
+    std::vector<RingMember> members;
     for (const auto& [name, member] : view.members()) {
         for (const ServiceInstance& instance : member.services) {
-            if (instance.service != service) {
-                continue;
-            }
-            RingMember entry = ring_member(member, instance);
-            present.insert(entry.name);
-            const RingMember* known = before.find(entry.name);
-            if (known == nullptr || *known != entry) {
-                changed.push_back(std::move(entry));
+            if (instance.service == service) {
+                members.push_back(ring_member(member, instance));
             }
         }
     }
-    std::vector<std::string> gone;
-    for (const RingMember& known : before.members()) {
-        if (!present.contains(known.name)) {
-            gone.push_back(known.name);
-        }
-    }
-    return changed.empty() && gone.empty() ? before : before.change(changed, gone);
+    std::sort(members.begin(), members.end(),
+              [](const RingMember& a, const RingMember& b) { return a.name < b.name; });
+    return members;
+}
+
+Ring service_ring(const View& view, std::string_view service, const Ring& before) {
+    return with_members(before, service_ring_members(view, service));
 }
 
 }  // namespace memberd
