@@ -40,9 +40,10 @@ Duration doubled(Duration first, unsigned times) {
 // --- Opening and giving up ---
 
 bool Network::has_expired(Instant now, const Connection& connection) {
-    const bool is_unanswered =
-        connection.unanswered_since != kNever &&
-        now - connection.unanswered_since >= kReplyTimeout + 2 * connection.allowance;
+    const bool has_failed = connection.link == Link::Connecting;  // after kConnectTimeout
+    const Duration extra = has_failed ? Duration::zero() : 2 * connection.allowance;
+    const bool is_unanswered = connection.unanswered_since != kNever &&
+                               now - connection.unanswered_since >= kReplyTimeout + extra;
     return connection.link != Link::None &&
            (is_unanswered || now - connection.last_used >= kIdleTimeout);
 }

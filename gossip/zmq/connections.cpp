@@ -76,6 +76,12 @@ void ConnectionTable::note_answer(Instant now, Connection& connection) {
     connection.last_used = now;
     connection.unanswered_since = kNever;
     connection.up = true;
+    connection.has_failed = false;
+}
+
+void ConnectionTable::note_failure(Connection& connection) {
+    connection.has_failed = !connection.up;
+    deadline_ = std::min(deadline_, deadline_of(connection));
 }
 
 void ConnectionTable::note_refusal(Instant now, const Endpoint& peer) {
@@ -117,7 +123,8 @@ Instant ConnectionTable::deadline_of(const Connection& connection) const {
     if (connection.unanswered_since == kNever) {
         return idle;
     }
-    return std::min(idle, connection.unanswered_since + limits_.reply_timeout + 2 * allowance_);
+    const Duration extra = connection.has_failed ? Duration::zero() : 2 * allowance_;
+    return std::min(idle, connection.unanswered_since + limits_.reply_timeout + extra);
 }
 
 }  // namespace memberd

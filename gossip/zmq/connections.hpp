@@ -22,6 +22,7 @@ struct Connection {
     Instant last_used;
     Instant unanswered_since = kNever;  // send time of the oldest message that lacks its answer
     bool up = false;                    // the peer has answered on it
+    bool has_failed = false;            // TCP could not connect
     bool end_reported = false;          // its end has been reported as a LinkEvent
 };
 
@@ -75,6 +76,10 @@ class ConnectionTable {
     void note_request(Instant now, Connection& connection);
     void note_one_way(Instant now, Connection& connection);
     void note_answer(Instant now, Connection& connection);
+
+    // Call this when TCP has given up connecting. libzmq then drops all messages, so the connection
+    // gets no extra time under congestion: it would hide that a partition has healed.
+    void note_failure(Connection& connection);
 
     // Call this when no process listens at the peer's address.
     void note_refusal(Instant now, const Endpoint& peer);

@@ -463,6 +463,7 @@ void ZmqTransport::handle_monitor_events() {
                 note_end(*connection);
                 break;
             case EndedConnection::How::Closed:
+                connections_.note_failure(*connection);
                 parts_.connect_probe.test_peer(now_, connection->peer, connection->id);
                 break;
             case EndedConnection::How::Unfinished:

@@ -98,6 +98,18 @@ TEST(ConnectionTable, WaitsLongerForAnAnswerUnderCongestion) {
     EXPECT_TRUE(table.expired(kStart + 7s));
 }
 
+TEST(ConnectionTable, DoesNotWaitLongerOnceTcpHasFailedToConnect) {
+    ConnectionTable table = table_of(2);
+    table.set_congestion_allowance(2s);
+    Connection& connection = table.add(kStart, peer(1));
+    table.note_request(kStart, connection);
+
+    table.note_failure(connection);
+
+    EXPECT_FALSE(table.expired(kStart + 3s - 1ns));
+    EXPECT_TRUE(table.expired(kStart + 3s));
+}
+
 TEST(ConnectionTable, ReportsEachExpiryOnce) {
     ConnectionTable table = table_of(8);
     for (std::uint16_t port = 1; port <= 8; ++port) {
