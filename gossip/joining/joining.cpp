@@ -419,22 +419,28 @@ void Joining::contact_dead() {
         (core_.table.live() > wanted && core_.random.below(core_.table.live()) >= wanted)) {
         return;
     }
-    const std::uint32_t rows = core_.table.row_count();
-    for (Row i = 0; i < rows; ++i) {
-        const Row row = (next_dead_ + i) % rows;
+    std::vector<Row> dead;
+    for (Row row = 0; row < core_.table.row_count(); ++row) {
         const Record& record = core_.table[row];
-        if (!record.used || record.state != MemberState::Dead || record.is_forgettable) {
-            continue;
+        if (record.used && record.state == MemberState::Dead && !record.is_forgettable) {
+            dead.push_back(row);
         }
-        next_dead_ = row + 1;
-        // The ping tells the dead member of its death. If it was only partitioned, it refutes that
-        // (PROTOCOL.md, "Joining").
-        Encoder encoder = core_.begin();
-        encoder.message(core_.envelope(), Ping{core_.next_sequence()}, 1);
-        encoder.update(core_.update_of(row, false));
-        core_.request(core_.endpoint_of(row));
+    }
+    if (dead.empty()) {
         return;
     }
+    // Members that skip rounds choose at random. In turn, they would all contact the first few.
+    const auto next = std::lower_bound(dead.begin(), dead.end(), next_dead_);
+    const Row row = core_.table.live() > wanted ? dead[core_.random.below(dead.size())]
+                    : next == dead.end()        ? dead.front()
+                                                : *next;
+    next_dead_ = row + 1;
+    // The ping tells the dead member of its death. If it was only partitioned, it refutes that
+    // (PROTOCOL.md, "Joining").
+    Encoder encoder = core_.begin();
+    encoder.message(core_.envelope(), Ping{core_.next_sequence()}, 1);
+    encoder.update(core_.update_of(row, false));
+    core_.request(core_.endpoint_of(row));
 }
 
 }  // namespace memberd
