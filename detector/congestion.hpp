@@ -60,20 +60,20 @@ class Congestion {
         of_timers_ = typical_delay(timers_, of_timers_);
     }
 
-    // An observer with very many silent suspects is on the small side of a partition. Probing them
-    // all at the usual rate would take hundreds of connections a second, so it slows down too.
-    void set_silent_suspects(std::size_t count) { has_many_suspects_ = count > kSuspectsMax; }
+    // A backoff counts as the worst congestion.
+    void set_backing_off(bool is_backing_off) { is_backing_off_ = is_backing_off; }
+
+    [[nodiscard]] bool is_backing_off() const { return is_backing_off_; }
 
     [[nodiscard]] bool has_late_timers() const { return of_timers_ > Duration::zero(); }
 
     // The queueing delay Q. Zero without congestion.
     [[nodiscard]] Duration delay() const {
-        return has_many_suspects_ ? kDelayMax : std::max(of_acks_, of_timers_);
+        return is_backing_off_ ? kDelayMax : std::max(of_acks_, of_timers_);
     }
 
   private:
     static constexpr std::size_t kSamplesKept = 8;
-    static constexpr std::size_t kSuspectsMax = 24;
     static constexpr Duration kDelayMin = std::chrono::milliseconds(100);
     // Limits how much longer a death can take.
     static constexpr Duration kDelayMax = std::chrono::milliseconds(500);
@@ -99,7 +99,7 @@ class Congestion {
     std::vector<Duration> timers_;
     Duration of_acks_{};
     Duration of_timers_{};
-    bool has_many_suspects_ = false;
+    bool is_backing_off_ = false;
 };
 
 }  // namespace memberd

@@ -22,6 +22,8 @@ constexpr int kConnectedRoundPeriods = 50;
 // If connections expire between link probes, a member sends only one probe in this many periods:
 // each must open an encrypted connection, which costs as much as six probes on an open one.
 constexpr int kConnectingProbePeriods = 3;
+// If the member lacks CPU time, failure detection needs what those handshakes would take.
+constexpr int kPeriodsWithoutCpu = 30;
 
 // The least time between probes of one link is 2.6 probe periods. In a cluster of six, a member
 // pings each peer every 5 periods anyway, so exactly one link probe fits between two pings.
@@ -186,8 +188,9 @@ std::vector<LinkMonitor::Probe> LinkMonitor::advance(Instant now) {
         const bool is_broken = link != nullptr && link->is_broken;
         probes.push_back({member, Duration::zero(), is_broken});
         may_probe_ = now + timing_.period / kProbesInPeriod;
-        if ((probes_connect_ || is_congested_) && !is_broken) {
-            may_connect_ = now + timing_.period * kConnectingProbePeriods;
+        if ((probes_connect_ || is_congested_ || lacks_cpu_) && !is_broken) {
+            may_connect_ =
+                now + timing_.period * (lacks_cpu_ ? kPeriodsWithoutCpu : kConnectingProbePeriods);
         }
         postpone(now, member);
     }

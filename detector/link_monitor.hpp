@@ -53,6 +53,8 @@ class LinkMonitor {
     // Under congestion, the monitor probes as rarely as if each probe opened a connection.
     void set_congested(bool is_congested) { is_congested_ = is_congested; }
 
+    void set_lacks_cpu(bool lacks_cpu) { lacks_cpu_ = lacks_cpu; }
+
     void forget(MemberId member);
     // Forgets the silence of these members. Returns those whose link was broken.
     std::vector<MemberId> drop_links(const std::function<bool(MemberId)>& is_dropped);
@@ -94,6 +96,7 @@ class LinkMonitor {
     Instant may_probe_ = Instant::min();  // the rate limit ends
     // A round over the used peers takes so long that each probe has to open a connection.
     bool probes_connect_ = false;
+    bool lacks_cpu_ = false;
     bool is_congested_ = false;
     Instant may_connect_ = Instant::min();  // the lower rate limit for such probes ends
 };

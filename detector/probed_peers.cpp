@@ -36,6 +36,13 @@ const ProbedPeer* ProbedPeers::find(MemberId member) const {
     return found == peers_.end() ? nullptr : &*found;
 }
 
+ProbedPeer* ProbedPeers::find_answering_subject() {
+    const auto found = std::find_if(peers_.begin(), peers_.end(), [](const Peer& peer) {
+        return peer.is_subject && peer.is_answering();
+    });
+    return found == peers_.end() ? nullptr : &*found;
+}
+
 ProbedPeer* ProbedPeers::add(MemberId member) {
     Peer& peer = peers_.emplace_back(timing_.round_trips);
     peer.member = member;
@@ -71,12 +78,22 @@ void ProbedPeers::measure_congestion(Instant now, Peer& peer, Duration round_tri
     }
 }
 
-void ProbedPeers::measure_own_load(Instant now, Duration lateness) {
-    congestion_.add_timer(lateness);
-    const auto silent = std::count_if(peers_.begin(), peers_.end(), [now](const Peer& peer) {
-        return peer.suspicion && !peer.is_refusing(now);
-    });
-    congestion_.set_silent_suspects(static_cast<std::size_t>(silent));
+// A backoff ends the temporary subjects, so the others' pings need not wait for their turns.
+void ProbedPeers::set_backing_off(Instant now, bool backs_off) {
+    if (backs_off && !is_backing_off()) {
+        for (Peer& peer : peers_) {
+            if (peer.is_subject) {
+                peer.next_ping =
+                    std::min(peer.next_ping, now + timing_.period * timing_.ring_count);
+            }
+        }
+    }
+    congestion_.set_backing_off(backs_off);
+}
+
+std::size_t ProbedPeers::suspect_count() const {
+    return static_cast<std::size_t>(std::count_if(
+        peers_.begin(), peers_.end(), [](const Peer& peer) { return peer.suspicion.has_value(); }));
 }
 
 Duration ProbedPeers::congestion_allowance() const {

@@ -43,6 +43,8 @@ struct ProbedPeer {
         return refused_since != kNever && now < refused_at + std::chrono::seconds(5);
     }
 
+    [[nodiscard]] bool is_answering() const { return is_connected && pings.empty(); }
+
     MemberId member = kNoMember;
     bool is_subject = false;
     bool is_connected = false;    // an ack came on the present connection
@@ -88,6 +90,7 @@ class ProbedPeers {
 
     [[nodiscard]] Peer* find(MemberId member);
     [[nodiscard]] const Peer* find(MemberId member) const;
+    [[nodiscard]] Peer* find_answering_subject();
     Peer* add(MemberId member);
     Peer* find_or_add(MemberId member);
     void forget(MemberId member);
@@ -99,11 +102,22 @@ class ProbedPeers {
     void measure_congestion(Instant now, Peer& peer, Duration round_trip);
 
     // Call this for each timer, with the time by which it is late.
-    void measure_own_load(Instant now, Duration lateness);
+    void measure_own_load(Duration lateness) { congestion_.add_timer(lateness); }
+
+    void set_backing_off(Instant now, bool backs_off);
+
+    [[nodiscard]] bool is_backing_off() const { return congestion_.is_backing_off(); }
+
+    // During a backoff, a member pings only its subjects, so no ack could end another suspicion.
+    [[nodiscard]] bool is_left_to_observers(Instant now, const Peer& peer) const {
+        return is_backing_off() && !peer.is_subject && !peer.is_refusing(now);
+    }
 
     [[nodiscard]] bool is_congested() const { return congestion_.delay() > Duration::zero(); }
 
-    [[nodiscard]] bool is_overloaded() const { return congestion_.has_late_timers(); }
+    [[nodiscard]] bool is_overloaded() const {
+        return congestion_.has_late_timers() || is_backing_off();
+    }
 
     // How much longer a new connection takes because of congestion.
     [[nodiscard]] Duration congestion_allowance() const;
@@ -124,6 +138,7 @@ class ProbedPeers {
                now - peer.refused_at <= timing_.refused_for + congestion_allowance();
     }
 
+    [[nodiscard]] std::size_t suspect_count() const;
     [[nodiscard]] bool is_any_peer_silent(Instant now) const;
     // When the peer reaches `fifths` of the silence, or of the refusals, that its death needs.
     // Requires an open suspicion.

@@ -378,6 +378,10 @@ bool Engine::is_kept_out() const {
     return impl_->removal.is_held_back();
 }
 
+bool Engine::lacks_cpu() const {
+    return impl_->core.lacks_cpu;
+}
+
 Duration Engine::congestion_allowance() const {
     return impl_->core.congestion_allowance;
 }

@@ -177,6 +177,8 @@ class Engine {
     [[nodiscard]] bool is_kept_out() const;
     // How much longer than usual an answer may take. Zero unless this member sees congestion.
     [[nodiscard]] Duration congestion_allowance() const;
+    // True in a large cluster if timers have fired late (detector/README.md, "Lack of CPU time").
+    [[nodiscard]] bool lacks_cpu() const;
     // True if a link is broken, or if this member is poorly reached.
     [[nodiscard]] bool has_link_trouble() const;
     // The peers that answer this member's indirect probes but not its direct pings, sorted.

@@ -189,9 +189,10 @@ void Claims::accept_alive(Row row, const Update& update) {
     }
     if (was_gone && restarted) {
         end_services(core_.table, row);
+    } else if (was_gone) {
+        core_.healed_at = core_.merged_at = core_.now;
     }
     if (was_gone) {
-        core_.healed_at = restarted ? core_.healed_at : core_.now;
         core_.table.list(row);
         core_.neighbours.changed(row);
         core_.note_change(ChangeKind::State, row, previous, !before.is_listed);
@@ -256,7 +257,7 @@ void Claims::consider_death(Row row, const Update& update, Source source, Row se
         // A member rejects a gossiped death with too few live accusers, and pings the accused
         // itself. The accusers may have been on the other side of a partition (PROTOCOL.md,
         // "Believing a death").
-        if (source != Source::Sync && !has_live_accusers(update, row)) {
+        if (source != Source::Sync && !has_live_accusers(update, row, core_.now)) {
             core_.note_evidence(EvidenceKind::DeathNotBelieved, row, sender);
             core_.emit_event(MembershipEventKind::DeathRejected, row, sender);
             return;
@@ -287,12 +288,12 @@ void Claims::note_death_heard(Row row, Row sender, std::span<const std::uint64_t
     }
 }
 
-bool Claims::has_live_accusers(const Update& update, Row accused) const {
+bool Claims::has_live_accusers(const Update& update, Row accused, Instant alive_since) const {
     std::size_t live = 0;
     for (std::size_t i = 0; i < update.accuser_count; ++i) {
         const Row accuser = core_.table.find(update.accusers[i]);
         if (accuser != kNoRow && accuser != accused && core_.table.is_live(accuser) &&
-            !core_.table[accuser].is_suspected) {
+            !core_.table[accuser].is_suspected && core_.table[accuser].since <= alive_since) {
             ++live;
         }
     }
@@ -352,8 +353,12 @@ void Claims::accept_left(Row row, const Update& update) {
 }
 
 void Claims::wait_for_refutation(Row row, const Update& update) {
+    // An accuser that has returned since the death was on the other side of a partition. Only in a
+    // large cluster does healing take long enough for that to matter.
+    const Instant alive_since = core_.is_large() ? time_of(update) : core_.now;
     pending_.add({row, core_.table.profile(row).key, update.claim, time_of(update),
-                  update.accuser_count, keys_of_accusers(update), has_live_accusers(update, row)});
+                  update.accuser_count, keys_of_accusers(update),
+                  has_live_accusers(update, row, alive_since)});
 }
 
 void Claims::on_pending_death(const Timer& timer) {

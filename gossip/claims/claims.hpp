@@ -74,7 +74,9 @@ class Claims {
     void consider_death(Row row, const Update& update, Source source, Row sender);
     void wait_for_refutation(Row row, const Update& update);
     [[nodiscard]] bool is_plausible(Row row, const Claim& claim) const;
-    [[nodiscard]] bool has_live_accusers(const Update& update, Row accused) const;
+    [[nodiscard]] bool has_live_accusers(const Update& update,
+                                         Row accused,
+                                         Instant alive_since) const;
     [[nodiscard]] Instant time_of(const Update& update) const;
     [[nodiscard]] Duration retention_of(MemberState state) const;
     bool adopt_profile(Row row, const Update& update, ProfileId& profile);

@@ -7,7 +7,9 @@ namespace {
 
 constexpr std::size_t kPendingDeathsMax = 1024;
 constexpr int kNotifications = 3;
+constexpr int kSilencesInLargeCluster = 5;
 constexpr std::size_t kNotifiedAtOnceMax = 16;
+constexpr std::size_t kNotifiedWithoutCpuMax = 4;
 
 }  // namespace
 
@@ -23,6 +25,7 @@ void PendingDeaths::add(PendingDeath pending) {
     if (pending_.size() >= kPendingDeathsMax) {
         return;
     }
+    core_.merged_at = pending.has_accusers ? core_.merged_at : core_.now;
     pending.notifications_left = kNotifications;
     notify_accused(pending);
     pending_.push_back(pending);
@@ -42,7 +45,8 @@ void PendingDeaths::notify_accused(PendingDeath& pending) {
         window_since_ = core_.now;
         sent_count_ = 0;
     }
-    pending.was_sent = sent_count_ < kNotifiedAtOnceMax;
+    pending.was_sent =
+        sent_count_ < (core_.lacks_cpu ? kNotifiedWithoutCpuMax : kNotifiedAtOnceMax);
     if (pending.was_sent || pending.has_accusers) {
         --pending.notifications_left;
     }
@@ -52,7 +56,8 @@ void PendingDeaths::notify_accused(PendingDeath& pending) {
     // A death without live accusers probably comes from the other side of a partition. The accused
     // gets much longer to refute it, because the load of healing can delay a handshake by seconds.
     if (pending.notifications_left == 0 && !pending.has_accusers) {
-        pending.next_notification += core_.timing.silence_max;
+        pending.next_notification +=
+            core_.timing.silence_max * (core_.is_large() ? kSilencesInLargeCluster : 1);
     }
     core_.timers.set(pending.next_notification, TimerKind::PendingDeath, pending.member);
     if (!pending.was_sent) {
@@ -93,6 +98,7 @@ void PendingDeaths::on_refused(const Endpoint& address) {
         return;
     }
     refused->next_notification = next;
+    refused->was_refused = true;
     core_.timers.set(next, TimerKind::PendingDeath, refused->member);
     sent_count_ -= std::min<std::size_t>(sent_count_, 1);
     const auto waiting = first_that([](const PendingDeath& one) { return !one.was_sent; });
@@ -113,6 +119,10 @@ std::optional<PendingDeath> PendingDeaths::on_timer(const Timer& timer) {
     const Row row = found->member;
     const bool stands = core_.table.is_live(row) && core_.table.profile(row).key == found->key &&
                         compare(core_.table.claim(row), found->claim) == Verdict::Newer;
+    // During a backoff, the accused may be too busy to refute (detector/README.md, "Backoff").
+    if (core_.is_backing_off && !found->was_refused) {
+        found->notifications_left = std::max(found->notifications_left, 1);
+    }
     if (stands && found->notifications_left > 0) {
         notify_accused(*found);
         return std::nullopt;

@@ -22,7 +22,8 @@ struct PendingDeath {
     bool has_accusers = false;  // enough of them are alive in this member's view
     int notifications_left = 0;
     Instant next_notification{};
-    bool was_sent = false;  // the rate limit has let the latest notification pass
+    bool was_refused = false;  // no process listens at the address of the accused
+    bool was_sent = false;     // the rate limit has let the latest notification pass
 };
 
 class PendingDeaths {

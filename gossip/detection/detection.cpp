@@ -265,6 +265,7 @@ void Detection::on_resume(Duration gap) {
 void Detection::on_late_timer(Instant due) {
     if (std::exchange(late_due_, due) != due) {
         detector_.on_late_timer(core_.now, core_.now - due);
+        backoff_.add_timer(core_.now, core_.now - due);
     }
 }
 
@@ -278,6 +279,7 @@ void Detection::on_timer() {
 
 void Detection::probe_links() {
     links_.monitor().set_congested(detector_.peers().is_congested());
+    links_.monitor().set_lacks_cpu(core_.lacks_cpu);
     for (const LinkMonitor::Probe& probe : links_.monitor().advance(core_.now)) {
         // A member skips the extra ping that tests a link if it suspects the peer, which it then
         // probes anyway. It also skips a broken link to a peer that it pings regularly: each extra
@@ -316,6 +318,7 @@ void Detection::run_actions() {
         return;
     }
     detector_.set_held_back(core_.now, removal_.is_held_back());
+    update_backoff();
     // The loop uses an index, because running a detector action can append further actions.
     for (std::size_t i = 0; i < detector_.actions().size(); ++i) {
         run_action(detector::Action(detector_.actions()[i]));
@@ -330,6 +333,16 @@ void Detection::run_actions() {
     if (next < timer_at_) {
         timer_at_ = std::max(next, core_.now);
         core_.timers.set(timer_at_, TimerKind::Detection);
+    }
+}
+
+void Detection::update_backoff() {
+    core_.lacks_cpu = core_.is_large() && backoff_.lacks_cpu(core_.now);
+    const bool backs_off =
+        core_.lacks_cpu && backoff_.update(core_.now, subjects_.signs_of_partition());
+    if (std::exchange(core_.is_backing_off, backs_off) != backs_off) {
+        detector_.set_backing_off(core_.now, backs_off);
+        subjects_.invalidate();
     }
 }
 
@@ -480,10 +493,10 @@ void Detection::accuse(const detector::Action& action) {
     for (const Row member : recipients) {
         core_.send(core_.endpoint_of(member), accusation);
     }
-    if (!detector_.is_refusing(core_.now, action.subject)) {
+    if (!detector_.is_refusing(core_.now, action.subject) && !recipients.empty()) {
         return;
     }
-    // This member also answers each accuser of a refusing suspect with its own accusation. The
+    // This member answers each accuser with its own accusation, on the accuser's connection. The
     // accuser then reaches the quorum without a handshake (detector/README.md, "Mass failure").
     for (const Asker& asker : askers_) {
         if (asker.subject == action.subject && asker.sequence == 0 && asker.token != 0 &&

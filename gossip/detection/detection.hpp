@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "detector/backoff.hpp"
 #include "detector/failure_detector.hpp"
 #include "gossip/claims/claims.hpp"
 #include "gossip/claims/isolation.hpp"
@@ -117,6 +118,7 @@ class Detection {
     void accuse(const detector::Action& action);
     void declare_dead(const detector::Action& action);
     void show_suspected(Row member, bool is_suspected);
+    void update_backoff();
     void report_local_health();
     [[nodiscard]] double phi_of(Instant now, Row member) const;
 
@@ -130,6 +132,7 @@ class Detection {
     ObservedMembers subjects_;
     InboundCheck inbound_;
     Recipients recipients_;
+    Backoff backoff_;
     std::vector<Asker> askers_;
     Row late_ = kNoRow;  // the last member that answered too late
     Instant late_at_ = Instant::min();

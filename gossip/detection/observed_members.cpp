@@ -53,6 +53,18 @@ Row ObservedMembers::find_probed(const Endpoint& endpoint) const {
     return kNoRow;
 }
 
+Backoff::Signs ObservedMembers::signs_of_partition() const {
+    Backoff::Signs signs{.subjects = core_.neighbours.subjects().size(),
+                         .merged_at = core_.merged_at};
+    for (const Row member : core_.neighbours.subjects()) {
+        if (const ProbedPeer* const peer = detector_.peers().find(member)) {
+            signs.silent += peer->suspicion && !peer->is_refusing(core_.now) ? 1U : 0U;
+            signs.answering += peer->is_answering() ? 1U : 0U;
+        }
+    }
+    return signs;
+}
+
 void ObservedMembers::refresh() {
     const bool has_changed = core_.neighbours.refresh();
     if (!std::exchange(is_outdated_, false) && !has_changed) {

@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "detector/backoff.hpp"
 #include "detector/failure_detector.hpp"
 #include "gossip/claims/isolation.hpp"
 #include "gossip/core/core.hpp"
@@ -51,6 +52,8 @@ class ObservedMembers {
     [[nodiscard]] bool is_on_first_ring(Row member) const {
         return is_among(on_first_ring_, member);
     }
+
+    [[nodiscard]] Backoff::Signs signs_of_partition() const;
 
   private:
     void add_temporary_subjects(std::vector<Row>& observed);

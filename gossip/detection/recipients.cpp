@@ -11,6 +11,8 @@ namespace {
 // For each round of indirect probes, an observer sends ping-reqs to this many other observers of
 // the suspect, and to this many further members.
 constexpr std::size_t kHelpersOfEachKind = 2;
+// An observer with this many suspects may be in a partial partition.
+constexpr std::size_t kPartitionSuspects = 3;
 
 }  // namespace
 
@@ -36,8 +38,10 @@ std::vector<Row> Recipients::of_ping_req(const detector::Action& action) {
     // need no handshake. But only many random helpers find the few members that bridge a partial
     // partition. So it turns to those after a longer silence, unless it is overloaded itself.
     const ProbedPeers& peers = detector_.peers();
-    const bool is_frugal =
-        peers.is_overloaded() || (peers.is_congested() && action.age < peers.ack_limit() * 3 / 2);
+    const bool has_few_suspects = core_.is_large() && peers.suspect_count() < kPartitionSuspects;
+    const bool asks_only_neighbours = has_few_suspects && core_.lacks_cpu && peers.is_congested();
+    const bool is_frugal = asks_only_neighbours || peers.is_overloaded() ||
+                           (peers.is_congested() && action.age < peers.ack_limit() * 3 / 2);
     const std::size_t of_each_kind = is_frugal ? kHelpersOfEachKind / 2 : kHelpersOfEachKind;
     std::vector<Row> others = other_observers_of(action.subject);
     for (std::size_t i = others.size(); i > 1; --i) {
@@ -49,17 +53,22 @@ std::vector<Row> Recipients::of_ping_req(const detector::Action& action) {
     const std::size_t count =
         detector_.is_refusing(core_.now, action.subject) ? of_each_kind : 2 * of_each_kind;
     fill_up(count, detector_.recent_helpers());
-    if (is_frugal) {
+    if (is_frugal || has_few_suspects) {
         fill_up(count, core_.neighbours.subjects());
     }
-    core_.pick_live(count - helpers.size(), excluded, others);
-    fill_up(count, others);
+    if (!asks_only_neighbours) {
+        core_.pick_live(count - helpers.size(), excluded, others);
+        fill_up(count, others);
+    }
     return helpers;
 }
 
 std::vector<Row> Recipients::of_accusation(const detector::Action& action) const {
     if (auto given = in_mass_failure(action.subject)) {
         return *std::move(given);
+    }
+    if (core_.lacks_cpu && !subjects_.is_observed(action.subject)) {
+        return {};  // This member only answers the accusers, on their connections.
     }
     std::vector<Row> members = other_observers_of(action.subject);
     members.insert(members.end(), action.members.begin(), action.members.end());
@@ -71,19 +80,20 @@ std::vector<Row> Recipients::of_accusation(const detector::Action& action) const
     return members;
 }
 
-// If several peers refuse connections, only a suspect's observer on the first ring sends ping-reqs
-// and accusations, and only to its own subjects. That observer may fail, so the usual rule applies
-// again once the death is overdue. Returns nothing where the usual rule applies.
+// If several peers refuse connections, or one while this member lacks CPU time, only a suspect's
+// observer on the first ring sends ping-reqs and accusations, and only to its own subjects. That
+// observer may fail, so the usual rule applies again once the death is overdue. Returns nothing
+// where the usual rule applies.
 std::optional<std::vector<Row>> Recipients::in_mass_failure(Row suspect) const {
     const Timing& timing = core_.timing;
     const ProbedPeers& peers = detector_.peers();
     const Duration silence = detector_.silence(core_.now, suspect);
-    const Duration overdue = timing.refused_for * (peers.is_congested() ? 16 : 2);
+    const Duration overdue =
+        timing.refused_for * (peers.is_congested() || core_.lacks_cpu ? 16 : 2);
     const auto is_refusing = [this](const ProbedPeer& peer) { return peer.is_refusing(core_.now); };
-    // In a small cluster, most observers of a suspect are connected to each other anyway.
-    if (core_.table.live() <= 4 * timing.ring_count || silence < timing.probe_timeout_min ||
-        silence >= overdue || !detector_.is_refusing(core_.now, suspect) ||
-        std::count_if(peers.begin(), peers.end(), is_refusing) < 2) {
+    if (!core_.is_large() || silence < timing.probe_timeout_min || silence >= overdue ||
+        !detector_.is_refusing(core_.now, suspect) ||
+        std::count_if(peers.begin(), peers.end(), is_refusing) < (core_.lacks_cpu ? 1 : 2)) {
         return std::nullopt;
     }
     std::vector<Row> members;

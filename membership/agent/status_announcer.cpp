@@ -31,6 +31,8 @@ namespace {
 // A rising failure count is announced at most this often, so that a crash loop can't flood gossip.
 constexpr Duration kCountEvery = std::chrono::seconds(5);
 constexpr Duration kDiskCheckInterval = std::chrono::seconds(10);
+// In a cluster with a shorter pause between scans, each tick reads the whole view.
+constexpr Duration kShortScanPause = std::chrono::seconds(1);
 constexpr std::size_t kFullDisksMax = 3;
 
 // "2026-12-24T15:02:03Z"
@@ -230,9 +232,12 @@ void StatusAnnouncer::tick() {
         count_at_ = core_.now + kCountEvery;
         told_ = std::move(now);
     }
-    compare_keys();
+    if (core_.now >= next_scan_ || core_.scan_pause() < kShortScanPause) {
+        next_scan_ = core_.now + core_.scan_pause();
+        compare_keys();
+        parts_.keeper.observe(core_.recorder.shared_view(), core_.moment());
+    }
     check_disks();
-    parts_.keeper.observe(core_.recorder.shared_view(), core_.moment());
     announce(parts_.keeper.tags(local_facts(), core_.moment()));
     write_held_vips();
     save();
@@ -270,11 +275,9 @@ void StatusAnnouncer::announce(const std::vector<TagList>& choices) {
 // keys, so such a mismatch causes no failure until the next reconnect.
 void StatusAnnouncer::compare_keys() {
     const std::uint64_t digest = core_.engine.view_digest();
-    if (!core_.config.keys || core_.now < next_key_scan_ ||
-        std::exchange(keys_compared_, digest) == digest) {
+    if (!core_.config.keys || std::exchange(keys_compared_, digest) == digest) {
         return;
     }
-    next_key_scan_ = core_.now + core_.scan_pause();
     std::map<std::uint32_t, KeyMismatch> by_key;
     std::map<std::string, std::vector<std::uint32_t>> accepted;
     for (const MemberView& member : core_.engine.members()) {

@@ -83,7 +83,7 @@ class StatusAnnouncer {
     std::string config_problem_;
     std::string save_error_;           // why the declarations can't be saved; empty if they can
     std::uint64_t keys_compared_ = 0;  // the view digest when the keys were last compared
-    Instant next_key_scan_ = Instant::min();
+    Instant next_scan_ = Instant::min();
     Instant next_disk_check_;  // kNever while a thread checks the disks
     std::vector<MemberFinding> on_disks_;
     const std::string vips_path_;

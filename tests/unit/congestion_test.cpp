@@ -1,4 +1,4 @@
-// How the failure detector slows down when this member lacks CPU time, or has too many suspects.
+// How the failure detector slows down when this member's timers fire late.
 #include <algorithm>
 #include <cstddef>
 
@@ -53,16 +53,6 @@ TEST_F(OverloadedObserver, SeesCongestionFromThreeLateTimersUntilOnlyOneOfEightI
     fire_timers(6, 1s, 0ms);
     EXPECT_TRUE(detector.peers().is_congested());
 
-    fire_timers(1, 1s, 0ms);
-    EXPECT_FALSE(detector.peers().is_congested());
-}
-
-TEST_F(OverloadedObserver, SeesCongestionWithMoreThan24SilentSuspects) {
-    ping_subjects(25);
-    fire_timers(2, 1s, 0ms);
-    EXPECT_TRUE(detector.peers().is_congested());
-
-    detector.on_disconnect(kStart + 1s, 1, FailureDetector::LinkEnd::Refused);
     fire_timers(1, 1s, 0ms);
     EXPECT_FALSE(detector.peers().is_congested());
 }

@@ -82,6 +82,11 @@ TEST_F(LinkMonitorTest, ProbesOnlyEveryThreeSecondsWhereEachProbeOpensAConnectio
     EXPECT_EQ(probes_in_a_minute(101, 102).size(), 20U);
 }
 
+TEST_F(LinkMonitorTest, ProbesTwiceAMinuteWithoutCpuTime) {
+    monitor.set_lacks_cpu(true);
+    EXPECT_EQ(probes_in_a_minute(50, 51).size(), 2U);
+}
+
 TEST_F(LinkMonitorTest, ProbesAsRarelyWhereTheClusterIsSoLargeThatConnectionsCloseBetweenProbes) {
     EXPECT_LE(probes_in_a_minute(90, 700).size(), 20U);
 }

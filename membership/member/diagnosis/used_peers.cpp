@@ -17,10 +17,12 @@ void UsedPeers::tick() {
         }
     }
     const View& view = core_.recorder.view();
-    const bool is_other_view = std::exchange(seq_, view.seq()) != view.seq();
+    const bool is_other_view = seq_ != view.seq() && core_.now >= next_scan_;
     if (!has_changed && (used_at_.empty() || !is_other_view)) {
         return;
     }
+    seq_ = view.seq();
+    next_scan_ = core_.now + core_.scan_pause();
     const auto is_used = [this](const ServiceInstance& instance) {
         return instance.state != ServiceState::Ended && used_at_.contains(instance.service);
     };

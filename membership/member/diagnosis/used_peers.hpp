@@ -25,7 +25,8 @@ class UsedPeers {
   private:
     AgentCore& core_;
     std::map<std::string, Instant, std::less<>> used_at_;  // by service
-    std::uint64_t seq_ = 0;                                // of the view at the last call
+    std::uint64_t seq_ = 0;                                // of the view at the last scan
+    Instant next_scan_ = Instant::min();
 };
 
 }  // namespace memberd
