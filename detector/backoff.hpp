@@ -5,6 +5,7 @@
 // handshake, so suspecting such a member would get it declared dead (README.md, "Backoff").
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 
@@ -12,56 +13,71 @@
 
 namespace memberd {
 
+// The times of the last N events of one kind.
+template <std::size_t N>
+class LatestEvents {
+  public:
+    LatestEvents() { times_.fill(Instant::min()); }
+
+    void add(Instant now) {
+        std::rotate(times_.begin(), times_.begin() + 1, times_.end());
+        times_.back() = now;
+    }
+
+    [[nodiscard]] Instant oldest() const { return times_.front(); }
+
+  private:
+    std::array<Instant, N> times_{};
+};
+
 class Backoff {
   public:
-    struct Signs {
-        std::size_t subjects = 0;            // without the temporary ones
-        std::size_t silent = 0;              // of these: suspects that don't refuse connections
-        std::size_t answering = 0;           // of these: those whose last ping was answered
-        Instant merged_at = Instant::min();  // the last news from the other side of a partition
+    struct Subjects {
+        std::size_t count = 0;      // without the temporary ones
+        std::size_t silent = 0;     // suspects that don't refuse connections
+        std::size_t answering = 0;  // those that have answered all pings
     };
 
     // Call this for each timer, with the time by which it is late.
     void add_timer(Instant now, Duration lateness) {
         if (lateness >= kLateMin) {
-            late_timers_ = {now, late_timers_[0], late_timers_[1]};
+            late_timers_.add(now);
         }
     }
 
-    [[nodiscard]] bool lacks_cpu(Instant now) const { return now < late_timers_.back() + kKept; }
+    // A member has refuted its death.
+    void add_return(Instant now) { returns_.add(now); }
+
+    [[nodiscard]] bool lacks_cpu(Instant now) const {
+        return now < late_timers_.oldest() + kLateTimerKept;
+    }
 
     // Returns true while the member backs off.
-    bool update(Instant now, const Signs& signs) {
-        if (2 * signs.answering > signs.subjects) {
-            small_side_until_ = Instant::min();
+    bool update(Instant now, const Subjects& subjects) {
+        // The small side stays in its backoff when its timers are on time again: that is its
+        // effect.
+        is_small_side_ = is_small_side_ && now < until_
+                             ? 2 * subjects.answering <= subjects.count
+                             : lacks_cpu(now) && 4 * subjects.silent >= 3 * subjects.count;
+        const bool is_merging = lacks_cpu(now) && now < returns_.oldest() + kReturnKept;
+        // The gap between two backoffs lets a member that always lacks CPU time detect failures.
+        if ((is_small_side_ || is_merging) && now >= until_ + kGap) {
+            until_ = now + kLength;
         }
-        if (!lacks_cpu(now)) {
-            return false;
-        }
-        begin_if(4 * signs.silent >= 3 * signs.subjects, now, small_side_until_);
-        if (now < small_side_until_) {
-            late_timers_.fill(now);  // Only the backoff keeps them on time.
-        }
-        begin_if(now < signs.merged_at + kKept, now, merge_until_);
-        return now < small_side_until_ || now < merge_until_;
+        return (is_small_side_ || is_merging) && now < until_;
     }
 
   private:
     static constexpr Duration kLateMin = std::chrono::milliseconds(100);
-    static constexpr Duration kKept = std::chrono::seconds(30);
+    static constexpr Duration kLateTimerKept = std::chrono::seconds(30);
+    static constexpr Duration kReturnKept = std::chrono::seconds(20);
     static constexpr Duration kLength = std::chrono::seconds(60);
+    static constexpr Duration kGap = std::chrono::seconds(30);
 
-    // The gap between two backoffs lets a member that always lacks CPU time detect failures.
-    static void begin_if(bool has_reason, Instant now, Instant& until) {
-        if (has_reason && now >= until + kKept) {
-            until = now + kLength;
-        }
-    }
-
-    // When the last three late timers fired, the newest first.
-    std::array<Instant, 3> late_timers_{Instant::min(), Instant::min(), Instant::min()};
-    Instant small_side_until_ = Instant::min();
-    Instant merge_until_ = Instant::min();
+    LatestEvents<3> late_timers_;
+    LatestEvents<4> returns_;
+    bool is_small_side_ = false;
+    Instant until_ = Instant::min();
 };
 
 }  // namespace memberd

@@ -19,6 +19,8 @@ constexpr int kAnswersInLimit = 4;
 constexpr int kHandshakeRoundTrips = 6;
 // The transport closes a connection on which a request has stayed unanswered for this long.
 constexpr Duration kHandshakeMax = std::chrono::seconds(3);
+// On the large side of a partition, an observer rarely has this many silent subjects.
+constexpr int kOverdueDeathsMin = 3;
 
 Duration handshake_at(Duration distance, const Timing& timing) {
     return std::min(distance * kHandshakeRoundTrips + timing.probe_timeout_min, kHandshakeMax);
@@ -94,6 +96,12 @@ void ProbedPeers::set_backing_off(Instant now, bool backs_off) {
 std::size_t ProbedPeers::suspect_count() const {
     return static_cast<std::size_t>(std::count_if(
         peers_.begin(), peers_.end(), [](const Peer& peer) { return peer.suspicion.has_value(); }));
+}
+
+bool ProbedPeers::has_overdue_deaths(Instant now) const {
+    return std::count_if(peers_.begin(), peers_.end(), [&](const Peer& peer) {
+               return peer.is_subject && peer.unproven_since <= now - timing_.silence_max;
+           }) >= kOverdueDeathsMin;
 }
 
 Duration ProbedPeers::congestion_allowance() const {

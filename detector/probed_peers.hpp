@@ -62,6 +62,7 @@ struct ProbedPeer {
     Instant pinged_at = Instant::min();      // the last time
     Instant connected_at = Instant::min();   // when its present connection was opened
     Instant next_ping = kNever;              // of a subject
+    Instant unproven_since = kNever;         // as silent_since(), but a doubt doesn't reset it
     Instant refused_since = kNever;
     Instant refused_at = kNever;   // the last time
     Duration refused_for{};        // R or E: refusals for this long are enough for its death
@@ -139,6 +140,7 @@ class ProbedPeers {
     }
 
     [[nodiscard]] std::size_t suspect_count() const;
+    [[nodiscard]] bool has_overdue_deaths(Instant now) const;
     [[nodiscard]] bool is_any_peer_silent(Instant now) const;
     // When the peer reaches `fifths` of the silence, or of the refusals, that its death needs.
     // Requires an open suspicion.

@@ -361,6 +361,7 @@ EngineStatus Engine::status(Instant now) const {
         }
     }
     status.local_health = impl_->detection.local_health();
+    status.lacks_verdicts = impl_->detection.lacks_verdicts();
     status.doubt = impl_->detection.doubt_text();
     status.held_for = impl_->removal.held_for(now);
     status.is_alone = impl_->isolation.is_alone();

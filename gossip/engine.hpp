@@ -45,6 +45,7 @@ struct EngineStatus {
     bool is_kept_out =
         false;            // the cluster considers this member dead, and it doesn't return at once
     bool joined = false;  // a seed has welcomed this member, or another has joined through it
+    bool lacks_verdicts = false;     // several subjects are silent for long, but not yet dead
     bool is_poorly_reached = false;  // most members can't connect to this one
     bool waits_to_be_reached =
         false;  // this member was removed, and stays out until a request arrives

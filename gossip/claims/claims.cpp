@@ -191,6 +191,7 @@ void Claims::accept_alive(Row row, const Update& update) {
         end_services(core_.table, row);
     } else if (was_gone) {
         core_.healed_at = core_.merged_at = core_.now;
+        core_.backoff.add_return(core_.now);
     }
     if (was_gone) {
         core_.table.list(row);

@@ -25,7 +25,7 @@ void PendingDeaths::add(PendingDeath pending) {
     if (pending_.size() >= kPendingDeathsMax) {
         return;
     }
-    core_.merged_at = pending.has_accusers ? core_.merged_at : core_.now;
+    pending.heard_at = core_.now;
     pending.notifications_left = kNotifications;
     notify_accused(pending);
     pending_.push_back(pending);
@@ -108,6 +108,15 @@ void PendingDeaths::on_refused(const Endpoint& address) {
     }
 }
 
+// While the sides of a large cluster merge, the accused may be too busy with handshakes to refute.
+// This member waits long enough to notice if it lacks CPU time itself, and then for its backoff.
+bool PendingDeaths::may_be_busy(const PendingDeath& pending) const {
+    const Instant until =
+        std::min(pending.heard_at, core_.merged_at) + 2 * core_.timing.silence_max;
+    return !pending.was_refused &&
+           (core_.is_backing_off || (core_.is_large() && core_.now < until));
+}
+
 std::optional<PendingDeath> PendingDeaths::on_timer(const Timer& timer) {
     const auto found =
         std::find_if(pending_.begin(), pending_.end(), [&timer](const PendingDeath& p) {
@@ -119,8 +128,10 @@ std::optional<PendingDeath> PendingDeaths::on_timer(const Timer& timer) {
     const Row row = found->member;
     const bool stands = core_.table.is_live(row) && core_.table.profile(row).key == found->key &&
                         compare(core_.table.claim(row), found->claim) == Verdict::Newer;
-    // During a backoff, the accused may be too busy to refute (detector/README.md, "Backoff").
-    if (core_.is_backing_off && !found->was_refused) {
+    if (!stands && core_.table.is_live(row)) {
+        core_.merged_at = core_.now;
+        core_.backoff.add_return(core_.now);
+    } else if (may_be_busy(*found)) {
         found->notifications_left = std::max(found->notifications_left, 1);
     }
     if (stands && found->notifications_left > 0) {

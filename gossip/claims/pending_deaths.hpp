@@ -21,6 +21,7 @@ struct PendingDeath {
     std::array<std::uint64_t, kAccuserCountMax> accuser_keys{};
     bool has_accusers = false;  // enough of them are alive in this member's view
     int notifications_left = 0;
+    Instant heard_at{};
     Instant next_notification{};
     bool was_refused = false;  // no process listens at the address of the accused
     bool was_sent = false;     // the rate limit has let the latest notification pass
@@ -42,6 +43,7 @@ class PendingDeaths {
 
   private:
     void notify_accused(PendingDeath& pending);
+    [[nodiscard]] bool may_be_busy(const PendingDeath& pending) const;
 
     Core& core_;
     std::vector<PendingDeath> pending_;

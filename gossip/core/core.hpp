@@ -13,6 +13,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "detector/backoff.hpp"
 #include "detector/random.hpp"
 #include "detector/time.hpp"
 #include "gossip/core/engine_config.hpp"
@@ -78,12 +79,12 @@ class Core {
     // The last sign that a partition has healed: a silent, suspect or dead member proved to be
     // alive, or this member heard of its own death.
     Instant healed_at = Instant::min();
-    // The last news from the other side of a partition: a dead member returned, or this member
-    // heard of its own death, or of a death without live accusers.
+    // The last proof of that: a member refuted its death, or this member heard of its own.
     Instant merged_at = Instant::min();
     // How long a new connection to a distant member takes until its first answer.
     Duration slowest_handshake{};
     Duration congestion_allowance{};  // 6 Q; zero without congestion
+    Backoff backoff;
     // Both only in a large cluster (detector/README.md, "Lack of CPU time").
     bool lacks_cpu = false;
     bool is_backing_off = false;
@@ -94,8 +95,9 @@ class Core {
     bool is_leaving = false;
     bool has_stopped = false;
 
-    // In a smaller cluster, most members are connected to each other, so handshakes matter little.
-    [[nodiscard]] bool is_large() const { return table.live() > 4 * timing.ring_count; }
+    // In a smaller cluster, the transport can keep connections to all members, which bounds the
+    // handshakes.
+    [[nodiscard]] bool is_large() const { return table.live() > 16 * timing.ring_count; }
 
     // What the wall clock shows, in milliseconds since 1970. 0: unknown.
     [[nodiscard]] std::uint64_t clock_ms() const;

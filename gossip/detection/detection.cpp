@@ -198,7 +198,11 @@ void Detection::on_link(const LinkEvent& event) {
     if (member == kNoRow) {
         return;
     }
-    if (!detector_.has_suspicion(member)) {
+    // After a long silence, TCP ends a connection by itself. That is no sign of an ended process.
+    const ProbedPeer* const peer = detector_.peers().find(member);
+    const bool has_timed_out = event.state == LinkState::Closed && peer != nullptr &&
+                               peer->unproven_since <= core_.now - core_.timing.silence_min;
+    if (!detector_.has_suspicion(member) && !has_timed_out) {
         core_.note_evidence(EvidenceKind::LinkLost, member);
     }
     if (!detector_.is_refusing(core_.now, member)) {
@@ -265,7 +269,7 @@ void Detection::on_resume(Duration gap) {
 void Detection::on_late_timer(Instant due) {
     if (std::exchange(late_due_, due) != due) {
         detector_.on_late_timer(core_.now, core_.now - due);
-        backoff_.add_timer(core_.now, core_.now - due);
+        core_.backoff.add_timer(core_.now, core_.now - due);
     }
 }
 
@@ -337,9 +341,9 @@ void Detection::run_actions() {
 }
 
 void Detection::update_backoff() {
-    core_.lacks_cpu = core_.is_large() && backoff_.lacks_cpu(core_.now);
+    core_.lacks_cpu = core_.is_large() && core_.backoff.lacks_cpu(core_.now);
     const bool backs_off =
-        core_.lacks_cpu && backoff_.update(core_.now, subjects_.signs_of_partition());
+        core_.is_large() && core_.backoff.update(core_.now, subjects_.count_subjects());
     if (std::exchange(core_.is_backing_off, backs_off) != backs_off) {
         detector_.set_backing_off(core_.now, backs_off);
         subjects_.invalidate();

@@ -9,7 +9,6 @@
 #include <string_view>
 #include <vector>
 
-#include "detector/backoff.hpp"
 #include "detector/failure_detector.hpp"
 #include "gossip/claims/claims.hpp"
 #include "gossip/claims/isolation.hpp"
@@ -81,6 +80,11 @@ class Detection {
     // True if none of this member's requests is answered.
     [[nodiscard]] bool is_unanswered() const { return detector_.doubt() == DoubtReason::Silence; }
 
+    // True if several deaths are overdue, for example because the other accusers back off.
+    [[nodiscard]] bool lacks_verdicts() const {
+        return core_.is_large() && detector_.peers().has_overdue_deaths(core_.now);
+    }
+
     [[nodiscard]] int local_health() const {
         return detector_.doubt() == DoubtReason::None ? 0 : 1;
     }
@@ -132,7 +136,6 @@ class Detection {
     ObservedMembers subjects_;
     InboundCheck inbound_;
     Recipients recipients_;
-    Backoff backoff_;
     std::vector<Asker> askers_;
     Row late_ = kNoRow;  // the last member that answered too late
     Instant late_at_ = Instant::min();

@@ -53,16 +53,15 @@ Row ObservedMembers::find_probed(const Endpoint& endpoint) const {
     return kNoRow;
 }
 
-Backoff::Signs ObservedMembers::signs_of_partition() const {
-    Backoff::Signs signs{.subjects = core_.neighbours.subjects().size(),
-                         .merged_at = core_.merged_at};
+Backoff::Subjects ObservedMembers::count_subjects() const {
+    Backoff::Subjects counts{.count = core_.neighbours.subjects().size()};
     for (const Row member : core_.neighbours.subjects()) {
         if (const ProbedPeer* const peer = detector_.peers().find(member)) {
-            signs.silent += peer->suspicion && !peer->is_refusing(core_.now) ? 1U : 0U;
-            signs.answering += peer->is_answering() ? 1U : 0U;
+            counts.silent += peer->suspicion && !peer->is_refusing(core_.now) ? 1U : 0U;
+            counts.answering += peer->is_answering() ? 1U : 0U;
         }
     }
-    return signs;
+    return counts;
 }
 
 void ObservedMembers::refresh() {

@@ -53,7 +53,7 @@ class ObservedMembers {
         return is_among(on_first_ring_, member);
     }
 
-    [[nodiscard]] Backoff::Signs signs_of_partition() const;
+    [[nodiscard]] Backoff::Subjects count_subjects() const;
 
   private:
     void add_temporary_subjects(std::vector<Row>& observed);

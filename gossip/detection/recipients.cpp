@@ -38,8 +38,8 @@ std::vector<Row> Recipients::of_ping_req(const detector::Action& action) {
     // need no handshake. But only many random helpers find the few members that bridge a partial
     // partition. So it turns to those after a longer silence, unless it is overloaded itself.
     const ProbedPeers& peers = detector_.peers();
-    const bool has_few_suspects = core_.is_large() && peers.suspect_count() < kPartitionSuspects;
-    const bool asks_only_neighbours = has_few_suspects && core_.lacks_cpu && peers.is_congested();
+    const bool asks_only_neighbours =
+        core_.lacks_cpu && peers.is_congested() && peers.suspect_count() < kPartitionSuspects;
     const bool is_frugal = asks_only_neighbours || peers.is_overloaded() ||
                            (peers.is_congested() && action.age < peers.ack_limit() * 3 / 2);
     const std::size_t of_each_kind = is_frugal ? kHelpersOfEachKind / 2 : kHelpersOfEachKind;
@@ -53,7 +53,7 @@ std::vector<Row> Recipients::of_ping_req(const detector::Action& action) {
     const std::size_t count =
         detector_.is_refusing(core_.now, action.subject) ? of_each_kind : 2 * of_each_kind;
     fill_up(count, detector_.recent_helpers());
-    if (is_frugal || has_few_suspects) {
+    if (is_frugal) {
         fill_up(count, core_.neighbours.subjects());
     }
     if (!asks_only_neighbours) {
@@ -80,10 +80,9 @@ std::vector<Row> Recipients::of_accusation(const detector::Action& action) const
     return members;
 }
 
-// If several peers refuse connections, or one while this member lacks CPU time, only a suspect's
-// observer on the first ring sends ping-reqs and accusations, and only to its own subjects. That
-// observer may fail, so the usual rule applies again once the death is overdue. Returns nothing
-// where the usual rule applies.
+// If several peers refuse connections, only a suspect's observer on the first ring sends ping-reqs
+// and accusations, and only to its own subjects. That observer may fail, so the usual rule applies
+// again once the death is overdue. Returns nothing where the usual rule applies.
 std::optional<std::vector<Row>> Recipients::in_mass_failure(Row suspect) const {
     const Timing& timing = core_.timing;
     const ProbedPeers& peers = detector_.peers();
@@ -91,9 +90,12 @@ std::optional<std::vector<Row>> Recipients::in_mass_failure(Row suspect) const {
     const Duration overdue =
         timing.refused_for * (peers.is_congested() || core_.lacks_cpu ? 16 : 2);
     const auto is_refusing = [this](const ProbedPeer& peer) { return peer.is_refusing(core_.now); };
-    if (!core_.is_large() || silence < timing.probe_timeout_min || silence >= overdue ||
-        !detector_.is_refusing(core_.now, suspect) ||
-        std::count_if(peers.begin(), peers.end(), is_refusing) < (core_.lacks_cpu ? 1 : 2)) {
+    // The last suspect of a mass failure refuses alone, but other deaths keep arriving.
+    const bool is_among_many = core_.lacks_cpu && core_.view_changed_at > core_.now - silence;
+    // In a small cluster, most observers of a suspect are connected to each other anyway.
+    if (core_.table.live() <= 4 * timing.ring_count || silence < timing.probe_timeout_min ||
+        silence >= overdue || !detector_.is_refusing(core_.now, suspect) ||
+        std::count_if(peers.begin(), peers.end(), is_refusing) < (is_among_many ? 1 : 2)) {
         return std::nullopt;
     }
     std::vector<Row> members;

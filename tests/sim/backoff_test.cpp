@@ -17,7 +17,7 @@ class WithoutCpuTime : public testing::Test {
         for (const Member member : cluster.up()) {
             cluster.slow(member, {{}, {}, 20ms, 230ms});
         }
-        cluster.run_for(30s);
+        cluster.run_for(20s);
         ASSERT_TRUE(cluster.engine(0).lacks_cpu());
     }
 
@@ -30,20 +30,24 @@ class WithoutCpuTime : public testing::Test {
     void merge() {
         cut_off_rack();
         cluster.heal();
-        ASSERT_TRUE(sees_all(cluster, 25s)) << cluster.explain();
+        ASSERT_TRUE(cluster.run_until([&] { return cluster.status(0).dead == 0; }, 25s));
+        cluster.run_for(2s);
     }
 
-    const std::vector<Member> rack{1, 2, 3, 4};
-    Cluster cluster{options_of(48)};
+    const std::vector<Member> rack{1, 2, 3, 4, 5, 6};
+    Cluster cluster{options_of(140)};
 };
 
 TEST_F(WithoutCpuTime, TheSmallSideDoubtsItselfAndDeclaresDeathsOnlyAfterAMinute) {
     cut_off_rack();
-    cluster.run_for(25s);
+
+    for (const Member member : rack) {
+        EXPECT_FALSE(cluster.run_until([&] { return !cluster.status(member).lacks_verdicts; }, 4s));
+    }
 
     EXPECT_EQ(cluster.deaths_except(rack), 0U) << cluster.explain();
-    EXPECT_FALSE(cluster.status(1).doubt.empty());
-    EXPECT_TRUE(cluster.run_until([&] { return cluster.status(1).alive == rack.size(); }, 60s));
+    EXPECT_FALSE(cluster.status(0).lacks_verdicts);
+    EXPECT_TRUE(cluster.run_until([&] { return cluster.status(1).dead > 0; }, 60s));
     expect_sound(cluster);
 }
 
@@ -51,7 +55,7 @@ TEST_F(WithoutCpuTime, AMemberThatStallsAfterItsReturnDoesNotDieAgain) {
     merge();
     const std::size_t death_count = cluster.deaths().size();
 
-    cluster.pause_for(1, 15s);
+    cluster.pause_for(1, 12s);
     cluster.run_for(25s);
 
     EXPECT_EQ(cluster.deaths().size(), death_count) << cluster.explain();
@@ -70,10 +74,30 @@ TEST_F(WithoutCpuTime, AfterAMergeAKillIsDetectedAtOnceAndALossOfPowerLater) {
     expect_sound(cluster);
 }
 
-TEST_F(WithoutCpuTime, AMemberThatLosesPowerIsDetectedIfThereWasNoPartition) {
+TEST_F(WithoutCpuTime, TheReturnOfOneMemberDoesNotDelayTheNextDeath) {
+    cluster.pause(1);
+    ASSERT_TRUE(cluster.expect_everywhere(1, MemberState::Dead, 20s)) << cluster.explain();
+    cluster.resume(1);
+    cluster.run_for(5s);
+
     cluster.power_off(11);
 
-    EXPECT_TRUE(cluster.expect_everywhere(11, MemberState::Dead, 15s)) << cluster.explain();
+    EXPECT_TRUE(cluster.run_until([&] { return cluster.death_count(11) > 0; }, 12s));
+    expect_sound(cluster);
+}
+
+TEST(Merge, AReturningMemberGivesItsBusyNeighbourTimeToRefute) {
+    Cluster cluster(options_of(140));
+    cluster.run_for(15s);
+    cluster.pause(1);
+    cluster.pause_for(2, 18s);
+    cluster.power_off(3);
+    cluster.run_for(10s);
+
+    cluster.resume(1);
+
+    EXPECT_FALSE(cluster.run_until([&] { return cluster.state(1, 2) == MemberState::Dead; }, 12s));
+    EXPECT_TRUE(sees_all(cluster, 15s)) << cluster.explain();
     expect_sound(cluster);
 }
 

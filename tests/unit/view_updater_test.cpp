@@ -72,7 +72,7 @@ TEST_F(ViewKeeperTest, ComputesARingThatNobodyReadsForRequestsAndWhenAllIsQuiet)
 
 TEST_F(ViewKeeperTest, WithoutCpuTimeBatchesRingChangesForAtMostTenSeconds) {
     rig.core.is_ring_read = true;
-    for (std::uint16_t i = 1; i <= 40; ++i) {
+    for (std::uint16_t i = 1; i <= 140; ++i) {
         rig.add_member("m" + std::to_string(i), i);
     }
     const Duration usual_scan_pause = rig.core.scan_pause();
@@ -85,7 +85,7 @@ TEST_F(ViewKeeperTest, WithoutCpuTimeBatchesRingChangesForAtMostTenSeconds) {
     updater.advance();
     const std::uint64_t digest = rig.core.recorder.ring().digest();
 
-    for (std::uint16_t i = 41; i <= 51; ++i) {
+    for (std::uint16_t i = 141; i <= 151; ++i) {
         EXPECT_EQ(rig.core.recorder.ring().digest(), digest);
         rig.add_member("m" + std::to_string(i), i);
         updater.on_change({*rig.core.engine.find("m" + std::to_string(i))});
@@ -93,7 +93,7 @@ TEST_F(ViewKeeperTest, WithoutCpuTimeBatchesRingChangesForAtMostTenSeconds) {
         updater.advance();
     }
 
-    EXPECT_EQ(rig.core.recorder.ring().members().size(), 52U);
+    EXPECT_EQ(rig.core.recorder.ring().members().size(), 152U);
 }
 
 // Where CPU time is short, the agent would answer nobody for many seconds.

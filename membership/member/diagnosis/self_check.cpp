@@ -79,9 +79,10 @@ std::optional<LossWatch::Loss> SelfCheck::loss() const {
 }
 
 QuorumCount SelfCheck::majority() const {
+    const EngineStatus status = core_.engine.status(core_.now);
     return count_majority({core_.config.expected, core_.config.roster},
                           core_.recorder.view().members(),
-                          !core_.engine.status(core_.now).doubt.empty());
+                          !status.doubt.empty() || status.lacks_verdicts);
 }
 
 Problem SelfCheck::problem() const {
