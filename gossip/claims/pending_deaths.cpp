@@ -46,13 +46,16 @@ void PendingDeaths::notify_accused(PendingDeath& pending) {
         sent_count_ = 0;
     }
     pending.was_sent =
-        sent_count_ < (core_.lacks_cpu ? kNotifiedWithoutCpuMax : kNotifiedAtOnceMax);
+        sent_count_ <
+        (core_.lacks_cpu && !pending.has_accusers ? kNotifiedWithoutCpuMax : kNotifiedAtOnceMax);
     if (pending.was_sent || pending.has_accusers) {
         --pending.notifications_left;
     }
     // The pause between notifications to a member that is reported dead is random, so that
     // rate-limited senders don't all spend their quota on the same accused members.
-    pending.next_notification = core_.now + core_.random.between(pause, pause * 3 / 2);
+    pending.next_notification = core_.now + (pending.was_refused && core_.lacks_cpu
+                                                 ? core_.timing.period / 2
+                                                 : core_.random.between(pause, pause * 3 / 2));
     // A death without live accusers probably comes from the other side of a partition. The accused
     // gets much longer to refute it, because the load of healing can delay a handshake by seconds.
     if (pending.notifications_left == 0 && !pending.has_accusers) {
@@ -138,7 +141,13 @@ std::optional<PendingDeath> PendingDeaths::on_timer(const Timer& timer) {
         notify_accused(*found);
         return std::nullopt;
     }
-    const PendingDeath pending = *found;
+    // Without CPU time, gossip can take so long that each further hop would verify the death again.
+    // Refused connections are new evidence, so this member passes such a death on as a fresh one.
+    PendingDeath pending = *found;
+    if (core_.lacks_cpu && pending.was_refused && pending.has_accusers &&
+        core_.now < pending.since + 2 * core_.timing.silence_max) {
+        pending.since = core_.now;
+    }
     pending_.erase(found);
     return stands ? std::optional(pending) : std::nullopt;
 }

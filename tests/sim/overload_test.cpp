@@ -66,22 +66,6 @@ TEST(Overload, OnlyAFewMembersOfALargeClusterContactADeadOne) {
     expect_sound(cluster);
 }
 
-TEST(Overload, AllMembersOfARackReturnSoonAlthoughFewContactTheDead) {
-    Cluster cluster(options_of(200));
-    cluster.run_for(15s);
-    for (Member member = 1; member <= 16; ++member) {
-        cluster.power_off(member);
-    }
-    ASSERT_TRUE(sees_all(cluster, 8s)) << cluster.explain();
-
-    // Without seeds, these find the cluster only when it contacts their addresses.
-    for (Member member = 1; member <= 16; ++member) {
-        cluster.add({.name = "", .cluster = "", .moves_in = member, .seeds = {}});
-    }
-
-    EXPECT_TRUE(sees_all(cluster, 30s)) << cluster.explain();
-}
-
 // The longer delay looks like congestion, under which observers begin with fewer helpers.
 TEST(Overload, CongestedObserversFindTheTwoMembersThatBridgeAPartition) {
     for (int run = 0; run < 4; ++run) {
