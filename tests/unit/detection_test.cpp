@@ -85,6 +85,7 @@ TEST_F(Detection, LeavesAMemberAliveThatTooFewAccuse) {
 
 TEST_F(Detection, AsksFewerHelpersAboutAMemberThatRefusesConnections) {
     start(30);
+    rig->run_for(200ms);  // A random member was just pinged, and its ack would end a suspicion.
     Peer& refusing = rig->peer(rig->engine.subjects().front());
     refusing.answers = false;
     rig->refuse(refusing);
