@@ -71,7 +71,7 @@ class Backoff {
     static constexpr Duration kLateMin = std::chrono::milliseconds(100);
     static constexpr Duration kLateTimerKept = std::chrono::seconds(30);
     static constexpr Duration kReturnKept = std::chrono::seconds(20);
-    static constexpr Duration kLength = std::chrono::seconds(60);
+    static constexpr Duration kLength = std::chrono::seconds(90);
     static constexpr Duration kGap = std::chrono::seconds(30);
 
     LatestEvents<3> late_timers_;

@@ -126,6 +126,10 @@ Duration ProbedPeers::timeout(const Peer& peer) const {
 Duration ProbedPeers::spare_time(const Peer& peer) const {
     // A suspicion keeps the longer silence when congestion ends: the subject's acks may still wait.
     const bool is_slowed = is_congested() || (peer.suspicion && peer.suspicion->saw_congestion);
+    if (is_slowed &&
+        lacks_cpu_) {  // A peer that lacks it too may have seconds of handshakes queued.
+        return 2 * timing_.silence_max - timing_.silence_min;
+    }
     const Duration least = is_slowed ? timing_.silence_max : timing_.silence_min;
     return required_silence(least, timing_.silence_max, timing_.phi_threshold, peer.round_trips) -
            timing_.silence_min;

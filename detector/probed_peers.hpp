@@ -105,6 +105,8 @@ class ProbedPeers {
     // Call this for each timer, with the time by which it is late.
     void measure_own_load(Duration lateness) { congestion_.add_timer(lateness); }
 
+    void set_lacks_cpu(bool lacks_cpu) { lacks_cpu_ = lacks_cpu; }
+
     void set_backing_off(Instant now, bool backs_off);
 
     [[nodiscard]] bool is_backing_off() const { return congestion_.is_backing_off(); }
@@ -156,6 +158,7 @@ class ProbedPeers {
     const Timing& timing_;
     ResponseTimes response_times_;
     Congestion congestion_;
+    bool lacks_cpu_ = false;
     std::vector<Peer> peers_;
 };
 

@@ -342,6 +342,7 @@ void Detection::run_actions() {
 
 void Detection::update_backoff() {
     core_.lacks_cpu = core_.is_large() && core_.backoff.lacks_cpu(core_.now);
+    detector_.set_lacks_cpu(core_.lacks_cpu);
     const bool backs_off =
         core_.is_large() && core_.backoff.update(core_.now, subjects_.count_subjects());
     if (std::exchange(core_.is_backing_off, backs_off) != backs_off) {

@@ -38,7 +38,7 @@ class WithoutCpuTime : public testing::Test {
     Cluster cluster{options_of(140)};
 };
 
-TEST_F(WithoutCpuTime, TheSmallSideDoubtsItselfAndDeclaresDeathsOnlyAfterAMinute) {
+TEST_F(WithoutCpuTime, TheSmallSideDoubtsItselfAndDeclaresDeathsOnlyAfterItsBackoff) {
     cut_off_rack();
 
     for (const Member member : rack) {
@@ -47,7 +47,7 @@ TEST_F(WithoutCpuTime, TheSmallSideDoubtsItselfAndDeclaresDeathsOnlyAfterAMinute
 
     EXPECT_EQ(cluster.deaths_except(rack), 0U) << cluster.explain();
     EXPECT_FALSE(cluster.status(0).lacks_verdicts);
-    EXPECT_TRUE(cluster.run_until([&] { return cluster.status(1).dead > 0; }, 60s));
+    EXPECT_TRUE(cluster.run_until([&] { return cluster.status(1).dead > 0; }, 90s));
     expect_sound(cluster);
 }
 
@@ -55,7 +55,7 @@ TEST_F(WithoutCpuTime, AMemberThatStallsAfterItsReturnDoesNotDieAgain) {
     merge();
     const std::size_t death_count = cluster.deaths().size();
 
-    cluster.pause_for(1, 12s);
+    cluster.pause_for(1, 18s);
     cluster.run_for(25s);
 
     EXPECT_EQ(cluster.deaths().size(), death_count) << cluster.explain();
@@ -63,7 +63,7 @@ TEST_F(WithoutCpuTime, AMemberThatStallsAfterItsReturnDoesNotDieAgain) {
     expect_sound(cluster);
 }
 
-TEST_F(WithoutCpuTime, AfterAMergeAKillIsDetectedAtOnceAndALossOfPowerLater) {
+TEST_F(WithoutCpuTime, AfterAMergeAKillIsDetectedSoonAndALossOfPowerLater) {
     merge();
 
     cluster.kill(10);
@@ -82,7 +82,15 @@ TEST_F(WithoutCpuTime, TheReturnOfOneMemberDoesNotDelayTheNextDeath) {
 
     cluster.power_off(11);
 
-    EXPECT_TRUE(cluster.run_until([&] { return cluster.death_count(11) > 0; }, 12s));
+    EXPECT_TRUE(cluster.run_until([&] { return cluster.death_count(11) > 0; }, 18s));
+    expect_sound(cluster);
+}
+
+TEST_F(WithoutCpuTime, AMemberSurvivesAStallOfNineSeconds) {
+    cluster.pause_for(1, 9s);
+    cluster.run_for(15s);
+
+    EXPECT_TRUE(cluster.deaths().empty()) << cluster.explain();
     expect_sound(cluster);
 }
 
