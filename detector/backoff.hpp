@@ -1,8 +1,9 @@
-// Decides when a member that lacks CPU time stops accusing silent peers, because of a partition.
+// Decides when a member that lacks CPU time stops accusing silent peers.
 //
-// On the small side of a partition, and while the sides merge, a member must make dozens of
-// handshakes. If it lacks CPU time, they delay its acks by many seconds. Each indirect probe adds a
-// handshake, so suspecting such a member would get it declared dead (README.md, "Backoff").
+// In a mass failure, on the small side of a partition, and while the sides merge, a member must
+// make dozens of handshakes. If it lacks CPU time, they delay its acks by many seconds. Each
+// indirect probe adds a handshake, so suspecting such a member would get it declared dead
+// (README.md, "Backoff").
 #pragma once
 
 #include <algorithm>
@@ -33,8 +34,9 @@ class LatestEvents {
 class Backoff {
   public:
     struct Subjects {
-        std::size_t count = 0;      // without the temporary ones
-        std::size_t silent = 0;     // suspects that don't refuse connections
+        std::size_t count = 0;   // without the temporary ones
+        std::size_t silent = 0;  // suspects that don't refuse connections
+        std::size_t refusing = 0;
         std::size_t answering = 0;  // those that have answered all pings
     };
 
@@ -59,24 +61,31 @@ class Backoff {
         is_small_side_ = is_small_side_ && now < until_
                              ? 2 * subjects.answering <= subjects.count
                              : lacks_cpu(now) && 4 * subjects.silent >= 3 * subjects.count;
-        const bool is_merging = lacks_cpu(now) && now < returns_.oldest() + kReturnKept;
+        mass_failure_at_ = subjects.refusing >= 2 ? now : mass_failure_at_;
+        const bool is_busy =
+            now < returns_.oldest() + kReturnKept || now < mass_failure_at_ + kMassFailureKept;
         // The gap between two backoffs lets a member that always lacks CPU time detect failures.
-        if ((is_small_side_ || is_merging) && now >= until_ + kGap) {
+        if (now >= active_at_ + kGap) {
             until_ = now + kLength;
         }
-        return (is_small_side_ || is_merging) && now < until_;
+        const bool is_active = now < until_ && (is_small_side_ || (is_busy && lacks_cpu(now)));
+        active_at_ = is_active ? now : active_at_;
+        return is_active;
     }
 
   private:
     static constexpr Duration kLateMin = std::chrono::milliseconds(100);
     static constexpr Duration kLateTimerKept = std::chrono::seconds(30);
     static constexpr Duration kReturnKept = std::chrono::seconds(20);
+    static constexpr Duration kMassFailureKept = std::chrono::seconds(8);
     static constexpr Duration kLength = std::chrono::seconds(90);
     static constexpr Duration kGap = std::chrono::seconds(30);
 
     LatestEvents<3> late_timers_;
     LatestEvents<4> returns_;
     bool is_small_side_ = false;
+    Instant mass_failure_at_ = Instant::min();
+    Instant active_at_ = Instant::min();  // the last time
     Instant until_ = Instant::min();
 };
 

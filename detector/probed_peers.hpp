@@ -107,6 +107,9 @@ class ProbedPeers {
 
     void set_lacks_cpu(bool lacks_cpu) { lacks_cpu_ = lacks_cpu; }
 
+    // The factor by which a lack of CPU time spreads out the probes of a silent suspect.
+    [[nodiscard]] int slowdown() const { return lacks_cpu_ && is_congested() ? 2 : 1; }
+
     void set_backing_off(Instant now, bool backs_off);
 
     [[nodiscard]] bool is_backing_off() const { return congestion_.is_backing_off(); }

@@ -58,6 +58,7 @@ Backoff::Subjects ObservedMembers::count_subjects() const {
     for (const Row member : core_.neighbours.subjects()) {
         if (const ProbedPeer* const peer = detector_.peers().find(member)) {
             counts.silent += peer->suspicion && !peer->is_refusing(core_.now) ? 1U : 0U;
+            counts.refusing += peer->is_refusing(core_.now) ? 1U : 0U;
             counts.answering += peer->is_answering() ? 1U : 0U;
         }
     }

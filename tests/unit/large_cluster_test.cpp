@@ -58,6 +58,18 @@ TEST_F(InALargeCluster, WithoutCpuTimeARefusalRenewsARecentDeathButNotAnOldOne) 
     EXPECT_GE(rig.said_of("p04").back().age_s, 15U);
 }
 
+TEST_F(InALargeCluster, WithoutCpuTimeTwoRefusingSubjectsBeginABackoff) {
+    fire_timers_late();
+
+    rig.refuse(rig.peer(rig.engine.subjects().front()));
+    EXPECT_LT(rig.engine.congestion_allowance(), 3s);
+    rig.refuse(rig.peer(rig.engine.subjects().back()));
+    EXPECT_EQ(rig.engine.congestion_allowance(), 3s);
+
+    rig.run_for(20s);
+    EXPECT_EQ(rig.engine.congestion_allowance(), 0s);
+}
+
 TEST_F(InALargeCluster, AConnectionThatEndsAfterALongSilenceIsNoSignOfAnEndedProcess) {
     const Endpoint address = rig.all_sent<Ping>().front()->to;
     Peer& subject = rig.peer_at(address);
