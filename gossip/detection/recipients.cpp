@@ -87,8 +87,7 @@ std::optional<std::vector<Row>> Recipients::in_mass_failure(Row suspect) const {
     const Timing& timing = core_.timing;
     const ProbedPeers& peers = detector_.peers();
     const Duration silence = detector_.silence(core_.now, suspect);
-    const Duration overdue =
-        timing.refused_for * (peers.is_congested() || core_.lacks_cpu ? 16 : 2);
+    const Duration overdue = timing.refused_for * (peers.is_congested() || core_.lacks_cpu ? 5 : 2);
     const auto is_refusing = [this](const ProbedPeer& peer) { return peer.is_refusing(core_.now); };
     // The last suspect of a mass failure refuses alone, but other deaths keep arriving.
     const bool is_among_many = core_.lacks_cpu && core_.view_changed_at > core_.now - silence;
