@@ -1,5 +1,5 @@
 // Reported deaths that this member doesn't believe yet, because they may stem from a partition. It
-// sends each claim to the accused three times, and believes it only if no refutation arrives
+// sends each claim to the accused repeatedly, and believes it only if no refutation arrives
 // (PROTOCOL.md, "Believing a death").
 #pragma once
 
