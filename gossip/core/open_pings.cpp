@@ -17,6 +17,17 @@ bool is_answered(const OpenPing& open_ping,
 
 }  // namespace
 
+template <typename Matches>
+std::optional<OpenPing> OpenPings::pop(const Matches& matches) {
+    const auto found = std::find_if(open_pings_.begin(), open_pings_.end(), matches);
+    if (found == open_pings_.end()) {
+        return std::nullopt;
+    }
+    const OpenPing taken = *found;
+    open_pings_.erase(found);
+    return taken;
+}
+
 std::uint32_t OpenPings::next_sequence() {
     do {
         ++last_sequence_;
@@ -33,21 +44,12 @@ std::uint32_t OpenPings::open(Instant now, OpenPing open_ping) {
 
 void OpenPings::add(Instant now, const OpenPing& open_ping) {
     std::erase_if(open_pings_, [now](const OpenPing& old) { return old.until < now; });
-    // The limit applies only to the detector's pings: each other part of the engine bounds its own.
-    if (open_pings_.size() < kOpenPingsMax || open_ping.purpose != PingPurpose::Detector) {
-        open_pings_.push_back(open_ping);
+    // A full table drops the detector's oldest request: without the newest, a peer that answers
+    // would seem silent. Each other part of the engine bounds its own pings.
+    if (open_pings_.size() >= kOpenPingsMax) {
+        pop([](const OpenPing& old) { return old.purpose == PingPurpose::Detector; });
     }
-}
-
-template <typename Matches>
-std::optional<OpenPing> OpenPings::pop(const Matches& matches) {
-    const auto found = std::find_if(open_pings_.begin(), open_pings_.end(), matches);
-    if (found == open_pings_.end()) {
-        return std::nullopt;
-    }
-    const OpenPing taken = *found;
-    open_pings_.erase(found);
-    return taken;
+    open_pings_.push_back(open_ping);
 }
 
 std::optional<OpenPing> OpenPings::take_ping(Instant now,

@@ -46,7 +46,8 @@ TEST(OpenPings, WithoutAnswersTheTableStaysBounded) {
         open_pings.add(kStart, asked(i, PingPurpose::Detector, 7));
     }
     EXPECT_EQ(open_pings.all().size(), 4096U);
-    EXPECT_FALSE(open_pings.take_ping(kStart + 21s, 1, 7));
+    EXPECT_TRUE(open_pings.take_ping(kStart, 10'000, 7)) << "a peer that answers would seem silent";
+    EXPECT_FALSE(open_pings.take_ping(kStart + 21s, 9'999, 7));
 
     open_pings.add(kStart + 21s, asked(10'001, PingPurpose::Detector, 7));
     EXPECT_EQ(open_pings.all().size(), 1U);
