@@ -35,8 +35,7 @@ void Corrections::answer(const Message& message, ReplyToken token, Row sender) {
     } else if (is_dead && !is_held && !is_left_to_peers(sender)) {
         stale_.insert(sender);  // The sender can refute its death only if it hears of it.
     }
-    const bool probe =
-        std::holds_alternative<Ping>(message.body) || std::holds_alternative<PingReq>(message.body);
+    const bool probe = is_ping || std::holds_alternative<PingReq>(message.body);
     if (!same_run && probe && token != 0 && !core_.life.is_leaving()) {
         anti_entropy_.start_on(token);  // An unknown sender shows that the views differ.
     }

@@ -484,21 +484,15 @@ void Claims::sweep() {
             dead.push_back(row);
         }
     }
-    keep_oldest(dead, dead.size() - std::min(dead.size(), dead_limit()));
-    if (!dead.empty()) {
+    if (dead.size() > dead_limit()) {  // Those that have been dead for longest go too.
+        const auto end = dead.end() - static_cast<std::ptrdiff_t>(dead_limit());
+        std::nth_element(dead.begin(), end, dead.end(), [this](Row a, Row b) {
+            return std::pair(core_.table[a].since, a) < std::pair(core_.table[b].since, b);
+        });
+        expired.insert(expired.end(), dead.begin(), end);
         core_.view.note_digest_changed();
     }
-    expired.insert(expired.end(), dead.begin(), dead.end());
     erase(expired);
-}
-
-// Reduces the list to the `count` members that have been dead for longest.
-void Claims::keep_oldest(std::vector<Row>& dead, std::size_t count) const {
-    const auto end = dead.begin() + static_cast<std::ptrdiff_t>(count);
-    std::nth_element(dead.begin(), end, dead.end(), [this](Row a, Row b) {
-        return std::pair(core_.table[a].since, a) < std::pair(core_.table[b].since, b);
-    });
-    dead.erase(end, dead.end());
 }
 
 std::size_t Claims::dead_limit() const {

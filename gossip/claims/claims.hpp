@@ -96,7 +96,6 @@ class Claims {
     [[nodiscard]] Duration retention_of(MemberState state) const;
     bool adopt_profile(Row row, const Update& update, ProfileId& profile);
     void erase(std::span<const Row> rows);
-    void keep_oldest(std::vector<Row>& dead, std::size_t count) const;
     [[nodiscard]] std::size_t dead_limit() const;
     [[nodiscard]] bool has_room_for(MemberState state) const;
 

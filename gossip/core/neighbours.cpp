@@ -9,13 +9,6 @@ namespace {
 // and which observe it, instead of applying each change.
 constexpr std::size_t kChangesMax = 64;
 
-template <typename Nearest>
-void keep_nearer(Nearest& nearest, Row member, std::uint64_t distance) {
-    if (distance < nearest.distance) {
-        nearest = {member, distance};
-    }
-}
-
 }  // namespace
 
 Neighbours::Neighbours(const MemberTable& table, Row self, int ring_count)
@@ -35,11 +28,6 @@ void Neighbours::changed(Row member) {
     changed_.push_back(member);
 }
 
-bool Neighbours::observes_all() const {
-    const std::uint32_t others = table_.live() - (table_.is_live(self_) ? 1U : 0U);
-    return others <= static_cast<std::uint32_t>(ring_count_);
-}
-
 bool Neighbours::refresh() {
     if (is_complete_ && changed_.empty()) {
         return false;
@@ -47,7 +35,7 @@ bool Neighbours::refresh() {
     // In a small cluster all members observe each other, and no ring neighbours are computed. So a
     // cluster that has just outgrown that size needs a full search, not an incremental one.
     const bool is_known = is_complete_ && nearest_subjects_[0].member != kNoRow;
-    if (observes_all() || !is_known) {
+    if (observes_all(table_, self_, ring_count_) || !is_known) {
         find_all();
     } else {
         for (const Row member : changed_) {
@@ -64,7 +52,7 @@ bool Neighbours::refresh() {
 void Neighbours::find_all() {
     nearest_subjects_.fill({});
     nearest_observers_.fill({});
-    if (observes_all()) {
+    if (observes_all(table_, self_, ring_count_)) {
         find_subjects(table_, self_, ring_count_, subjects_);
         observers_ = subjects_;
         return;
@@ -91,27 +79,16 @@ void Neighbours::apply_change(Row member) {
     for (int ring = 0; ring < ring_count_; ++ring) {
         const auto k = static_cast<std::size_t>(ring);
         if (nearest_subjects_[k].member == member) {
-            nearest_subjects_[k] = nearest_to(self_, ring, RingDirection::Clockwise);
+            nearest_subjects_[k] = nearest_on_ring(table_, self_, ring, RingDirection::Clockwise);
         }
         if (nearest_observers_[k].member == member) {
-            nearest_observers_[k] = nearest_to(self_, ring, RingDirection::Counterclockwise);
+            nearest_observers_[k] =
+                nearest_on_ring(table_, self_, ring, RingDirection::Counterclockwise);
         }
     }
     if (table_.is_live(member)) {
         compare(member);
     }
-}
-
-Neighbours::Nearest Neighbours::nearest_to(Row member, int ring, RingDirection direction) const {
-    const std::uint64_t from = ring_position(table_.profile(member).key, ring);
-    Nearest nearest;
-    for (Row row = 0; row < table_.row_count(); ++row) {
-        if (row != member && table_.is_live(row)) {
-            const std::uint64_t position = ring_position(table_.profile(row).key, ring);
-            keep_nearer(nearest, row, ring_distance(from, position, direction));
-        }
-    }
-    return nearest;
 }
 
 void Neighbours::compare(Row member) {
@@ -120,10 +97,10 @@ void Neighbours::compare(Row member) {
         const auto k = static_cast<std::size_t>(ring);
         const std::uint64_t own = own_positions_[k];
         const std::uint64_t position = ring_position(key, ring);
-        keep_nearer(nearest_subjects_[k], member,
-                    ring_distance(own, position, RingDirection::Clockwise));
-        keep_nearer(nearest_observers_[k], member,
-                    ring_distance(own, position, RingDirection::Counterclockwise));
+        nearest_subjects_[k].consider(member,
+                                      ring_distance(own, position, RingDirection::Clockwise));
+        nearest_observers_[k].consider(
+            member, ring_distance(own, position, RingDirection::Counterclockwise));
     }
 }
 
@@ -131,7 +108,7 @@ Row Neighbours::next_subject(int ring, Row previous) const {
     if (previous == kNoRow) {
         return nearest_subjects_[static_cast<std::size_t>(ring)].member;
     }
-    const Nearest next = nearest_to(previous, ring, RingDirection::Clockwise);
+    const Nearest next = nearest_on_ring(table_, previous, ring, RingDirection::Clockwise);
     return next.member == self_ ? kNoRow : next.member;
 }
 

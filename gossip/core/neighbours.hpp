@@ -37,17 +37,10 @@ class Neighbours {
     [[nodiscard]] Row next_subject(int ring, Row previous) const;
 
   private:
-    struct Nearest {
-        Row member = kNoRow;
-        std::uint64_t distance = ~std::uint64_t{0};
-    };
-
     using Rings = std::array<Nearest, kRingCountMax>;
 
-    [[nodiscard]] bool observes_all() const;
     void find_all();
     void apply_change(Row member);
-    [[nodiscard]] Nearest nearest_to(Row member, int ring, RingDirection direction) const;
     void compare(Row member);
     void list(const Rings& rings, std::vector<Row>& members) const;
 

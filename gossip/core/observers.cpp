@@ -1,7 +1,6 @@
 #include "gossip/core/observers.hpp"
 
 #include <algorithm>
-#include <array>
 
 #include "detector/base/check.hpp"
 
@@ -15,44 +14,34 @@ void find_neighbours(const MemberTable& table,
                      std::vector<Row>& found) {
     MEMBERD_CHECK(ring_count > 0 && ring_count <= kRingCountMax, "ring count out of range");
     found.clear();
-    const std::uint64_t key = table.profile(member).key;
-    std::array<std::uint64_t, kRingCountMax> own{};
-    std::array<std::uint64_t, kRingCountMax> nearest{};
-    std::array<Row, kRingCountMax> rows{};
-    const auto rings = static_cast<std::size_t>(ring_count);
-    for (std::size_t k = 0; k < rings; ++k) {
-        own[k] = ring_position(key, static_cast<int>(k));
-        nearest[k] = ~std::uint64_t{0};
-        rows[k] = kNoRow;
-    }
-    const std::uint32_t others = table.live() - (table.is_live(member) ? 1U : 0U);
-    const bool observes_all = others <= rings;
-    for (Row row = 0; row < table.row_count(); ++row) {
-        if (row == member || !table.is_live(row)) {
-            continue;
-        }
-        if (observes_all) {
-            found.push_back(row);
-            continue;
-        }
-        const std::uint64_t other_key = table.profile(row).key;
-        for (std::size_t k = 0; k < rings; ++k) {
-            const std::uint64_t far =
-                ring_distance(own[k], ring_position(other_key, static_cast<int>(k)), direction);
-            if (far < nearest[k]) {
-                nearest[k] = far;
-                rows[k] = row;
+    if (observes_all(table, member, ring_count)) {
+        for (Row row = 0; row < table.row_count(); ++row) {
+            if (row != member && table.is_live(row)) {
+                found.push_back(row);
             }
         }
+        return;
     }
-    if (!observes_all) {
-        found.assign(rows.begin(), rows.begin() + ring_count);
-        std::sort(found.begin(), found.end());
-        found.erase(std::unique(found.begin(), found.end()), found.end());
+    for (int ring = 0; ring < ring_count; ++ring) {
+        found.push_back(nearest_on_ring(table, member, ring, direction).member);
     }
+    std::sort(found.begin(), found.end());
+    found.erase(std::unique(found.begin(), found.end()), found.end());
 }
 
 }  // namespace
+
+Nearest nearest_on_ring(const MemberTable& table, Row member, int ring, RingDirection direction) {
+    const std::uint64_t from = ring_position(table.profile(member).key, ring);
+    Nearest nearest;
+    for (Row row = 0; row < table.row_count(); ++row) {
+        if (row != member && table.is_live(row)) {
+            const std::uint64_t position = ring_position(table.profile(row).key, ring);
+            nearest.consider(row, ring_distance(from, position, direction));
+        }
+    }
+    return nearest;
+}
 
 void find_observers(const MemberTable& table,
                     Row subject,

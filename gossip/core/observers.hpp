@@ -33,6 +33,21 @@ inline std::uint64_t ring_distance(std::uint64_t from, std::uint64_t to, RingDir
     return direction == RingDirection::Clockwise ? to - from : from - to;
 }
 
+struct Nearest {
+    void consider(Row row, std::uint64_t far) {
+        *this = far < distance ? Nearest{row, far} : *this;
+    }
+
+    Row member = kNoRow;
+    std::uint64_t distance = ~std::uint64_t{0};
+};
+
+Nearest nearest_on_ring(const MemberTable& table, Row member, int ring, RingDirection direction);
+
+inline bool observes_all(const MemberTable& table, Row member, int ring_count) {
+    return table.live() - (table.is_live(member) ? 1U : 0U) <= static_cast<unsigned>(ring_count);
+}
+
 // Finds the live members that observe `subject`, in order of rows.
 void find_observers(const MemberTable& table,
                     Row subject,

@@ -348,6 +348,10 @@ std::string_view Detection::doubt_text() const {
 }
 
 void Detection::run_action(const detector::Action& action) {
+    const auto note_suspicion = [&](EvidenceKind kind, Row other) {
+        subjects_.invalidate();
+        core_.note_evidence(kind, action.subject, other, action.age);
+    };
     switch (action.kind) {
         case detector::ActionKind::Ping:
             return ping(action);
@@ -368,20 +372,14 @@ void Detection::run_action(const detector::Action& action) {
         case detector::ActionKind::ShowTrusted:
             return show_suspected(action.subject, false);
         case detector::ActionKind::SuspicionOpened:
-            subjects_.invalidate();
             ++core_.counters.probes_missed;
-            return core_.note_evidence(EvidenceKind::PingUnanswered, action.subject, kNoRow,
-                                       action.age);
+            return note_suspicion(EvidenceKind::PingUnanswered, kNoRow);
         case detector::ActionKind::SuspicionAnswered:
-            subjects_.invalidate();
-            return core_.note_evidence(EvidenceKind::Answered, action.subject, kNoRow, action.age);
+            return note_suspicion(EvidenceKind::Answered, kNoRow);
         case detector::ActionKind::SuspicionWithdrawn:
-            subjects_.invalidate();
-            return core_.note_evidence(EvidenceKind::Withdrawn, action.subject, kNoRow, action.age);
+            return note_suspicion(EvidenceKind::Withdrawn, kNoRow);
         case detector::ActionKind::SuspicionDropped:
-            subjects_.invalidate();
-            return core_.note_evidence(EvidenceKind::Withdrawn, action.subject, core_.self,
-                                       action.age);
+            return note_suspicion(EvidenceKind::Withdrawn, core_.self);
     }
 }
 
