@@ -168,11 +168,10 @@ bool Engine::probe(Instant now, std::string_view name, std::uint64_t cookie, Out
         !may_probe(core)) {
         return false;
     }
-    impl_->begin(now, out);
-    const std::uint32_t sequence = note_probe(core, member, kNoRow, cookie);
-    core.outbox.request(core.endpoint_of(member), Ping{sequence});
-    impl_->end();
-    return true;
+    return impl_->run(now, out, [&] {
+        const std::uint32_t sequence = note_probe(core, member, kNoRow, cookie);
+        core.outbox.request(core.endpoint_of(member), Ping{sequence});
+    });
 }
 
 bool Engine::probe_from(Instant now,
@@ -210,16 +209,10 @@ bool Engine::ask_failover(Instant now,
                           Output& out) {
     Core& core = impl_->core;
     const Row member = core.table.find(name);
-    if (core.life.has_stopped() || member == kNoRow || member == core.self ||
-        !core.table[member].is_listed) {
-        return false;
-    }
-    impl_->begin(now, out);
-    core.outbox.request(core.endpoint_of(member),
-                        FailoverQuestion{cookie, static_cast<std::uint32_t>(question.kind),
-                                         question.service, question.lease, question.newest_write});
-    impl_->end();
-    return true;
+    const FailoverQuestion body{cookie, static_cast<std::uint32_t>(question.kind), question.service,
+                                question.lease, question.newest_write};
+    return member != kNoRow && member != core.self && core.table[member].is_listed &&
+           impl_->run(now, out, [&] { core.outbox.request(core.endpoint_of(member), body); });
 }
 
 void Engine::answer_failover(Instant now,
@@ -246,14 +239,10 @@ void Engine::complain(Instant now,
                       Duration lasts,
                       Output& out) {
     Core& core = impl_->core;
-    const Row member = live_peer(core, name);
-    if (member == kNoRow) {
-        return;
+    const Complaint body{service, number, to_wire_ms(lasts)};
+    if (const Row member = live_peer(core, name); member != kNoRow) {
+        impl_->run(now, out, [&] { core.outbox.request(core.endpoint_of(member), body); });
     }
-    impl_->run(now, out, [&] {
-        core.outbox.request(core.endpoint_of(member),
-                            Complaint{service, number, to_wire_ms(lasts)});
-    });
 }
 
 void Engine::send_key(Instant now, std::string_view name, const SharedKey& key, Output& out) {
@@ -349,8 +338,8 @@ EngineStatus Engine::status(Instant now) const {
     status.is_kept_out = is_kept_out();
     const std::uint64_t expected =
         status.is_kept_out ? core.table.ring_digest_without(core.self) : status.ring_digest;
-    for (const EngineImpl::DigestHeard& heard : impl_->digests) {
-        if (now - heard.at <= kDigestsHeardFor && core.table.is_live(heard.member) &&
+    for (const RecentSenders::Sender& heard : impl_->senders.all()) {
+        if (now - heard.at <= RecentSenders::kKeptFor && core.table.is_live(heard.member) &&
             !core.table[heard.member].is_missing) {
             ++status.digests_heard;
             status.digests_equal += heard.ring_digest == expected ? 1 : 0;

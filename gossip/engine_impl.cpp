@@ -11,7 +11,6 @@ namespace memberd {
 namespace {
 
 constexpr Duration kSweepInterval = std::chrono::seconds(20);
-constexpr std::size_t kDigestsHeardMax = 256;
 // For this long after its start, a member that no seed has admitted ignores pings from another
 // member with the same name, so that a cloned machine can't take the name from the original.
 constexpr Duration kNewcomerFor = std::chrono::seconds(10);
@@ -186,12 +185,12 @@ void EngineImpl::handle(const Message& message, ReplyToken token) {
         correct_sender(message, token, core.table.find(message.envelope.name));
         return;
     }
-    apply_updates(message, core.table.find(message.envelope.name));
+    apply_updates(message, token, core.table.find(message.envelope.name));
     dispatch_events();
     if (core.life.has_stopped()) {
         return;
     }
-    const Row sender = find_sender(message.envelope);
+    const Row sender = find_sender(message.envelope, token);
     detection.on_message(sender);
     if (token != 0) {
         detection.on_request(sender);
@@ -215,7 +214,7 @@ bool EngineImpl::is_unasked(const Message& message, ReplyToken token) const {
 }
 
 // The sender's row, if both its name and its boot id match the record. Otherwise kNoRow.
-Row EngineImpl::find_sender(const Envelope& envelope) {
+Row EngineImpl::find_sender(const Envelope& envelope, ReplyToken token) {
     const Row sender = core.table.find(envelope.name);
     if (sender == kNoRow || sender == core.self ||
         core.table.profile(sender).instance != envelope.instance) {
@@ -223,12 +222,12 @@ Row EngineImpl::find_sender(const Envelope& envelope) {
     }
     if (core.table.is_live(sender)) {
         joining.heard_from_member();
-        note_digest(sender, envelope.ring_digest);
+        senders.note(core.now, sender, token, envelope.ring_digest);
     }
     return sender;
 }
 
-void EngineImpl::apply_updates(const Message& message, Row sender) {
+void EngineImpl::apply_updates(const Message& message, ReplyToken token, Row sender) {
     const bool from_table =
         std::holds_alternative<Sync>(message.body) || std::holds_alternative<Welcome>(message.body);
     Update update;
@@ -237,9 +236,9 @@ void EngineImpl::apply_updates(const Message& message, Row sender) {
             continue;  // Members of 0.1.0 may still disseminate claims about a refused agent.
         }
         claims.apply(update,
-                     from_table                    ? Source::Sync
-                     : is_doubtful(update, sender) ? Source::Doubtful
-                                                   : Source::Gossip,
+                     from_table                           ? Source::Sync
+                     : is_doubtful(update, token, sender) ? Source::Doubtful
+                                                          : Source::Gossip,
                      sender);
         if (update.services_version != 0) {
             services.on_list(update);
@@ -248,26 +247,27 @@ void EngineImpl::apply_updates(const Message& message, Row sender) {
     }
 }
 
-// A member doubts a gossiped death if it considers the sender dead, or if the sender or an accuser
-// has long owed it an ack. Either suggests a partition. It also doubts the death if it has just
-// heard from the accused, since no failure is detected that quickly. The accused then gets time to
-// refute (PROTOCOL.md, "Believing a death").
-bool EngineImpl::is_doubtful(const Update& update, Row sender) {
+// A member doubts a gossiped death if it considers the sender dead, if the sender has only just
+// connected, or if the sender or an accuser has long owed it an ack. Each suggests a partition. It
+// also doubts the death if it has just heard from the accused, since no failure is detected that
+// quickly. The accused then gets time to refute (PROTOCOL.md, "Believing a death").
+bool EngineImpl::is_doubtful(const Update& update, ReplyToken token, Row sender) const {
     if (update.claim.state != MemberState::Dead) {
         return false;
     }
-    const Row accused = core.table.find(update.name);
-    const Instant lately = core.now - core.timing.probe_timeout_min;
-    bool has_reason = (sender != kNoRow && core.table[sender].state == MemberState::Dead) ||
-                      detection.may_be_partitioned(sender) ||
-                      std::any_of(digests.begin(), digests.end(), [&](const DigestHeard& heard) {
-                          return heard.member == accused && heard.at > lately;
-                      });
-    for (std::size_t i = 0; i < update.accuser_count; ++i) {
-        has_reason =
-            has_reason || detection.may_be_partitioned(core.table.find(update.accusers[i]));
-    }
-    return has_reason;
+    const auto is_silent = [this](std::string_view accuser) {
+        return detection.may_be_partitioned(core.table.find(accuser));
+    };
+    const RecentSenders::Sender* accused = senders.find(core.table.find(update.name));
+    const RecentSenders::Sender* known = senders.find(sender, token);
+    const bool is_new_link =
+        known == nullptr || known->since > core.now - core.timing.membership.healing_window;
+    return (sender != kNoRow &&
+            (core.table[sender].state == MemberState::Dead ||
+             detection.may_be_partitioned(sender) ||
+             (is_new_link && core.table[sender].since < core.now - core.timing.silence_min))) ||
+           (accused != nullptr && accused->at > core.now - core.timing.probe_timeout_min) ||
+           std::any_of(update.accusers, update.accusers + update.accuser_count, is_silent);
 }
 
 void EngineImpl::dispatch(const Message& message, ReplyToken token, Row sender) {
@@ -377,15 +377,6 @@ void EngineImpl::dispatch_events() {
         services.on_event(*event);
     }
     services.renumber();
-}
-
-void EngineImpl::note_digest(Row sender, std::uint64_t ring_digest) {
-    std::erase_if(digests, [&](const DigestHeard& d) {
-        return d.member == sender || core.now - d.at > kDigestsHeardFor;
-    });
-    if (digests.size() < kDigestsHeardMax) {
-        digests.push_back({sender, ring_digest, core.now});
-    }
 }
 
 // A peer that considers this member dead says so in each ack to it (PROTOCOL.md, "Correcting

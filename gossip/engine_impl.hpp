@@ -13,6 +13,7 @@
 #include "gossip/claims/removal.hpp"
 #include "gossip/clocks.hpp"
 #include "gossip/core/core.hpp"
+#include "gossip/core/recent_senders.hpp"
 #include "gossip/detection/detection.hpp"
 #include "gossip/detection/evidence_exchange.hpp"
 #include "gossip/dissemination/dissemination.hpp"
@@ -23,9 +24,6 @@
 #include "gossip/joining/old_agents.hpp"
 
 namespace memberd {
-
-// A peer's ring digest counts in the status for this long after it arrived.
-inline constexpr Duration kDigestsHeardFor = std::chrono::seconds(15);
 
 class EngineImpl {
   public:
@@ -44,12 +42,14 @@ class EngineImpl {
     void end();
 
     template <typename Work>
-    void run(Instant now, Output& out, const Work& work) {
-        if (!core.life.has_stopped()) {
-            begin(now, out);
-            work();
-            end();
+    bool run(Instant now, Output& out, const Work& work) {
+        if (core.life.has_stopped()) {
+            return false;
         }
+        begin(now, out);
+        work();
+        end();
+        return true;
     }
 
     // Disseminates the attributes if they change this member's profile, which must stay valid.
@@ -61,25 +61,18 @@ class EngineImpl {
     void on_failover_answer(const FailoverAnswer& answer, Row sender);
     void on_complaint(const Complaint& complaint, Row sender);
     void on_key(const NewKey& key, Row sender);
-    void apply_updates(const Message& message, Row sender);
-    [[nodiscard]] bool is_doubtful(const Update& update, Row sender);
+    void apply_updates(const Message& message, ReplyToken token, Row sender);
+    [[nodiscard]] bool is_doubtful(const Update& update, ReplyToken token, Row sender) const;
     void correct_sender(const Message& message, ReplyToken token, Row sender);
     void fire(Instant now);
     void fire(const Timer& timer);
     void dispatch_events();
     void complete_changes();
-    void note_digest(Row sender, std::uint64_t ring_digest);
     void on_ack(const Ack& ack, const Message& message, Row sender);
     [[nodiscard]] bool reports_own_death(const Message& message) const;
     void on_caller_timeout(std::uint32_t sequence);
     [[nodiscard]] bool is_unasked(const Message& message, ReplyToken token) const;
-    Row find_sender(const Envelope& envelope);
-
-    struct DigestHeard {
-        Row member = kNoRow;
-        std::uint64_t ring_digest = 0;
-        Instant at;
-    };
+    Row find_sender(const Envelope& envelope, ReplyToken token);
 
     Core core;
     PartitionSigns partition;
@@ -97,7 +90,7 @@ class EngineImpl {
     Detection detection;
     Dissemination dissemination;
     Corrections corrections;
-    std::vector<DigestHeard> digests;
+    RecentSenders senders;
     Clocks clocks;
     // A removed member defers changes of its profile, except a new address, while it waits for a
     // request to reach it. A new profile would refute the death too early, and peers would declare

@@ -37,16 +37,17 @@ void PendingDeaths::add(PendingDeath pending) {
 void PendingDeaths::notify_accused(PendingDeath& pending) {
     // A member that is reported dead gets at least two of the slowest handshakes' time to refute,
     // because the notification and the refutation may each need a new connection.
-    const Duration pause =
-        std::max(core_.timing.period / 2, slowest_handshake_ * 2 / kNotifications);
+    const Duration handshake = std::min(slowest_handshake_, core_.timing.handshake_max);
+    const Duration pause = std::max(core_.timing.period / 2, handshake * 2 / kNotifications);
     if (core_.now >= window_since_ + pause) {
         window_since_ = core_.now;
         sent_count_ = 0;
     }
     pending.was_sent = sent_count_ < kNotifiedAtOnceMax;
     pending.was_counted = pending.was_sent || (pending.has_accusers && !partition_.is_bridge());
-    pending.notifications_left -= pending.was_counted ? 1 : 0;
-    pending.notified_at = core_.now;
+    if (pending.was_counted && pending.notifications_left-- == kNotifications) {
+        pending.notified_at = core_.now;
+    }
     // The pause between notifications to a member that is reported dead is random, so that
     // rate-limited senders don't all spend their quota on the same accused members.
     pending.next_notification = core_.now + core_.random.between(pause, pause * 3 / 2);

@@ -20,7 +20,7 @@ struct PendingDeath {
     std::vector<std::uint64_t> accuser_keys;
     bool has_accusers = false;  // enough of them are alive in this member's view
     int notifications_left = 0;
-    Instant notified_at{};  // when the latest notification was due, sent or not
+    Instant notified_at{};  // the first notification that counted
     Instant next_notification{};
     bool was_refused = false;  // no process listens at the address of the accused
     bool was_sent = false;     // the rate limit has let the latest notification pass

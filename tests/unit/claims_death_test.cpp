@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <set>
 #include <string>
+#include <vector>
 
 #include <gtest/gtest.h>
 
@@ -145,6 +146,52 @@ TEST_F(Deaths, JustAfterASilenceAreToldToTheAccusedFirst) {
     rig.hear_gossip(x(), {alive(x(), 1)});
     rig.run_for(3s);
     EXPECT_EQ(rig.state_of("p01"), MemberState::Alive);
+}
+
+// When a short partition heals, this member may have no other sign of it yet.
+TEST(ReportedDeaths, WaitIfTheSenderHasOnlyJustConnected) {
+    const auto is_believed = [](std::initializer_list<ReplyToken> pings, Duration before) {
+        EngineRig rig;
+        rig.add_many(60);
+        rig.run_for(10s);
+        const auto subjects = rig.engine.subjects();
+        std::vector<std::string> others;
+        for (int number = 10; others.size() < 2; ++number) {
+            const std::string name = "p" + std::to_string(number);
+            if (std::count(subjects.begin(), subjects.end(), name) == 0) {
+                others.push_back(name);
+            }
+        }
+        for (const ReplyToken token : pings) {
+            rig.hear_ping(rig.peer(others[0]), 1, token);
+            rig.run_for(before);
+        }
+        rig.hear_gossip(rig.peer(others[0]), {dead(rig.peer(others[1]), {"p00", "p02"})}, 7);
+        return rig.state_of(others[1]) == MemberState::Dead;
+    };
+
+    EXPECT_TRUE(is_believed({7}, 3s));
+    EXPECT_FALSE(is_believed({}, 0s)) << "it has never spoken";
+    EXPECT_FALSE(is_believed({7}, 1s)) << "it has only just begun to";
+    EXPECT_FALSE(is_believed({6}, 3s)) << "it has replaced its connection";
+    EXPECT_FALSE(is_believed({6, 7}, 1500ms)) << "it has just replaced its connection";
+}
+
+// Each gossip hop waits that long, so the waits add up.
+TEST_F(Deaths, WaitForARefutationForLimitedTimeUnderAnyLoad) {
+    rig.run_for(12s);
+    for (int i = 0; i < 6; ++i) {
+        rig.peer("p0" + std::to_string(i)).delay = 1800ms;
+    }
+    rig.run_for(40s);
+    rig.hear_sync(a(), {with_profile(dead(x(), {"p00", "p02"}), x()),
+                        with_profile(dead(rig.peer("p03"), {}), rig.peer("p03"))});
+    const Instant heard = rig.now;
+    rig.run_for(40s);
+
+    EXPECT_GE(rig.time_of("p01", MemberState::Dead), heard + 6s);
+    EXPECT_LE(rig.time_of("p01", MemberState::Dead), heard + 9s);
+    EXPECT_EQ(rig.time_of("p03", MemberState::Dead), heard + 30s) << "it has no accusers";
 }
 
 // Where hundreds fail at once, everybody is busy for a while. That is no cut.

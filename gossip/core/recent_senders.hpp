@@ -1,0 +1,51 @@
+// The live members that have lately sent a message to this one, and since when each is connected.
+#pragma once
+
+#include <algorithm>
+#include <vector>
+
+#include "gossip/table/member_table.hpp"
+#include "gossip/wire/transport.hpp"
+
+namespace memberd {
+
+class RecentSenders {
+  public:
+    static constexpr Duration kKeptFor = std::chrono::seconds(15);
+
+    struct Sender {
+        Row member = kNoRow;
+        ReplyToken token = 0;  // of its latest request
+        std::uint64_t ring_digest = 0;
+        Instant at;     // its latest message
+        Instant since;  // its first one, or the first after it replaced its connection
+    };
+
+    void note(Instant now, Row member, ReplyToken token, std::uint64_t ring_digest) {
+        const Sender* known = find(member, token);
+        const Sender sender{member, token == 0 && known != nullptr ? known->token : token,
+                            ring_digest, now, known == nullptr ? now : known->since};
+        std::erase_if(all_,
+                      [&](const Sender& s) { return s.member == member || now - s.at > kKeptFor; });
+        if (all_.size() < kCountMax) {
+            all_.push_back(sender);
+        }
+    }
+
+    // Null if the member is unknown, or has sent its latest request on another connection.
+    [[nodiscard]] const Sender* find(Row member, ReplyToken token = 0) const {
+        const auto found = std::find_if(all_.begin(), all_.end(), [&](const Sender& s) {
+            return s.member == member && (token == 0 || s.token == 0 || s.token == token);
+        });
+        return found == all_.end() ? nullptr : &*found;
+    }
+
+    [[nodiscard]] const std::vector<Sender>& all() const { return all_; }
+
+  private:
+    static constexpr std::size_t kCountMax = 256;
+
+    std::vector<Sender> all_;
+};
+
+}  // namespace memberd
