@@ -62,13 +62,15 @@ void AntiEntropy::compare_digests(const Envelope& heard, Row sender) {
     }
     // While an update spreads, digests differ for a moment, so a member whose view has just changed
     // starts syncs rarely. It still starts some: in a cluster that never stops changing, it would
-    // otherwise never repair a lost update (PROTOCOL.md, "Dissemination").
-    const bool is_still = core_.view.unchanged_for() >= settle;
-    if (core_.now - last_start_ <
-        (is_still ? core_.timeouts.digest_settle : settle * kChangingViewFactor)) {
-        return;
+    // otherwise never repair a lost update. And a member that has just refuted its death has missed
+    // gossip for certain (PROTOCOL.md, "Dissemination").
+    const bool is_due =
+        core_.view.unchanged_for() >= settle || refutations_synced_ != core_.counters.refutations;
+    if (core_.now - last_start_ >=
+        (is_due ? core_.timeouts.digest_settle : settle * kChangingViewFactor)) {
+        refutations_synced_ = core_.counters.refutations;
+        start(core_.endpoint_of(sender));
     }
-    start(core_.endpoint_of(sender));
 }
 
 void AntiEntropy::on_items(const EncodedList<SyncItem>& items,

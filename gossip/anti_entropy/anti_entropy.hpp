@@ -69,6 +69,7 @@ class AntiEntropy {
 
     Core& core_;
     Instant last_start_;
+    std::uint64_t refutations_synced_ = 0;
     std::vector<std::uint8_t> items_;
     std::uint32_t item_count_ = 0;
     std::vector<std::uint8_t> updates_;

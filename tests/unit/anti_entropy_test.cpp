@@ -243,6 +243,28 @@ TEST(AntiEntropy, SendsOurProfileToAnUnknownProcessThatPingsUs) {
     EXPECT_FALSE(said.front().profile.empty());
 }
 
+// No member gossips to one that it considers dead.
+TEST(AntiEntropy, StartsSoonAfterARefutationThoughTheViewKeepsChanging) {
+    for (const bool was_dead : {false, true}) {
+        EngineRig rig;
+        rig.add_many(3);
+        Peer& peer = rig.peer("p00");
+        peer.answers = false;
+        while (rig.count<Ping>(&peer) == 0) {
+            rig.run_for(std::chrono::seconds(1));
+        }
+        rig.hear_gossip(peer, {was_dead ? about_self(MemberState::Dead, 0) : alive(peer, 1)});
+        Envelope other_view = rig.envelope_of(peer);
+        ++other_view.view_digest;
+        std::vector<std::uint8_t> ack;
+        Encoder(ack).message(other_view,
+                             Ack{rig.all_sent<Ping>(&peer).back()->body<Ping>().sequence}, 0);
+        rig.hear(ack);
+
+        EXPECT_EQ(rig.count<Sync>(&peer), was_dead ? 1U : 0U);
+    }
+}
+
 TEST(AntiEntropy, AnswersHostileRequestsWithMessagesOfLimitedSize) {
     EngineRig rig;
     rig.add_many(99);
