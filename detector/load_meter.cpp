@@ -52,7 +52,7 @@ Duration LoadMeter::TypicalDelay::update(Instant now, Duration elapsed, const Lo
     // The average weighs each value by how long it lasted. So the late acks that arrive together
     // when a short partition heals are soon forgotten.
     const double weight = seconds(elapsed) / seconds(elapsed + timing.averaged_over);
-    average_ += from_seconds(weight * seconds(latest_ - average_));
+    average_ += from_seconds(weight * seconds(std::min(latest_, timing.delay_max) - average_));
     latest_ = delays[samples.size() == 2 ? 1 : 2];
     return std::max(latest_, average_);
 }

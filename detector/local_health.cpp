@@ -79,13 +79,12 @@ bool LocalHealth::is_silent(Instant now) const {
 
 // When a member that gets no answers gives up and shows all peers as dead. Any incoming message
 // restarts the wait, as it shows a live peer. The wait is shorter if all pinged peers refuse
-// connections, but only after half the silence timeout: until then, the member may have tried too
-// few peers. Requires unanswered_since_ != kNever.
+// connections after half the silence timeout of that wait: until then, the member may have tried
+// too few peers. Requires unanswered_since_ != kNever.
 Instant LocalHealth::alone_at() const {
-    const Instant silent = std::max(unanswered_since_, heard_at_) + doubt_after_;
-    return refused_at_ >= unanswered_since_ + settings_->silence / 2
-               ? silent
-               : silent + settings_->doubt_max * peer_count_log2_;
+    const Instant since = std::max(unanswered_since_, heard_at_);
+    const bool do_all_refuse = refused_at_ >= since + settings_->silence / 2;
+    return since + doubt_after_ + settings_->doubt_max * (do_all_refuse ? 0 : peer_count_log2_);
 }
 
 }  // namespace memberd

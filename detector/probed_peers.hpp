@@ -127,6 +127,8 @@ class ProbedPeers {
     [[nodiscard]] Instant overdue_at(Instant now, const Peer& peer) const;
     // How much longer than P the peer may stay silent, because of load or its own slow acks.
     [[nodiscard]] Duration spare_time(const Peer& peer) const;
+    // How long the member may be silent before random helpers are asked.
+    [[nodiscard]] Duration frugal_for(MemberId member) const;
     [[nodiscard]] Duration handshake_time(const Peer& peer) const;
     [[nodiscard]] Duration first_ack_limit(const Peer& peer) const;
     // How long a new connection to the most distant peer takes until its first ack.

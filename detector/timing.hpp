@@ -72,6 +72,7 @@ struct LoadTiming {
     Duration unknown_response_time{};  // assumed until peers have answered
     Duration sample_kept{};
     Duration averaged_over{};
+    Duration delay_max{};             // a longer one stretches no further, and fades no later
     Duration base_round_trip_kept{};  // a longer route counts as load for at most this long
 };
 

@@ -98,6 +98,41 @@ TEST_F(Detection, AsksFewerHelpersAboutAMemberThatRefusesConnections) {
     EXPECT_EQ(rig->count<PingReq>(), 4U);
 }
 
+// Each new helper costs the suspect a handshake, which would make it slower still.
+TEST_F(Detection, AsksFewerHelpersAboutAMemberThatIsOftenSlow) {
+    start(30);
+    Peer& slow = rig->peer(rig->engine.subjects().front());
+    for (const Duration delay : {900ms, 1ms, 900ms, 1ms, 900ms, 1ms}) {
+        slow.delay = delay;
+        rig->run_for(8s);
+    }
+    rig->forget_past();
+    slow.answers = false;
+
+    ASSERT_NE(rig->run_until_sent<PingReq>(20s), nullptr);
+    EXPECT_EQ(rig->count<PingReq>(), 2U);
+}
+
+// Only helpers that answer are told of the accusation, so the quorum may depend on them.
+TEST_F(Detection, AsksHelpersAgainThatHaveNotAnswered) {
+    silence_x(0, 20s);
+
+    EXPECT_GT(rig->count<PingReq>(&p(1)), 1U);
+}
+
+// A member notices a partition only by a ping.
+TEST_F(Detection, PingsAtLeastEveryFivePeriodsWhateverItsSubjectsAskFor) {
+    for (int i = 0; i < 8; ++i) {
+        p(i).next_ping_ms = 16'000;
+    }
+    rig->run_for(60s);
+
+    const auto pings = rig->all_sent<Ping>();
+    for (std::size_t i = 1; i < pings.size(); ++i) {
+        EXPECT_LE(pings[i]->at - pings[i - 1]->at, 5001ms);
+    }
+}
+
 TEST_F(Detection, SaysAtOnceThatItLooksAndLaterThatTheMemberLives) {
     x().delay = 100ms;
     rig->run_for(1s);

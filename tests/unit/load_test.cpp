@@ -63,6 +63,13 @@ TEST_F(Meter, ForgetsAMomentOfLoadAtOnceAndALastingOneSlowly) {
     EXPECT_GT(meter.load().ack_delay, 700ms);
 }
 
+TEST_F(Meter, ForgetsAHugeDelayAsSoonAsOneThatStretchesAllTimeouts) {
+    add_acks(0s, 12s, {1, 2, 3});
+    add_acks(12s, 0s, {1, 2, 3});
+
+    EXPECT_LT(meter.load().ack_delay, 2s);
+}
+
 TEST_F(Meter, CountsATimerOnceHoweverOftenItIsReportedLate) {
     for (const Duration lateness : {100ms, 200ms, 300ms}) {
         meter.add_timer(kStart + lateness, lateness);
