@@ -1,6 +1,7 @@
 // Scenarios in which all members lack CPU time.
-#include <algorithm>
 #include <array>
+
+#include <fmt/core.h>
 
 #include "chaos/scenarios/scenario.hpp"
 
@@ -57,12 +58,15 @@ void busy_partition(Trial& trial) {
     trial.expect_whole("whole_again_s", kLoadedDetectionMax);
     trial.run_for(15s);
     const auto is_on_large_side = [small](Member member) { return member == 0 || member > small; };
-    trial.expect(std::none_of(trial->deaths().begin(), trial->deaths().end(),
-                              [&](const Death& death) {
-                                  return is_on_large_side(death.observer) &&
-                                         is_on_large_side(death.victim);
-                              }),
-                 "the large side has declared one of its own members dead");
+    for (const Death& death : trial->deaths()) {
+        if (is_on_large_side(death.observer) && is_on_large_side(death.victim)) {
+            trial.expect(false,
+                         fmt::format("{} declares {} dead at {:.3f} s, both on the large side",
+                                     name_of(death.observer), name_of(death.victim),
+                                     seconds(death.at - kBeginning)));
+            return;
+        }
+    }
 }
 
 constexpr std::array kLoadScenarios{

@@ -284,16 +284,19 @@ class Liveness {
 
 }  // namespace
 
-LivenessBudget liveness_budget(const ClusterOptions& options, std::size_t core_count) {
+LivenessBudget liveness_budget(const ClusterOptions& options,
+                               std::size_t core_count,
+                               Aftermath aftermath) {
     const Timing& timing = options.timing;
+    const bool is_loaded = aftermath == Aftermath::Load;
     LivenessBudget budget;
-    budget.complete = 3 * timing.silence_min + 10s;
+    budget.complete = (is_loaded ? 2 * timing.silence_ceiling : 3 * timing.silence_min) + 10s;
     if (core_count == 1 && options.n > 1) {
         const auto doublings = static_cast<Duration::rep>(std::bit_width(options.n - 1));
         budget.complete += timing.local_health.doubt_max * (doublings - 1);
     }
     budget.converged = std::max(2 * timing.silence_min + 2 * kRestlessSync, budget.complete);
-    budget.settled = timing.silence_min;
+    budget.settled = is_loaded ? timing.silence_ceiling : timing.silence_min;
     budget.idle_messages_per_second =
         kIdleMessages / seconds(timing.period) + 1.0 / seconds(timing.membership.contact_interval);
     return budget;

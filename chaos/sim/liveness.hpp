@@ -16,6 +16,7 @@
 // O(core^2).
 #pragma once
 
+#include <cstdint>
 #include <span>
 #include <vector>
 
@@ -32,9 +33,18 @@ struct LivenessBudget {
     double idle_messages_per_second = 0;
 };
 
+// Faults that delay messages outlast their end: the members' timeouts stay stretched for a while,
+// and old accusations are still on their way. The limits are then those that hold under load.
+enum class Aftermath : std::uint8_t {
+    None,
+    Load
+};
+
 // The limits for a cluster of which `core_count` members are left. A single survivor first suspects
 // itself; the more others there were, the longer.
-LivenessBudget liveness_budget(const ClusterOptions& options, std::size_t core_count);
+LivenessBudget liveness_budget(const ClusterOptions& options,
+                               std::size_t core_count,
+                               Aftermath aftermath = Aftermath::None);
 
 // Returns the first violation of each invariant, or nothing if all hold. All core members must be
 // running. The exception is a member that has just ended because another core member has its name;
