@@ -75,7 +75,7 @@ TEST_F(Bounds, MessagesOfTenThousandUnknownProcessesLeaveNothingBehind) {
     EXPECT_EQ(impl.core.table.size(), 1U);
     EXPECT_LE(impl.core.timers.size(), timers + 1);
     EXPECT_EQ(impl.core.queue.size(), 0U);
-    EXPECT_EQ(impl.digests.size(), 0U);
+    EXPECT_EQ(impl.senders.all().size(), 0U);
     EXPECT_LE(pool.size(), 1U);
 }
 
