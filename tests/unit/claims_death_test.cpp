@@ -68,7 +68,7 @@ TEST(ReportedDeaths, WaitAfterASuspectHasAnsweredButNotAfterItsAccusationHasExpi
     for (const bool answers : {true, false}) {
         EngineRig rig;
         rig.add_many(30);
-        rig.run_for(30s);
+        rig.run_until_connected(rig.peer("p00"), 30s);
         const auto subjects = rig.engine.subjects();
         int number = 10;
         while (std::count(subjects.begin(), subjects.end(), "p" + std::to_string(number)) > 0) {
@@ -76,7 +76,7 @@ TEST(ReportedDeaths, WaitAfterASuspectHasAnsweredButNotAfterItsAccusationHasExpi
         }
         Peer& accused = rig.peer("p" + std::to_string(number));
         accused.answers = answers;
-        rig.hear_suspicion(rig.peer("p00"), {&accused}, 2s);
+        rig.hear_suspicion(rig.peer("p00"), {&accused}, 2s, 77);
         ASSERT_EQ(rig.state_of(accused.profile.name), MemberState::Suspect);
         const Instant end = rig.now + 60s;
         while (rig.state_of(accused.profile.name) == MemberState::Suspect && rig.step(end)) {

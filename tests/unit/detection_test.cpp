@@ -258,8 +258,9 @@ TEST_F(Detection, EverySubjectIsPingedOnceInAsManyPeriodsAsThereAreSubjects) {
     rig->run_for(80s);
     for (int i = 0; i < 8; ++i) {
         EXPECT_GE(rig->count<Ping>(&p(i)), 9U) << i;
-        EXPECT_LE(rig->count<Ping>(&p(i)), 14U) << i;
     }
+    // These subjects don't spread their turns, so each round is followed by a ping in the gap.
+    EXPECT_LE(rig->count<Ping>(), 8U * 10 + 10 + 3);
 }
 
 // Played back: eight observers that keep to the times in their acks come evenly spread.

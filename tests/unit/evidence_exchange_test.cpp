@@ -20,7 +20,7 @@ class EvidenceCase : public ::testing::Test {
   protected:
     EvidenceCase() {
         rig.add_many(30);
-        rig.run_for(30s);
+        rig.run_until_connected(rig.peer("p01"), 30s);
         rig.forget_past();
     }
 

@@ -21,7 +21,7 @@ class Flood : public ::testing::Test {
     explicit Flood(TimingProfile profile = TimingProfile::Lan)
         : rig({.timing = timing_of(profile)}) {
         rig.add_many(60);
-        rig.run_for(30s);
+        rig.run_until_connected(rig.peer("p01"), 30s);
         rig.forget_past();
     }
 

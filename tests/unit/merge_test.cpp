@@ -16,7 +16,7 @@ class AfterAPartition : public ::testing::Test {
   protected:
     AfterAPartition() {
         rig.add_many(12);
-        rig.run_for(20s);
+        rig.run_until_connected(rig.peer("p00"), 20s);
     }
 
     void let_p01_return() {
@@ -28,7 +28,7 @@ class AfterAPartition : public ::testing::Test {
     // p00 asks about the subject, which has been silent for it, but answers this member.
     void vouch_for(const char* subject, std::uint32_t silence_ms) {
         const Profile& profile = rig.peer(subject).profile;
-        rig.hear_ping_req(rig.peer("p00"), {1, profile.name, profile.instance, silence_ms}, 5);
+        rig.hear_ping_req(rig.peer("p00"), {1, profile.name, profile.instance, silence_ms}, 77);
         rig.run_for(10ms);
     }
 
@@ -49,10 +49,10 @@ TEST_F(AfterAPartition, AnAccuserThatHasReturnedSinceADeathDoesNotCount) {
     rig.hear_sync(rig.peer("p00"), {dead(rig.peer("p03"), {"p01", "p02"}, 5),
                                     dead(rig.peer("p04"), {"p01", "p02"}, 2)});
 
-    rig.run_for(9s);
+    rig.run_for(8s);
     EXPECT_EQ(rig.state_of("p03"), MemberState::Alive);
     EXPECT_EQ(rig.state_of("p04"), MemberState::Dead);
-    rig.run_for(2s);
+    rig.run_for(1s);
     EXPECT_EQ(rig.state_of("p03"), MemberState::Dead);
 }
 

@@ -349,6 +349,13 @@ void EngineRig::run_for(Duration length) {
     }
 }
 
+void EngineRig::run_until_connected(const Peer& peer, Duration length) {
+    const Duration connected_for = std::chrono::seconds(3);
+    run_for(length - connected_for);
+    hear_gossip(peer, {});
+    run_for(connected_for);
+}
+
 void EngineRig::collect() {
     const std::size_t first = sent.size();
     for (const Send& send : out.sends) {

@@ -146,6 +146,10 @@ class EngineRig {
     // --- Time ---
     void run_for(Duration length);
 
+    // The same, but the peer connects 3 s before the end. The engine then believes the deaths that
+    // it sends with hear_gossip().
+    void run_until_connected(const Peer& peer, Duration length);
+
     // Runs until the engine sends a message of this type. Returns null if it doesn't within
     // `limit`.
     template <typename Body>
