@@ -65,10 +65,9 @@ void PendingDeaths::notify_accused(PendingDeath& pending) {
     core_.outbox.request_with(core_.endpoint_of(pending.member), Gossip{}, update);
 }
 
-// If a member that is reported dead refuses the connection, it needs no time for a handshake to
-// refute. So it is notified again after the shortest pause, and its share of the rate limit goes to
-// a waiting notification. Load after a mass failure would otherwise delay each death at each
-// gossip hop (PROTOCOL.md, "Believing a death").
+// A refused connection confirms a death that has live accusers. Otherwise the accused is notified
+// again after the shortest pause. Its share of the rate limit goes to a waiting notification, or a
+// mass failure would delay each death at each gossip hop (PROTOCOL.md, "Believing a death").
 void PendingDeaths::on_refused(const Endpoint& address) {
     const Instant next = core_.now + core_.timing.period / 2;
     const auto first_that = [&](const auto& matches) {
@@ -81,9 +80,10 @@ void PendingDeaths::on_refused(const Endpoint& address) {
     if (refused == pending_.end()) {
         return;
     }
-    refused->next_notification = next;
+    refused->notifications_left = refused->has_accusers ? 0 : refused->notifications_left;
+    refused->next_notification = refused->has_accusers ? core_.now : next;
     refused->was_refused = true;
-    core_.timers.set(next, TimerKind::PendingDeath, refused->member);
+    core_.timers.set(refused->next_notification, TimerKind::PendingDeath, refused->member);
     sent_count_ -= std::min<std::size_t>(sent_count_, 1);
     const auto waiting = first_that([](const PendingDeath& one) { return !one.was_sent; });
     if (waiting != pending_.end()) {

@@ -327,12 +327,16 @@ TEST_F(Flood, UnderLoadWaitsLongerForARefutationUnlessTheAccusedRefusesConnectio
     for (const char* name : {"p10", "p11"}) {
         rig.hear_gossip(rig.peer("p01"), {dead(rig.peer(name), {"p02", "p03"}, 30)});
     }
+    rig.hear_sync(rig.peer("p01"), {dead(rig.peer("p12"), {}, 30)});
+    rig.refuse(rig.peer("p10"));
+    rig.run_for(1ms);
+    EXPECT_EQ(rig.state_of("p10"), MemberState::Dead);
     for (int notification = 0; notification < 3; ++notification) {
-        EXPECT_NE(rig.state_of("p10"), MemberState::Dead);
-        rig.refuse(rig.peer("p10"));
+        EXPECT_NE(rig.state_of("p12"), MemberState::Dead) << "it has no accusers";
+        rig.refuse(rig.peer("p12"));
         rig.run_for(501ms);
     }
-    EXPECT_EQ(rig.state_of("p10"), MemberState::Dead);
+    EXPECT_EQ(rig.state_of("p12"), MemberState::Dead);
 
     rig.run_for(3s);
     EXPECT_EQ(rig.state_of("p11"), MemberState::Alive);
