@@ -168,7 +168,8 @@ Duration ProbedPeers::link_timeout(MemberId member) const {
 // isn't partitioned. A peer that has announced a restart still counts as silent: it will be back.
 bool ProbedPeers::is_any_peer_silent(Instant now) const {
     return std::any_of(peers_.begin(), peers_.end(), [&](const Peer& peer) {
-        return now < peer.excused_at || (!peer.pings.empty() && !is_refused(now, peer));
+        const bool owes_ack = !peer.pings.empty() || peer.unheard_since != kNever;
+        return now < peer.excused_at || (owes_ack && !is_refused(now, peer));
     });
 }
 
