@@ -106,14 +106,14 @@ endforeach()
 set_source_files_properties(unit/support/allocation_count.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 # A background test only computes, so load can't change its result. With a low priority, it uses the time in which the network tests wait.
-# Background tests begin first, but each takes a lane, of which there is one per core: the other slots of ctest stay free.
-cmake_host_system_information(RESULT lanes QUERY NUMBER_OF_LOGICAL_CORES)
+# Background tests begin first, but at most one per core runs at a time: the other slots of ctest stay free.
+cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
+set(CTEST_RESOURCE_SPEC_FILE ${CMAKE_BINARY_DIR}/test-resources.json CACHE INTERNAL "")
+file(CONFIGURE OUTPUT ${CTEST_RESOURCE_SPEC_FILE}
+     CONTENT [[{"version": {"major": 1, "minor": 0}, "local": [{"cores": [{"id": "all", "slots": @cores@}]}]}]])
 function(memberd_add_background_test label name)
-  get_directory_property(earlier TESTS)
-  list(LENGTH earlier number)
-  math(EXPR lane "${number} % ${lanes}")
   add_test(NAME ${label}:${name} COMMAND nice ${ARGN})
-  set_tests_properties(${label}:${name} PROPERTIES LABELS ${label} TIMEOUT 1800 COST 200 RESOURCE_LOCK lane-${lane})
+  set_tests_properties(${label}:${name} PROPERTIES LABELS ${label} TIMEOUT 1800 COST 200 RESOURCE_GROUPS cores:1)
 endfunction()
 
 # Runs the tests of a program in `count` groups, each in one process: starting a process for each test would take longer than
@@ -242,18 +242,19 @@ foreach(group RANGE 1 4)
   math(EXPR index "${group} - 1")
   memberd_add_background_test(sim ${group}-of-4 env GTEST_TOTAL_SHARDS=4 GTEST_SHARD_INDEX=${index} $<TARGET_FILE:sim_tests> --gtest_brief=1)
 endforeach()
-memberd_add_background_test(unit rotation-model $<TARGET_FILE:rotation_model> --quick)
+memberd_add_background_test(sim rotation-model $<TARGET_FILE:rotation_model> --quick)
 # The invariants of the handoff protocol hold in a model, and Python has the same rules as C++.
-memberd_add_background_test(unit handoff-model $<TARGET_FILE:handoff_model> --quick)
-memberd_add_background_test(unit handoff-traces ${MEMBERD_PYTHON} ${here}/unit/handoff_traces_test.py $<TARGET_FILE:handoff_model>)
+memberd_add_background_test(sim handoff-model $<TARGET_FILE:handoff_model> --quick)
+memberd_add_background_test(sim handoff-traces ${MEMBERD_PYTHON} ${here}/unit/handoff_traces_test.py $<TARGET_FILE:handoff_model>)
 memberd_add_background_test(unit group-commit-model ${MEMBERD_PYTHON} ${here}/unit/group_commit_test.py)
 memberd_add_background_test(sim lifeguard $<TARGET_FILE:memsim> lifeguard threshold --n 32 --c 2 --d-ms 16384)
 # About five CPU-minutes with sanitizers, in two parts.
 memberd_add_background_test(sim sweep-from-1 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 48)
 memberd_add_background_test(sim sweep-from-151 $<TARGET_FILE:memsim> sweep --first-seed 151 --seeds 75)
+set_tests_properties(sim:sweep-from-1 sim:sweep-from-151 PROPERTIES COST 300)  # They take longest, so they begin first.
 foreach(store etcd bucket)
-  memberd_add_background_test(unit failover-model-${store} $<TARGET_FILE:failover_model> ${store} --quick)
-  memberd_add_background_test(unit failover-disks-${store} $<TARGET_FILE:failover_model> ${store} --disks)
+  memberd_add_background_test(sim failover-model-${store} $<TARGET_FILE:failover_model> ${store} --quick)
+  memberd_add_background_test(sim failover-disks-${store} $<TARGET_FILE:failover_model> ${store} --disks)
 endforeach()
 foreach(scenario etcd-unit etcd-command etcd-driver s3-unit s3-driver)
   memberd_add_background_test(sim supervisor-model-${scenario} $<TARGET_FILE:supervisor_model> --quick ${scenario})
