@@ -126,7 +126,8 @@ bool Removal::on_answer(Row from, const OpenPing& ping, bool considers_self_dead
         (ping.sent <= asked_at_ && !is_of_attempt)) {
         return false;
     }
-    std::erase(alive_reporters_, from);
+    std::erase_if(alive_reporters_,
+                  [&](Row row) { return row == from || !core_.table.is_live(row); });
     if (!considers_self_dead) {
         alive_reporters_.push_back(from);
     }
