@@ -14,16 +14,16 @@ class Stalls {
   public:
     // The process has stood still for `gap` until now. Returns the part that wasn't known yet.
     Duration add(Instant now, Duration gap) {
-        const Instant began =
-            stalls_.empty() ? now - gap : std::max(now - gap, stalls_.back().ended);
-        if (stalls_.empty() || stalls_.back().ended < began) {
-            stalls_.push_back({began, now});
+        const Duration known = since(now - gap);
+        Instant began = now - gap;
+        for (; !stalls_.empty() && stalls_.back().ended >= began; stalls_.pop_back()) {
+            began = std::min(began, stalls_.back().began);
         }
-        stalls_.back().ended = now;
+        stalls_.push_back({began, now});
         if (stalls_.size() > kKept) {
             stalls_.pop_front();
         }
-        return now - began;
+        return gap - known;
     }
 
     // How long the process has stood still since then. O(stalls since then).

@@ -8,6 +8,7 @@
 
 #include "detector/failure_detector.hpp"
 #include "detector/load_meter.hpp"
+#include "detector/stalls.hpp"
 #include "tests/unit/support/start.hpp"
 
 namespace memberd {
@@ -89,6 +90,16 @@ TEST_F(Meter, ForgetsLatePeersThatAreGone) {
     }
 
     EXPECT_LT(meter.load().ack_delay, 10ms);
+}
+
+// A late timer reports a pause first, but only the part since the timer was due.
+TEST(Stalls, GrowWhenALongerOneIsReportedForTheSameTime) {
+    Stalls stalls;
+    stalls.add(kStart + 1s, 100ms);
+
+    EXPECT_EQ(stalls.add(kStart + 5s, 2s), 2s);
+    EXPECT_EQ(stalls.add(kStart + 5s, 3s), 1s);
+    EXPECT_EQ(stalls.since(kStart), 3100ms);
 }
 
 std::array<Duration, 21> all_of(const Timeouts& timeouts) {
