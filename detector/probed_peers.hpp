@@ -25,6 +25,7 @@ struct ProbedPeer {
         std::uint32_t accusations = 0;
         std::vector<MemberId> helpers;   // all that were asked
         std::vector<MemberId> nacked{};  // the helpers that have answered
+        bool has_asked = false;          // the latest step has found a helper
     };
 
     explicit ProbedPeer(const RoundTripPrior& prior) : round_trips(prior) {}

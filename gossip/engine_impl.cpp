@@ -247,7 +247,7 @@ void EngineImpl::apply_updates(const Message& message, ReplyToken token, Row sen
     }
 }
 
-// A member doubts a gossiped death if it considers the sender dead, if the sender has only just
+// A member doubts a gossiped death if the sender is dead or suspect, if the sender has only just
 // connected, or if the sender or an accuser has long owed it an ack. Each suggests a partition. It
 // also doubts the death if it has just heard from the accused, since no failure is detected that
 // quickly. The accused then gets time to refute (PROTOCOL.md, "Believing a death").
@@ -258,12 +258,12 @@ bool EngineImpl::is_doubtful(const Update& update, ReplyToken token, Row sender)
     const auto is_silent = [this](std::string_view accuser) {
         return detection.may_be_partitioned(core.table.find(accuser));
     };
-    const RecentSenders::Sender* accused = senders.find(core.table.find(update.name));
-    const RecentSenders::Sender* known = senders.find(sender, token);
+    const RecentSenders::Sender* accused = senders.find(core.now, core.table.find(update.name));
+    const RecentSenders::Sender* known = senders.find(core.now, sender, token);
     const bool is_new_link =
         known == nullptr || known->since > core.now - core.timing.membership.healing_window;
     return (sender != kNoRow &&
-            (core.table[sender].state == MemberState::Dead ||
+            (core.table[sender].state == MemberState::Dead || core.table[sender].is_suspected ||
              detection.may_be_partitioned(sender) ||
              (is_new_link && core.table[sender].since < core.now - core.timing.silence_min))) ||
            (accused != nullptr && accused->at > core.now - core.timing.probe_timeout_min) ||

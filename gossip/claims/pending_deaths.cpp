@@ -35,10 +35,11 @@ void PendingDeaths::add(PendingDeath pending) {
 // the whole cluster, and a bridge may be the only member that can tell the accused (PROTOCOL.md,
 // "Believing a death").
 void PendingDeaths::notify_accused(PendingDeath& pending) {
-    // A member that is reported dead gets at least two of the slowest handshakes' time to refute,
-    // because the notification and the refutation may each need a new connection.
-    const Duration handshake = std::min(slowest_handshake_, core_.timing.handshake_max);
-    const Duration pause = std::max(core_.timing.period / 2, handshake * 2 / kNotifications);
+    // The notification and the refutation may each need a new connection. So the accused gets the
+    // time of two handshakes, and at least what load adds to the silence before a death.
+    const Duration time = std::max(2 * std::min(slowest_handshake_, core_.timing.handshake_max),
+                                   core_.timeouts.silence - core_.timing.silence_min);
+    const Duration pause = std::max(core_.timing.period / 2, time / kNotifications);
     if (core_.now >= window_since_ + pause) {
         window_since_ = core_.now;
         sent_count_ = 0;
@@ -65,14 +66,15 @@ void PendingDeaths::notify_accused(PendingDeath& pending) {
     core_.outbox.request_with(core_.endpoint_of(pending.member), Gossip{}, update);
 }
 
-// A refused connection confirms a death that has live accusers. Otherwise the accused is notified
-// again after the shortest pause. Its share of the rate limit goes to a waiting notification, or a
-// mass failure would delay each death at each gossip hop (PROTOCOL.md, "Believing a death").
+// A refused connection confirms a death that has live accusers, unless a partition's firewall may
+// have refused it. Otherwise the accused is notified again after the shortest pause. Its share of
+// the rate limit goes to a waiting notification, or a mass failure would delay each death at each
+// hop.
 void PendingDeaths::on_refused(const Endpoint& address) {
     const Instant next = core_.now + core_.timing.period / 2;
     const auto first_that = [&](const auto& matches) {
         return std::find_if(pending_.begin(), pending_.end(), [&](const PendingDeath& one) {
-            return next < one.next_notification && core_.table.is_live(one.member) && matches(one);
+            return core_.table.is_live(one.member) && matches(one);
         });
     };
     const auto refused = first_that(
@@ -80,12 +82,15 @@ void PendingDeaths::on_refused(const Endpoint& address) {
     if (refused == pending_.end()) {
         return;
     }
-    refused->notifications_left = refused->has_accusers ? 0 : refused->notifications_left;
-    refused->next_notification = refused->has_accusers ? core_.now : next;
+    const bool is_sure =
+        refused->has_accusers && !partition_.has_healed() && !partition_.is_bridge();
+    refused->notifications_left = is_sure ? 0 : refused->notifications_left;
+    refused->next_notification = std::min(refused->next_notification, is_sure ? core_.now : next);
     refused->was_refused = true;
     core_.timers.set(refused->next_notification, TimerKind::PendingDeath, refused->member);
     sent_count_ -= std::min<std::size_t>(sent_count_, 1);
-    const auto waiting = first_that([](const PendingDeath& one) { return !one.was_sent; });
+    const auto waiting = first_that(
+        [&](const PendingDeath& one) { return !one.was_sent && next < one.next_notification; });
     if (waiting != pending_.end()) {
         waiting->notifications_left += waiting->was_counted ? 1 : 0;
         notify_accused(*waiting);

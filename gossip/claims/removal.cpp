@@ -126,11 +126,11 @@ bool Removal::on_answer(Row from, const OpenPing& ping, bool considers_self_dead
         (ping.sent <= asked_at_ && !is_of_attempt)) {
         return false;
     }
-    std::erase_if(alive_reporters_,
-                  [&](Row row) { return row == from || !core_.table.is_live(row); });
+    std::erase(alive_reporters_, from);
     if (!considers_self_dead) {
         alive_reporters_.push_back(from);
     }
+    std::erase_if(alive_reporters_, [this](Row row) { return !core_.table.is_live(row); });
     if (alive_reporters_.size() >= (core_.table.live() > kSmallCluster ? kAliveReportsMin : 1)) {
         return true;
     }

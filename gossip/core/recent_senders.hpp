@@ -22,7 +22,7 @@ class RecentSenders {
     };
 
     void note(Instant now, Row member, ReplyToken token, std::uint64_t ring_digest) {
-        const Sender* known = find(member, token);
+        const Sender* known = find(now, member, token);
         const Sender sender{member, token == 0 && known != nullptr ? known->token : token,
                             ring_digest, now, known == nullptr ? now : known->since};
         std::erase_if(all_,
@@ -33,11 +33,11 @@ class RecentSenders {
     }
 
     // Null if the member is unknown, or has sent its latest request on another connection.
-    [[nodiscard]] const Sender* find(Row member, ReplyToken token = 0) const {
+    [[nodiscard]] const Sender* find(Instant now, Row member, ReplyToken token = 0) const {
         const auto found = std::find_if(all_.begin(), all_.end(), [&](const Sender& s) {
             return s.member == member && (token == 0 || s.token == 0 || s.token == token);
         });
-        return found == all_.end() ? nullptr : &*found;
+        return found == all_.end() || now - found->at > kKeptFor ? nullptr : &*found;
     }
 
     [[nodiscard]] const std::vector<Sender>& all() const { return all_; }

@@ -79,6 +79,17 @@ TEST_F(AfterAPartition, AMemberThatReachesTwoLongSilentMembersDoubtsDeathsForAWh
     EXPECT_TRUE(believes_at_once("p11"));
 }
 
+TEST_F(AfterAPartition, ABridgeTakesNoRefusedConnectionForADeath) {
+    vouch_for("p04", 1400);
+    vouch_for("p05", 1400);
+    ASSERT_FALSE(believes_at_once("p10"));
+
+    rig.refuse(rig.peer("p10"));
+    rig.run_for(100ms);
+
+    EXPECT_NE(rig.state_of("p10"), MemberState::Dead) << "a firewall may reject this one link";
+}
+
 TEST_F(AfterAPartition, AConnectionThatEndsAfterALongSilenceIsNoSignOfAnEndedProcess) {
     const Endpoint address = rig.all_sent<Ping>().front()->to;
     Peer& subject = rig.peer_at(address);
