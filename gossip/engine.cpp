@@ -12,8 +12,7 @@ constexpr Duration kCallerProbeTimeout = std::chrono::seconds(2);
 constexpr std::size_t kCallerProbesMax = 1024;
 
 bool may_probe(const Core& core) {
-    return !core.life.has_stopped() &&
-           core.open_pings.count(PingPurpose::Caller) < kCallerProbesMax;
+    return core.open_pings.count(PingPurpose::Caller) < kCallerProbesMax;
 }
 
 // The row of a live member other than this one; kNoRow if the name has none.
@@ -185,12 +184,11 @@ bool Engine::probe_from(Instant now,
     if (asked == kNoRow || member == kNoRow || asked == member || !may_probe(core)) {
         return false;
     }
-    impl_->begin(now, out);
-    const std::uint32_t sequence = note_probe(core, asked, member, cookie);
-    const PingReq ping_req{sequence, core.name_of(member), core.table.profile(member).instance, 0};
-    core.outbox.request(core.endpoint_of(asked), ping_req);
-    impl_->end();
-    return true;
+    return impl_->run(now, out, [&] {
+        const PingReq ping_req{note_probe(core, asked, member, cookie), core.name_of(member),
+                               core.table.profile(member).instance, 0};
+        core.outbox.request(core.endpoint_of(asked), ping_req);
+    });
 }
 
 std::vector<std::string> Engine::ask_evidence(Instant now,

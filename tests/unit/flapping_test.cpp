@@ -397,6 +397,20 @@ TEST_F(Flapping, ReturnsEachTimeAtOnceIfAnybodyHoldsItAlive) {
     }
 }
 
+// Two members that lose their network together would excuse each other.
+TEST_F(Flapping, TakesNoWordOfAMemberThatIsGoneItself) {
+    silence(8);
+    rig.forget_past();
+    hear_of_own_death();
+    Peer& gone = rig.peer("p04");
+    const std::uint32_t sequence = rig.all_sent<Ping>(&gone).back()->body<Ping>().sequence;
+    rig.hear_gossip(rig.peer("p03"), {left(gone)});
+
+    rig.hear_ack(gone, sequence);
+
+    EXPECT_EQ(incarnation(), 0U);
+}
+
 // It was cut off again when its time away ended.
 TEST_F(Flapping, ReturnsSoonAfterASecondCut) {
     be_removed_and_return();
