@@ -110,11 +110,6 @@ Duration ProbedPeers::spare_time(const Peer& peer) const {
            timing_.silence_min;
 }
 
-Duration ProbedPeers::frugal_for(MemberId member) const {
-    const Peer* const peer = find(member);
-    return std::max(timeouts_.frugal_for, peer == nullptr ? Duration::zero() : spare_time(*peer));
-}
-
 // Estimates the time to connect to a peer from its fastest round trip: loss inflates the mean, and
 // a lossy peer must not earn longer timeouts. A lone sample is ignored, as it includes a handshake.
 Duration ProbedPeers::handshake_with(const Peer& peer) const {

@@ -26,6 +26,7 @@ struct ProbedPeer {
         std::vector<MemberId> helpers;   // all that were asked
         std::vector<MemberId> nacked{};  // the helpers that have answered
         bool has_asked = false;          // the latest step has found a helper
+        Instant next_helpers = Instant::min();
     };
 
     explicit ProbedPeer(const RoundTripPrior& prior) : round_trips(prior) {}
@@ -128,8 +129,6 @@ class ProbedPeers {
     [[nodiscard]] Instant overdue_at(Instant now, const Peer& peer) const;
     // How much longer than P the peer may stay silent, because of load or its own slow acks.
     [[nodiscard]] Duration spare_time(const Peer& peer) const;
-    // How long the member may be silent before random helpers are asked.
-    [[nodiscard]] Duration frugal_for(MemberId member) const;
     [[nodiscard]] Duration handshake_time(const Peer& peer) const;
     [[nodiscard]] Duration first_ack_limit(const Peer& peer) const;
     // How long a new connection to the most distant peer takes until its first ack.

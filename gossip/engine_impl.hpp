@@ -1,10 +1,8 @@
 // Owns the parts of the engine, and passes each message and timer to the part that handles it.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <optional>
-#include <vector>
 
 #include "gossip/anti_entropy/anti_entropy.hpp"
 #include "gossip/anti_entropy/corrections.hpp"

@@ -297,7 +297,7 @@ void Detection::run_actions() {
         detector_.actions().clear();  // A member that is leaving probes and accuses no peer.
         return;
     }
-    detector_.set_held_back(core_.now, removal_.is_held_back());
+    detector_.set_standing(core_.now, removal_.is_held_back(), core_.counters.refutations);
     core_.timeouts = detector_.peers().timeouts();
     // The loop uses an index, because running a detector action can append further actions.
     for (std::size_t i = 0; i < detector_.actions().size(); ++i) {

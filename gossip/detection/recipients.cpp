@@ -33,7 +33,10 @@ std::vector<Row> Recipients::of_ping_req(const detector::Action& action) {
     // Under load, or for a slow suspect, an observer begins with half as many helpers, and prefers
     // its own subjects: each new helper costs both a handshake. But only many random helpers find
     // the few members that bridge a partial partition, so it turns to those after a longer silence.
-    const bool is_frugal = action.age < detector_.peers().frugal_for(action.subject);
+    const ProbedPeer* const suspect = detector_.peers().find(action.subject);
+    const bool is_frugal =
+        action.age < detector_.peers().timeouts().frugal_for ||
+        (suspect != nullptr && action.age < detector_.peers().spare_time(*suspect));
     const std::size_t of_each_kind = is_frugal ? kHelpersOfEachKind / 2 : kHelpersOfEachKind;
     std::vector<Row> others = other_observers_of(action.subject);
     for (std::size_t i = others.size(); i > 1; --i) {

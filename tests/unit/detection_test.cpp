@@ -120,6 +120,37 @@ TEST_F(Detection, AsksHelpersAgainThatHaveNotAnswered) {
     EXPECT_GT(rig->count<PingReq>(&p(1)), 1U);
 }
 
+TEST_F(Detection, AsksNewHelpersRarelyUnderLoad) {
+    start(60);
+    for (int i = 0; i < 60; ++i) {
+        p(i).delay = 1100ms;
+    }
+    rig->run_for(40s);
+    rig->peer(rig->engine.subjects().front()).answers = false;
+    rig->forget_past();
+    ASSERT_NE(rig->run_until_sent<PingReq>(20s), nullptr);
+    rig->forget_past();
+
+    rig->run_for(4s);
+    EXPECT_EQ(rig->count<PingReq>(), 0U);
+    rig->run_for(2s);
+    EXPECT_GT(rig->count<PingReq>(), 0U);
+}
+
+// The silence began during the partition, but its accusers now count as alive since the death.
+TEST_F(Detection, CountsASilenceAnewAfterItHasRefutedItsOwnDeath) {
+    x().answers = false;
+    ASSERT_NE(rig->run_until_sent<Suspicion>(20s), nullptr);
+
+    rig->hear_gossip(p(1), {about_self(MemberState::Dead, 0)});
+    ASSERT_EQ(rig->engine.self().claim.incarnation, 1U);
+    silence_x(3, 2s);
+
+    EXPECT_NE(rig->state_of("p00"), MemberState::Dead);
+    silence_x(3, 2s);
+    EXPECT_EQ(rig->state_of("p00"), MemberState::Dead);
+}
+
 // A member notices a partition only by a ping.
 TEST_F(Detection, PingsAtLeastEveryFivePeriodsWhateverItsSubjectsAskFor) {
     for (int i = 0; i < 8; ++i) {
