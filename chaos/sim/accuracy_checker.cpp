@@ -105,6 +105,12 @@ void AccuracyChecker::poll(Instant now, const Views& views, Violations& violatio
                                 (views.stays_away(pair.first) && may_stay_away(now, pair.first)))) {
             at = now;
         }
+        // Two small fragments find each other only when it is their turn among all the dead, which
+        // a member contacts one at a time.
+        const Duration round = 2 * timing_.membership.contact_interval * static_cast<int>(count_);
+        if (since != kNever && faults_[pair.first].since != kNever && now - since < round) {
+            at = now;
+        }
         if (since != kNever && now - std::max(since, at) > kMendedWithin) {
             violations.add(
                 now, "I14",

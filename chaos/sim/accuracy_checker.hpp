@@ -2,7 +2,8 @@
 //
 // Two processes are a healthy pair while nothing is wrong with them or the link between them, and
 // both reach the same others. None of a healthy pair may declare the other dead, and 10 s after
-// they have become one, none may show the other as dead.
+// they have become one, none may show the other as dead. If they reach less than a quarter of the
+// others, they first get the time to contact each dead member.
 //
 // There is one exception. A member that was at fault twice may have been removed twice. Then it
 // stays away for a while, although it is healthy again. It shows what the others hold, and is no
