@@ -122,10 +122,12 @@ TEST_F(Detection, AsksHelpersAgainThatHaveNotAnswered) {
 
 TEST_F(Detection, AsksNewHelpersRarelyUnderLoad) {
     start(60);
-    for (int i = 0; i < 60; ++i) {
-        p(i).delay = 1100ms;
+    for (const Duration delay : {200ms, 500ms, 1500ms}) {
+        for (int i = 0; i < 60; ++i) {
+            p(i).delay = delay;
+        }
+        rig->run_for(20s);
     }
-    rig->run_for(40s);
     rig->peer(rig->engine.subjects().front()).answers = false;
     rig->forget_past();
     ASSERT_NE(rig->run_until_sent<PingReq>(20s), nullptr);
@@ -133,7 +135,7 @@ TEST_F(Detection, AsksNewHelpersRarelyUnderLoad) {
 
     rig->run_for(4s);
     EXPECT_EQ(rig->count<PingReq>(), 0U);
-    rig->run_for(2s);
+    rig->run_for(3s);
     EXPECT_GT(rig->count<PingReq>(), 0U);
 }
 
