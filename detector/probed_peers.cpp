@@ -168,6 +168,17 @@ bool ProbedPeers::is_any_peer_silent(Instant now) const {
     });
 }
 
+bool ProbedPeers::may_be_partitioned(Instant now, MemberId member) const {
+    // An observer repeats pings only to its subjects, so another peer's old timeout is ignored.
+    const Peer* peer = find(member);
+    if (peer == nullptr || (!peer->is_subject && peer->pinged_at < now - timing_.silence_max)) {
+        return false;
+    }
+    const Duration handshake = peer->is_connected ? Duration::zero() : handshake_time(*peer);
+    return running_time(now, peer->unheard_since) >=
+           std::max(timeouts_.partition_silence, 2 * handshake);
+}
+
 Instant ProbedPeers::evidence_at(Instant now, const Peer& peer, int fifths) const {
     if (peer.pings.empty()) {
         return kNever;

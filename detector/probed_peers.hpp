@@ -143,6 +143,9 @@ class ProbedPeers {
 
     [[nodiscard]] std::size_t suspect_count() const;
     [[nodiscard]] bool is_any_peer_silent(Instant now) const;
+    // True if the member, which need not be a subject, has sent no ack for so long that a partition
+    // is likely. An ack that is too late to prove life still shows that there is none.
+    [[nodiscard]] bool may_be_partitioned(Instant now, MemberId member) const;
     // When the peer reaches `fifths` of the silence, or of the refusals, that its death needs.
     // Requires an open suspicion.
     [[nodiscard]] Instant evidence_at(Instant now, const Peer& peer, int fifths) const;

@@ -238,7 +238,7 @@ void Detection::note_ack(Row member, Instant sent) {
 // Handles a direct or indirect ack of the member.
 void Detection::note_sign_of_life(Row member) {
     isolation_.show_again(member);
-    if (detector_.may_be_partitioned(core_.now, member)) {
+    if (detector_.peers().may_be_partitioned(core_.now, member)) {
         partition_.note_late_answer(member);
     }
 }

@@ -70,7 +70,7 @@ class Detection {
 
     // True if the member hasn't answered for so long that a partition is likely.
     [[nodiscard]] bool may_be_partitioned(Row member) const {
-        return detector_.may_be_partitioned(core_.now, member);
+        return detector_.peers().may_be_partitioned(core_.now, member);
     }
 
     [[nodiscard]] std::size_t suspicion_count() const { return detector_.suspicion_count(); }

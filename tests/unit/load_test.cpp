@@ -213,11 +213,11 @@ TEST_F(StallingObserver, RestartsNoSilenceForAnOldIndirectAck) {
 
 TEST_F(StallingObserver, TakesAVeryLateAckAsTheEndOfAPartitionButNotAsProofOfLife) {
     run_for(2s);
-    ASSERT_TRUE(detector.may_be_partitioned(now, 1));
+    ASSERT_TRUE(detector.peers().may_be_partitioned(now, 1));
 
     detector.on_ack(now, 1, kStart);
 
-    EXPECT_FALSE(detector.may_be_partitioned(now, 1));
+    EXPECT_FALSE(detector.peers().may_be_partitioned(now, 1));
     EXPECT_TRUE(detector.has_suspicion(1));
 }
 
