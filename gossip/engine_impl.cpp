@@ -247,10 +247,10 @@ void EngineImpl::apply_updates(const Message& message, ReplyToken token, Row sen
     }
 }
 
-// A member doubts a gossiped death if the sender is dead or suspect, if the sender has only just
-// connected, or if the sender or an accuser has long owed it an ack. Each suggests a partition. It
-// also doubts the death if it has just heard from the accused, since no failure is detected that
-// quickly. The accused then gets time to refute (PROTOCOL.md, "Believing a death").
+// A member lets the accused refute a gossiped death first if it sees a sign of a partition: the
+// sender is dead, suspect or newly connected, or the sender or an accuser has long owed it an ack.
+// It also does so if it has just heard from the accused, since no failure is detected that quickly
+// (PROTOCOL.md, "Believing a death").
 bool EngineImpl::is_doubtful(const Update& update, ReplyToken token, Row sender) const {
     if (update.claim.state != MemberState::Dead) {
         return false;

@@ -8,8 +8,8 @@
 //     (c) a peer has answered it lately, and since it stood still.
 //     It shows others as dead without a verdict only if nobody has spoken to it for long, or if all
 //     refuse its connections.
-// I6: a death that others report is applied only if at least min(2, n - 1) of its accusers are
-//     alive here, or after the accused had the time to refute, or has refused a connection.
+// I6: a member believes a reported death at once only if it sees min(2, n - 1) live accusers.
+//     Otherwise the accused must have had the time to refute, or have refused a connection.
 //
 // The evidence is counted anew from the messages that went in and out. Where this checker can't
 // tell whether an accusation was justified, it accepts it.
