@@ -23,6 +23,7 @@ import unittest.mock
 
 from database_case import ROOT, Asyncio, Relay, Rooms, Threads, memberd, start_module_agent
 from machines import SOURCES, must, until
+from memberd.handoff.state import INSTANCE_TAGS_MAX
 from support.postgres import Postgres
 from support.safety import expect_safe
 
@@ -104,6 +105,15 @@ class AnyDatabase(Rooms):
             self.assertNotIn("copy", str(caught.exception))
         self.say(rooms, "lobby", "hello")
         self.assertEqual(self.stored(), {"lobby": ["hello"]})
+
+    def test_an_instance_is_registered_with_the_identity_of_its_table_if_its_tags_leave_room(self):
+        def tags_of(**options):
+            self.service += "x"
+            return set(self.open(database=self.url, **options)._service.instances()[0].tags)
+
+        self.assertLessEqual({"own", "memberd.database"}, tags_of(tags={"own": "1"}))
+        self.assertNotIn("memberd.database", tags_of(tags={f"own{n}": "1" for n in range(INSTANCE_TAGS_MAX - 1)}))
+        self.assertRaisesRegex(memberd.Error, "tag", tags_of, tags={"own": 1})
 
     def test_white_space_around_the_url_means_nothing(self):
         self.say(self.shard(database=f"\ufeff{self.url}\r\n"), "lobby", "hello")

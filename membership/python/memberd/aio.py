@@ -362,7 +362,7 @@ class Cluster:
                 forget=entries.forget,
                 limit=limit,
                 weight=weight,
-                tags=tags,
+                tags=storage.with_tag(tags),
                 check=check,
                 listens=listens,
             )

@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable
 
 from ..base.error import Error
+from ..handoff.state import has_room_for_pins
 from ..keep.keeping import Keeping
 from ..view.service import Service
 
@@ -55,9 +56,19 @@ class Comparison:
                 raise Error(f"{owners[0]} uses another database than this process. {ADVICE}")
             time.sleep(TICK_S)
 
-    def publish(self, keeping: Keeping) -> None:
+    def with_tag(self, tags: dict[str, str] | None) -> dict[str, str] | None:
+        """The tags to register with, so that the instance never has keys without its identity.
+
+        If the application's own tags leave no room, the peers let it pass.
+        """
+        with contextlib.suppress(TypeError):  # The agent says what is wrong with such tags.
+            if self._own and has_room_for_pins(tagged := {**dict(tags or {}), TAG: self._own}):
+                return tagged
+        return tags
+
+    def _update_tag(self, keeping: Keeping) -> None:
         if self._own and keeping.options["tags"].get(TAG) != self._own:
-            with contextlib.suppress(Error):  # The application's own tags leave no room. The peers then let it pass.
+            with contextlib.suppress(Error):  # no room
                 keeping._add_tag(TAG, self._own)
 
     def watch(self, keeping: Keeping) -> None:
@@ -68,7 +79,7 @@ class Comparison:
             now = time.monotonic()
             if self._is_local or (known and (asked_at < changed_at or now > asked_at + ASK_AGAIN_S)):
                 self._own, asked_at = self._identify() or self._own, now
-                self.publish(keeping)
+                self._update_tag(keeping)
             if (differing := self._differing(but=keeping.name)) != known:
                 known, changed_at = differing, time.monotonic()
             if not known:

@@ -45,11 +45,14 @@ class Storage(NamedTuple):
         if self.on_alarm:
             self.database.add_alarms()
 
+    def with_tag(self, tags: dict[str, str] | None) -> dict[str, str] | None:
+        """Call this after open()."""
+        return self.comparison.with_tag(tags) if self.comparison else tags
+
     def start(self, shard: ShardBase[Any]) -> None:
         keeping = shard._core
         if self.database:
             self.database.start(lambda: keeping.has_ended)
-            self.comparison.publish(keeping)
             shard._entries.other_problems.append(lambda: self.comparison.problem)
             start_own_thread(self.comparison.watch, keeping)
         if self.on_alarm:
