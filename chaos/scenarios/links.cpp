@@ -98,13 +98,25 @@ bool misses_two_observers(const Cluster& cluster, Member member) {
     return count >= 2;
 }
 
-// Whether more than half of the others can't connect to the member.
+// Whether more than half of the others can't connect to the member. In a large cluster, more than
+// two thirds of its census sample (PROTOCOL.md, "Members that few can reach").
 bool is_hard_to_reach(const Cluster& cluster, Member member, bool or_unasked) {
-    std::size_t count = 0;
-    for (Member other = 0; other < cluster.size(); ++other) {
-        count += is_cut_off(cluster, member, other, or_unasked) ? 1U : 0U;
-    }
-    return 2 * count > cluster.size() - 1;
+    constexpr std::size_t kSampleMax = 64;
+    const auto key_of = [&cluster](Member one) {
+        return cluster.engine(one).profiles()[cluster.engine(one).self().profile].key;
+    };
+    std::vector<Member> sample = cluster.up();
+    std::erase(sample, member);
+    std::sort(sample.begin(), sample.end(), [&](Member a, Member b) {
+        return mix64(key_of(a) ^ key_of(member)) < mix64(key_of(b) ^ key_of(member));
+    });
+    const bool is_complete = sample.size() <= kSampleMax;
+    sample.resize(std::min(sample.size(), kSampleMax));
+    const auto count =
+        static_cast<std::size_t>(std::count_if(sample.begin(), sample.end(), [&](Member other) {
+            return is_cut_off(cluster, member, other, or_unasked);
+        }));
+    return is_complete ? 2 * count > sample.size() : 3 * count > 2 * sample.size();
 }
 
 // While all live, the rule is exact: see membership/member/diagnosis/link_announcer.hpp.
