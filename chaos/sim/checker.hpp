@@ -75,9 +75,9 @@ class Checker {
 
     void poll(Instant now,
               const std::vector<DetectionChecker::Situation>& all,
-              const DetectionChecker::LiveSince& live_since) {
+              const DetectionChecker::ShowsLive& shows_live) {
         if (!has_forger_) {
-            detection_.poll(now, all, live_since, violations_);
+            detection_.poll(now, all, shows_live, violations_);
         }
     }
 

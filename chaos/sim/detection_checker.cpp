@@ -9,24 +9,30 @@ DetectionChecker::DetectionChecker(const Timing& timing)
 
 void DetectionChecker::poll(Instant now,
                             const std::vector<Situation>& all,
-                            const LiveSince& live_since,
+                            const ShowsLive& shows_live,
                             Violations& violations) {
     processes_.resize(all.size());
     for (ProcessId id = 0; id < all.size(); ++id) {
         History& history = processes_[id];
         history.silent_since = all[id].is_silent ? std::min(history.silent_since, now) : kNever;
         history.detects_since = all[id].can_detect ? std::min(history.detects_since, now) : kNever;
-        history.is_detected = history.is_detected && all[id].is_silent;
+        if (!all[id].is_silent) {
+            history.shown_since.clear();
+            history.next_look = Instant::min();
+        }
     }
     for (ProcessId member = 0; member < all.size(); ++member) {
         History& silent = processes_[member];
-        if (silent.is_detected || silent.silent_since > now - bound_) {
+        if (!all[member].is_silent || now < silent.next_look) {
             continue;
         }
-        silent.is_detected = true;
+        silent.next_look = now + bound_;  // if no process shows it as live any more
+        silent.shown_since.resize(all.size(), kNever);
         for (ProcessId observer = 0; observer < all.size(); ++observer) {
-            const Instant shown = observer == member ? kNever : live_since(observer, member);
-            silent.is_detected = silent.is_detected && shown == kNever;
+            Instant& shown = silent.shown_since[observer];
+            shown =
+                observer != member && shows_live(observer, member) ? std::min(shown, now) : kNever;
+            silent.next_look = shown == kNever ? silent.next_look : now;
             if (std::max(shown, processes_[observer].detects_since) <= now - bound_) {
                 violations.add(
                     now, "I17",

@@ -5,8 +5,8 @@
 // working majority: with itself, more than half of the members that it shows as alive, and at least
 // two. All of these, and their links to it, may be slow, but only tolerably (world_health.cpp).
 //
-// Thread rule: one thread. Complexity: O(processes) for a poll, and for each process that has been
-// silent for the bound and is still shown as alive.
+// Thread rule: one thread. Complexity: O(processes) for a poll, and for each silent process that is
+// still shown as alive.
 #pragma once
 
 #include <functional>
@@ -27,20 +27,22 @@ class DetectionChecker {
         bool can_detect = false;  // it is part of a working majority
     };
 
-    // Since when the observer shows the member's latest run as live; kNever if it doesn't.
-    using LiveSince = std::function<Instant(ProcessId observer, ProcessId member)>;
+    // Whether the observer shows the member's latest run as live.
+    using ShowsLive = std::function<bool(ProcessId observer, ProcessId member)>;
 
     // `all` has one entry for each process.
     void poll(Instant now,
               const std::vector<Situation>& all,
-              const LiveSince& live_since,
+              const ShowsLive& shows_live,
               Violations& violations);
 
   private:
     struct History {
         Instant silent_since = kNever;
         Instant detects_since = kNever;
-        bool is_detected = false;  // no process shows it as live any more
+        // By observer, while the process is silent. A delayed message may first tell of it then.
+        std::vector<Instant> shown_since;
+        Instant next_look = Instant::min();
     };
 
     const Duration bound_;

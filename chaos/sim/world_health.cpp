@@ -210,9 +210,8 @@ void World::look_at_detection() {
         const auto view =
             process.agent ? engine(observer).find(processes_[member].name) : std::nullopt;
         // The observers wait for a member that has announced a restart; L1 checks that.
-        const bool is_live = view && view->claim.instance == processes_[member].instance &&
-                             !is_gone(view->claim.state) && !pool_[view->profile].restarting;
-        return is_live ? process.clock.global(view->since) : kNever;
+        return view && view->claim.instance == processes_[member].instance &&
+               !is_gone(view->claim.state) && !pool_[view->profile].restarting;
     });
 }
 

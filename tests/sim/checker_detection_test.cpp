@@ -10,12 +10,12 @@ using namespace std::chrono_literals;
 
 class CheckerDetection : public testing::Test {
   protected:
-    // Process 1 is silent, and process 0 shows it as live.
-    bool reports_after(Duration time, bool can_detect) {
+    // Process 1 is silent, and process 0 observes it.
+    bool reports_after(Duration time, bool can_detect, bool shows_live = true) {
         now += time;
         checker.poll(
             now, {{false, can_detect}, {true, false}},
-            [](ProcessId, ProcessId) { return Instant(); }, violations);
+            [=](ProcessId, ProcessId) { return shows_live; }, violations);
         return !violations.list().empty();
     }
 
@@ -33,6 +33,13 @@ TEST_F(CheckerDetection, ReportsAMemberThatIsShownAsLiveAfterThirtySecondsOfSile
 TEST_F(CheckerDetection, CountsOnlyTheTimeSinceTheObserverIsInAWorkingMajority) {
     EXPECT_FALSE(reports_after(0s, false));
     EXPECT_FALSE(reports_after(100s, true));
+    EXPECT_FALSE(reports_after(29s, true));
+    EXPECT_TRUE(reports_after(1s, true));
+}
+
+TEST_F(CheckerDetection, CountsAnewIfADelayedMessageRevivesTheMember) {
+    EXPECT_FALSE(reports_after(0s, true, false));
+    EXPECT_FALSE(reports_after(40s, true));
     EXPECT_FALSE(reports_after(29s, true));
     EXPECT_TRUE(reports_after(1s, true));
 }
