@@ -49,6 +49,8 @@ struct MembershipTiming {
     Duration fresh_death{};      // a gossiped death is believed at once only up to this age
     Duration healing_window{};   // deaths are doubtful this long after a partition has healed
     Duration bridging_window{};  // and this long after a sign that this member bridges one
+    Duration
+        bridged_silence{};  // it is such a sign to reach a peer for a member that waits this long
     FlapSettings flapping;
     // A member sends updates that it has received to its observers too, unless rounds follow each
     // other quickly. That doubles the messages but saves hops, which pays off where a hop is slow.
@@ -91,6 +93,8 @@ struct Timing {
     Duration refused_for{};       // R, takes the place of P where connections are refused
     Duration ended_for{};         // E, takes the place of R for an embedded member
     Duration burst_gap{};         // least time between two pings to all subjects at once
+    Duration idle_probe_gap{};    // a member that has had no ack for this long pings a peer
+    Duration reconnect_after{};   // the least silence before a connection is replaced
     Duration reachable_window{};  // a peer that answered within this time counts for the quorum
     Duration handshake_max{};     // the transport's reply timeout
     Duration refusal_kept{};      // a peer that refused a connection gets no messages for this long
@@ -118,6 +122,7 @@ struct Timeouts {
     Duration silence_max{};          // the most that phi makes of it
     Duration handshake_allowance{};  // a new connection may take this much longer
     Duration probe_step{};           // between two rounds of probes of a suspect
+    Duration helper_gap{};           // between two rounds of ping-reqs, which cost handshakes
     Duration extra_ping_gap{};       // before a ping that another member or a disconnect causes
     Duration refused_ping_gap{};     // before any further ping to a peer that refuses connections
     Duration burst_gap{};            // between two pings to all subjects at once

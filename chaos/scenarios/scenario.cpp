@@ -39,7 +39,8 @@ ClusterOptions cluster_of(const ScenarioOptions& options) {
 void set_silence(Timing& timing, Duration silence) {
     const double factor = seconds(silence) / seconds(timing.silence_min);
     for (Duration* scaled :
-         {&timing.suspicion_resend, &timing.suspicion_validity, &timing.local_health.silence}) {
+         {&timing.suspicion_resend, &timing.suspicion_validity, &timing.local_health.silence,
+          &timing.reconnect_after, &timing.membership.bridged_silence}) {
         *scaled = from_seconds(seconds(*scaled) * factor);
     }
     timing.silence_min = silence;

@@ -227,6 +227,9 @@ void Detection::on_message(Row sender) {
     }
     if (sender != kNoRow) {
         isolation_.show_again(sender);
+        if (detector_.doubt() == DoubtReason::Silence) {
+            detector_.probe(core_.now, sender);  // It runs, so its ack would end the doubt.
+        }
     }
 }
 
@@ -435,7 +438,7 @@ void Detection::answer_asker(const detector::Action& action) {
         core_.outbox.answer(asker->token, asker->member, Nack{asker->sequence});
         return;
     }
-    if (action.is_new && asker->silence >= core_.timing.silence_min / 2) {
+    if (action.is_new && asker->silence >= core_.timing.membership.bridged_silence) {
         partition_.note_reached_for_asker(action.subject);
     }
     const Alive alive{core_.name_of(action.subject), core_.table.profile(action.subject).instance,

@@ -102,8 +102,8 @@ TEST(Stalls, GrowWhenALongerOneIsReportedForTheSameTime) {
     EXPECT_EQ(stalls.since(kStart), 3100ms);
 }
 
-std::array<Duration, 21> all_of(const Timeouts& timeouts) {
-    return std::bit_cast<std::array<Duration, 21>>(timeouts);
+std::array<Duration, 22> all_of(const Timeouts& timeouts) {
+    return std::bit_cast<std::array<Duration, 22>>(timeouts);
 }
 
 TEST(Timeouts, GrowWithoutAStepAndStayWithinThirtySecondsOnALan) {
