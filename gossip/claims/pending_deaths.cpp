@@ -1,6 +1,7 @@
 #include "gossip/claims/pending_deaths.hpp"
 
 #include <algorithm>
+#include <utility>
 
 namespace memberd {
 namespace {
@@ -108,6 +109,10 @@ std::optional<PendingDeath> PendingDeaths::on_timer(const Timer& timer) {
     const Row row = found->member;
     const bool stands = core_.table.is_live(row) && core_.table.profile(row).key == found->key &&
                         compare(core_.table.claim(row), found->claim) == Verdict::Newer;
+    if (!std::exchange(found->has_healed, partition_.has_healed()) && found->has_healed) {
+        // The partition may have swallowed all notifications so far.
+        found->notifications_left = std::max(found->notifications_left, 1);
+    }
     if (stands && found->notifications_left > 0) {
         notify_accused(*found);
         return std::nullopt;

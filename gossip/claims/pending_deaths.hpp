@@ -25,6 +25,7 @@ struct PendingDeath {
     bool was_refused = false;  // no process listens at the address of the accused
     bool was_sent = false;     // the rate limit has let the latest notification pass
     bool was_counted = false;  // the latest notification counted as one of the three
+    bool has_healed = false;   // at its latest timer, a partition had just healed
 };
 
 class PendingDeaths {
