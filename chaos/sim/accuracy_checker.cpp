@@ -16,6 +16,8 @@ constexpr Duration kEvidenceMax = 10s;
 constexpr Duration kSeenLate = 500ms;
 // After a fault, the cluster is whole again within this time.
 constexpr Duration kMendedWithin = 10s;
+// A gossiped death is fresh up to the age of 1 s, in whole seconds.
+constexpr Duration kFreshFor = 2s;
 // Larger clusters are not checked: the table of pairs would be too large.
 constexpr std::size_t kProcessesMax = 2'000;
 // A process that reaches less than one in so many healthy ones is at fault: the rest may remove it.
@@ -86,12 +88,29 @@ void AccuracyChecker::died(const Death& death, Violations& violations) {
     const Instant since = healthy_since(pair);
     const bool is_right = (death.observer_is_away && may_stay_away(death.at, death.observer)) ||
                           (death.victim_is_away && may_stay_away(death.at, death.victim));
-    if (since != kNever && !is_right && death.at - since > kEvidenceMax) {
+    if (since != kNever && !is_right && death.at - since > kEvidenceMax &&
+        !has_crossed_at_healing(death)) {
         violations.add(
             death.at, "I14",
             fmt::format("{} declares {} dead, though both are healthy since {:.1f} s",
                         name_of(death.observer), name_of(death.victim), seconds(death.at - since)));
     }
+}
+
+// Whether the victim's death is fresh, and a member that had declared it on the other side of a
+// partition has become the observer's peer since.
+bool AccuracyChecker::has_crossed_at_healing(const Death& death) const {
+    bool has_healed = false;
+    for (const auto& [pair, at] : dead_) {
+        if (pair.second == death.victim) {
+            if (death.at - at > kFreshFor) {
+                return false;
+            }
+            const Instant since = healthy_since({pair.first, death.observer});
+            has_healed = has_healed || (since != kNever && since > at);
+        }
+    }
+    return has_healed;
 }
 
 void AccuracyChecker::poll(Instant now, const Views& views, Violations& violations) {

@@ -140,6 +140,25 @@ TEST(CheckerAccuracy, ReportsTheDeathOfAHealthyMember) {
     EXPECT_EQ(rig.reported(), 1U);
 }
 
+TEST(CheckerAccuracy, LetsOnlyAFreshDeathCrossAPartitionAndOnlyAsItHeals) {
+    const auto reported = [](Duration age, bool heals) {
+        AccuracyRig rig;
+        rig.now += 20s;
+        rig.set_groups({1, 1, 2, 2, 2});
+        rig.dies(2, 0);
+        rig.now += age;
+        if (heals) {
+            rig.set_groups({1, 1, 1, 1, 1});
+        }
+        rig.dies(1, 0);
+        return rig.reported();
+    };
+
+    EXPECT_EQ(reported(2s, true), 0U);
+    EXPECT_EQ(reported(2001ms, true), 1U);
+    EXPECT_EQ(reported(2s, false), 1U);
+}
+
 TEST(CheckerAccuracy, ReportsAHealthyMemberThatIsShownAsDeadForLong) {
     AccuracyRig rig;
     rig.dies(1, 0);
