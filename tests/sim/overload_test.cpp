@@ -115,6 +115,28 @@ TEST(Overload, ASoleSurvivorIsSoonAloneAlsoUnderLoad) {
     expect_sound(cluster);
 }
 
+// The census would cost it more than a hundred handshakes, when the cluster is busy anyway.
+TEST(Overload, AMemberTakesNoCensusWhileTheDeathsOfItsObserversAreStillToCome) {
+    ClusterOptions options = options_of(70);
+    options.timing.silence_min = options.timing.silence_max;
+    Cluster cluster(options);
+    cluster.run_for(20s);
+    const std::vector<std::string_view> observers = cluster.engine(0).observers();
+    std::vector<Member> lost = cluster.up();
+    std::erase_if(lost, [&](Member member) {
+        return std::count(observers.begin(), observers.end(), cluster.name(member)) == 0;
+    });
+
+    for (const Member member : lost) {
+        cluster.power_off(member);
+    }
+    cluster.run_for(15s);
+
+    EXPECT_EQ(cluster.status(0).dead, lost.size());
+    EXPECT_LT(cluster.engine(0).counters().ping_reqs, 64U);
+    expect_sound(cluster);
+}
+
 // Its connections to the rebooted machines are stuck, and it pings each subject only every 8 s.
 TEST(Overload, AMemberInDoubtPingsThePeerThatContactsIt) {
     for (std::uint64_t seed = 1; seed <= 8; ++seed) {
