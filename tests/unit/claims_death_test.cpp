@@ -137,6 +137,7 @@ TEST_F(Deaths, OfWhoeverHasJustSpokenAreToldToItFirst) {
 }
 
 TEST_F(Deaths, AreToldToTheAccusedOnceMoreIfAPartitionHealsMeanwhile) {
+    rig.peer("p05").answers = false;
     rig.hear_gossip(a(), {dead(rig.peer("p05"), {"p00", "p02"})});
     rig.hear_ping(x(), 900, 100);
     rig.hear_gossip(a(), {dead(x(), {"p00", "p02"})});
