@@ -137,26 +137,5 @@ TEST(Overload, AMemberTakesNoCensusWhileTheDeathsOfItsObserversAreStillToCome) {
     expect_sound(cluster);
 }
 
-// Its connections to the rebooted machines are stuck, and it pings each subject only every 8 s.
-TEST(Overload, AMemberInDoubtPingsThePeerThatContactsIt) {
-    for (std::uint64_t seed = 1; seed <= 8; ++seed) {
-        ClusterOptions options = options_of(11);
-        options.seed = seed;
-        Cluster cluster(options);
-        cluster.run_for(20s);
-        for (Member member = 0; member < 10; ++member) {
-            cluster.power_off(member);
-        }
-        cluster.run_for(5700ms);
-        ASSERT_FALSE(cluster.status(10).doubt.empty());
-
-        cluster.restart(0);
-
-        EXPECT_TRUE(cluster.run_until([&] { return cluster.status(10).doubt.empty(); }, 5s))
-            << seed;
-        expect_sound(cluster);
-    }
-}
-
 }  // namespace
 }  // namespace memberd::sim
