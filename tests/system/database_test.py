@@ -113,7 +113,8 @@ class AnyDatabase(Rooms):
 
         self.assertLessEqual({"own", "memberd.database"}, tags_of(tags={"own": "1"}))
         self.assertNotIn("memberd.database", tags_of(tags={f"own{n}": "1" for n in range(INSTANCE_TAGS_MAX - 1)}))
-        self.assertRaisesRegex(memberd.Error, "tag", tags_of, tags={"own": 1})
+        for tags in {"own": 1}, {b"own": b"1"}:
+            self.assertRaisesRegex(memberd.Error, "tag", tags_of, tags=tags)
 
     def test_white_space_around_the_url_means_nothing(self):
         self.say(self.shard(database=f"\ufeff{self.url}\r\n"), "lobby", "hello")

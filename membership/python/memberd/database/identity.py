@@ -61,7 +61,7 @@ class Comparison:
 
         If the application's own tags leave no room, the peers let it pass.
         """
-        with contextlib.suppress(TypeError):  # The agent says what is wrong with such tags.
+        with contextlib.suppress(TypeError, AttributeError):  # keep() refuses tags that are no strings.
             if self._own and has_room_for_pins(tagged := {**dict(tags or {}), TAG: self._own}):
                 return tagged
         return tags
