@@ -128,9 +128,10 @@ bool World::is_cut_off(ProcessId id) const {
         if (reaches(id, other) && reaches(other, id)) {
             return false;
         }
-        // The agent can't know that a member which has left in order runs again.
-        const MemberInfo* const known =
-            process.agent ? view.find(process.agent->core.config.name) : nullptr;
+        // The agent can't know that a member which has left in order runs again, nor of a namesake.
+        const MemberInfo* const known = process.agent && process.name != processes_[id].name
+                                            ? view.find(process.name)
+                                            : nullptr;
         has_others = has_others || (known != nullptr && known->state != MemberState::Left);
     }
     return has_others;
