@@ -38,6 +38,7 @@ void AccuracyChecker::set_health(Instant now, const std::vector<ProcessHealth>& 
         healthy_since_ = std::move(before);
         count_ = all.size();
         faults_.resize(count_);
+        was_healthy_.resize(count_);
     }
     const auto healthy = static_cast<std::size_t>(
         std::count_if(all.begin(), all.end(),
@@ -47,6 +48,9 @@ void AccuracyChecker::set_health(Instant now, const std::vector<ProcessHealth>& 
         for (std::size_t b = 0; b < count_; ++b) {
             const bool is_pair = all[a].group != 0 && all[a].group == all[b].group;
             Instant& since = healthy_since_[a * count_ + b];
+            if (is_pair && since == kNever && was_healthy_[a] && was_healthy_[b]) {
+                healed_at_ = now;
+            }
             since = is_pair ? std::min(since, now) : kNever;
         }
         const bool is_alone = all[a].reach <= 1 && healthy > 1;
@@ -68,6 +72,8 @@ void AccuracyChecker::set_health(Instant now, const std::vector<ProcessHealth>& 
             }
         }
     }
+    std::transform(all.begin(), all.end(), was_healthy_.begin(),
+                   [](const ProcessHealth& each) { return each.group != 0; });
 }
 
 void AccuracyChecker::began(ProcessId process) {
@@ -107,10 +113,10 @@ bool AccuracyChecker::has_crossed_at_healing(const Death& death) const {
                 return false;
             }
             const Instant since = healthy_since({pair.first, death.observer});
-            has_healed = has_healed || (since != kNever && since > at);
+            has_healed = has_healed || (since != kNever && since > at && healed_at_ > at);
         }
     }
-    return has_healed;
+    return has_healed && !death.is_first_hand;
 }
 
 void AccuracyChecker::poll(Instant now, const Views& views, Violations& violations) {

@@ -86,6 +86,8 @@ class AccuracyChecker {
     Instant unclear_until_ = Instant::min();
     std::vector<Instant> healthy_since_;  // by observer and member
     std::vector<Faults> faults_;
+    std::vector<bool> was_healthy_;
+    Instant healed_at_ = Instant::min();  // two healthy processes that were apart became a pair
     // Present runs that are shown as dead: since when, or when they last stayed away rightly.
     std::map<Pair, Instant> dead_;
 };

@@ -26,7 +26,7 @@ void DetectionChecker::poll(Instant now,
         if (!all[member].is_silent || now < silent.next_look) {
             continue;
         }
-        silent.next_look = now + bound_;  // if no process shows it as live any more
+        silent.next_look = now + bound_ / 6;  // if no process shows it as live any more
         silent.shown_since.resize(all.size(), kNever);
         for (ProcessId observer = 0; observer < all.size(); ++observer) {
             Instant& shown = silent.shown_since[observer];

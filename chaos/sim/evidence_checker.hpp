@@ -43,7 +43,7 @@ class EvidenceChecker {
         Endpoint to;
         std::uint32_t sequence = 0;  // 0: its answer may prove nothing to the engine
         Instant sent;
-        bool is_heard_of = false;  // a direct or indirect ack has come since, however late
+        bool is_heard_of = false;  // a direct or indirect ack has settled it, however late
     };
 
     struct Accusation {
@@ -84,7 +84,7 @@ class EvidenceChecker {
     void hear_ack(const EngineCall& call, Observer& observer, std::uint32_t sequence) const;
     static void hear_alive(const EngineCall& call, Observer& observer, const Alive& alive);
     static void forget_answers(const EngineCall& call, Observer& observer, const Change& change);
-    static void note_heard_of(Observer& observer, const Endpoint& address);
+    static void note_heard_of(Observer& observer, const Endpoint& address, Instant until);
     static void note_refusal(const EngineCall& call, Observer& observer);
     static void note_requests(const EngineCall& call, Observer& observer);
     void forget_old(const EngineCall& call, Observer& observer) const;

@@ -141,10 +141,10 @@ TEST(CheckerAccuracy, ReportsTheDeathOfAHealthyMember) {
 }
 
 TEST(CheckerAccuracy, LetsOnlyAFreshDeathCrossAPartitionAndOnlyAsItHeals) {
-    const auto reported = [](Duration age, bool heals) {
+    const auto reported = [](Duration age, bool heals, std::uint32_t other = 2) {
         AccuracyRig rig;
         rig.now += 20s;
-        rig.set_groups({1, 1, 2, 2, 2});
+        rig.set_groups({1, 1, other, other, other});
         rig.dies(2, 0);
         rig.now += age;
         if (heals) {
@@ -157,6 +157,7 @@ TEST(CheckerAccuracy, LetsOnlyAFreshDeathCrossAPartitionAndOnlyAsItHeals) {
     EXPECT_EQ(reported(2s, true), 0U);
     EXPECT_EQ(reported(2001ms, true), 1U);
     EXPECT_EQ(reported(2s, false), 1U);
+    EXPECT_EQ(reported(2s, true, 0), 1U) << "the accuser was at fault, not partitioned";
 }
 
 TEST(CheckerAccuracy, ReportsAHealthyMemberThatIsShownAsDeadForLong) {
