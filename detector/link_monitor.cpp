@@ -32,9 +32,6 @@ void LinkMonitor::set_used(Instant now,
         used.back().is_broken = link != nullptr && link->is_broken;
     }
     used_ = std::move(used);
-    const Duration round =
-        std::max<Duration>(interval_, timing_.probe_gap * static_cast<int>(used_.size()));
-    probes_connect_ = round > timing_.connected_round;
     find_first_due();
 }
 
@@ -168,9 +165,10 @@ std::vector<LinkMonitor::Probe> LinkMonitor::advance(Instant now) {
         probes.push_back({member, Duration::zero(), is_broken});
         may_probe_ = now + timing_.probe_gap;
         if (!is_broken) {
-            may_connect_ =
-                now + std::max(timeouts_.link_probe_gap,
-                               probes_connect_ ? timing_.connecting_gap : Duration::zero());
+            const Duration gap = timeouts_.link_probe_gap;
+            const bool connects =
+                std::max(interval_, gap * static_cast<int>(used_.size())) > timing_.connected_round;
+            may_connect_ = now + (connects ? std::max(gap, timing_.connecting_gap) : gap);
         }
         postpone(now, member);
     }

@@ -93,7 +93,6 @@ class LinkMonitor {
     Instant first_due_ = kNever;          // of used_
     Instant may_probe_ = Instant::min();  // the rate limit ends
     // A round over the used peers takes so long that each probe has to open a connection.
-    bool probes_connect_ = false;
     Instant may_connect_ = Instant::min();  // the lower rate limit for such probes ends
 };
 

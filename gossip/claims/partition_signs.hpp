@@ -30,8 +30,10 @@ class PartitionSigns {
         }
     }
 
+    [[nodiscard]] bool has_healed_since(Instant then) const { return healed_at_ > then; }
+
     [[nodiscard]] bool has_healed() const {
-        return core_.now < healed_at_ + timing_.healing_window;
+        return healed_at_ > core_.now - timing_.healing_window;
     }
 
     [[nodiscard]] bool is_bridge() const {

@@ -47,6 +47,7 @@ void PendingDeaths::notify_accused(PendingDeath& pending) {
     }
     pending.was_sent = sent_count_ < kNotifiedAtOnceMax;
     pending.was_counted = pending.was_sent || (pending.has_accusers && !partition_.is_bridge());
+    pending.last_notified_at = core_.now;
     if (pending.was_counted && pending.notifications_left-- == kNotifications) {
         pending.notified_at = core_.now;
     }
@@ -109,9 +110,9 @@ std::optional<PendingDeath> PendingDeaths::on_timer(const Timer& timer) {
     const Row row = found->member;
     const bool stands = core_.table.is_live(row) && core_.table.profile(row).key == found->key &&
                         compare(core_.table.claim(row), found->claim) == Verdict::Newer;
-    if (!std::exchange(found->has_healed, partition_.has_healed()) && found->has_healed) {
-        // The partition may have swallowed all notifications so far.
-        found->notifications_left = std::max(found->notifications_left, 1);
+    if (found->notifications_left == 0 && partition_.has_healed_since(found->last_notified_at) &&
+        !std::exchange(found->was_repeated, true)) {
+        found->notifications_left = 1;  // The partition may have swallowed all so far.
     }
     if (stands && found->notifications_left > 0) {
         notify_accused(*found);

@@ -21,11 +21,12 @@ struct PendingDeath {
     bool has_accusers = false;  // enough of them are alive in this member's view
     int notifications_left = 0;
     Instant notified_at{};  // the first notification that counted
+    Instant last_notified_at{};
     Instant next_notification{};
-    bool was_refused = false;  // no process listens at the address of the accused
-    bool was_sent = false;     // the rate limit has let the latest notification pass
-    bool was_counted = false;  // the latest notification counted as one of the three
-    bool has_healed = false;   // at its latest timer, a partition had just healed
+    bool was_refused = false;   // no process listens at the address of the accused
+    bool was_sent = false;      // the rate limit has let the latest notification pass
+    bool was_counted = false;   // the latest notification counted as one of the three
+    bool was_repeated = false;  // once more, because a partition had healed
 };
 
 class PendingDeaths {

@@ -227,9 +227,14 @@ void Detection::on_message(Row sender) {
     }
     if (sender != kNoRow) {
         isolation_.show_again(sender);
-        if (detector_.doubt() == DoubtReason::Silence) {
-            detector_.probe(core_.now, sender);  // It runs, so its ack would end the doubt.
-        }
+    }
+}
+
+void Detection::on_request(Row sender) {
+    inbound_.on_request(sender);
+    if (detector_.doubt() == DoubtReason::Silence && sender != kNoRow &&
+        core_.table.is_live(sender)) {
+        detector_.probe(core_.now, sender);  // It runs, so its ack would end the doubt.
     }
 }
 

@@ -19,8 +19,10 @@ Duration observer_cycle(const Core& core) {
 }
 
 // If an observer's last request is older, this member assumes that the observer can't reach it.
+// A census costs many handshakes, so it leaves time to declare a partitioned observer dead.
 Instant missing_before(const Core& core) {
-    return core.now - observer_cycle(core) - core.timeouts.observer_lateness;
+    return core.now - observer_cycle(core) - core.timeouts.observer_lateness -
+           core.timing.silence_max;
 }
 
 }  // namespace
