@@ -31,8 +31,7 @@ struct RoundTripPrior {
 class RoundTrips {
   public:
     static constexpr std::uint32_t kPriorSamples = 4;
-    // A subject is probed every K periods by each observer: 64 samples are about 9 minutes in
-    // `lan`.
+    // Each observer probes a subject every K periods: 64 samples are about 9 minutes in `lan`.
     static constexpr std::uint32_t kMemorySamples = 64;
     // The estimator caps each sample at this value, because no rule waits longer, and one ack that
     // arrives after an hour must not distort the estimate for a day.

@@ -30,9 +30,8 @@ struct FlapSettings {
 };
 
 struct MembershipTiming {
-    Duration leave_timeout{};  // a leave waits this long for acknowledgements
-    Duration restart_grace{};  // observers ignore a member's silence this long after it announced a
-                               // restart
+    Duration leave_timeout{};     // a leave waits this long for acknowledgements
+    Duration restart_grace{};     // after an announced restart, observers ignore this much silence
     Duration tombstone_window{};  // a member that has left is remembered this long
     Duration dead_window{};       // a dead member is pinged and remembered this long
     Duration contact_interval{};  // between two attempts to reach a missing seed or a dead member
@@ -49,8 +48,7 @@ struct MembershipTiming {
     Duration fresh_death{};      // a gossiped death is believed at once only up to this age
     Duration healing_window{};   // deaths are doubtful this long after a partition has healed
     Duration bridging_window{};  // and this long after a sign that this member bridges one
-    Duration
-        bridged_silence{};  // it is such a sign to reach a peer for a member that waits this long
+    Duration bridged_silence{};  // such a sign: it reaches a peer that another has missed this long
     FlapSettings flapping;
     // A member sends updates that it has received to its observers too, unless rounds follow each
     // other quickly. That doubles the messages but saves hops, which pays off where a hop is slow.
@@ -162,8 +160,7 @@ inline Duration notable_pause(const Timing& timing) {
 }
 
 // While messages wait to be read, the engine's timers wait too, because an unread ack is no
-// silence. After this long they fire all the same. Their lateness then counts as a stall, and as
-// load.
+// silence. After this long they fire anyway, and their lateness counts as a stall and as load.
 inline Duration backlog_wait(const Timing& timing) {
     return timing.probe_timeout_min;
 }
@@ -173,8 +170,7 @@ const Timing& timing_of(TimingProfile profile);
 
 std::string_view to_string(TimingProfile profile);
 
-// "lan", "local" or "wan", in lower case; anything else is BadInput with a sentence for the
-// operator.
+// "lan", "local" or "wan", in lower case; else BadInput with a sentence for the operator.
 Result<TimingProfile> parse_timing_profile(std::string_view name);
 
 }  // namespace memberd

@@ -70,8 +70,7 @@ void PendingDeaths::notify_accused(PendingDeath& pending) {
 
 // A refused connection confirms a death that has live accusers, unless a partition's firewall may
 // have refused it. Otherwise the accused is notified again after the shortest pause. Its share of
-// the rate limit goes to a waiting notification, or a mass failure would delay each death at each
-// hop.
+// the rate limit goes to a waiting notification, or a mass failure would delay deaths at each hop.
 void PendingDeaths::on_refused(const Endpoint& address) {
     const Instant next = core_.now + core_.timing.period / 2;
     const auto first_that = [&](const auto& matches) {
