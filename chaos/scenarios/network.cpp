@@ -155,9 +155,11 @@ void sites(Trial& trial) {
     const Instant healed = trial->now();
     trial.expect_whole("whole_again_s", 15s);
     trial.run_for(10s);
+    // A member may have told a distant accused just before the healing, and waits for its answer.
+    const Instant last_news = healed + trial->options().timing.handshake_max + kOldNewsMax;
     const auto is_wrong = [&](const Death& death) {
-        return death.victim != kVictim[0] && (is_apart(death.victim) == is_apart(death.observer) ||
-                                              death.at > healed + kOldNewsMax);
+        return death.victim != kVictim[0] &&
+               (is_apart(death.victim) == is_apart(death.observer) || death.at > last_news);
     };
     const auto wrong = std::count_if(trial->deaths().begin(), trial->deaths().end(), is_wrong);
     trial.add("wrong_deaths", static_cast<double>(wrong));
