@@ -145,6 +145,7 @@ TEST_F(Deaths, AreToldToTheAccusedOnceMoreIfAPartitionHealsMeanwhile) {
     while (times_told("p01") < 3 && rig.step(end)) {
     }
     ASSERT_EQ(times_told("p01"), 3U);
+    rig.run_for(1ms);
 
     rig.hear_ping(rig.peer("p05"), 901, 101);
     rig.run_for(800ms);

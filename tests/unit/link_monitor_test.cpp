@@ -86,7 +86,13 @@ TEST_F(LinkMonitorTest, ProbesOnlyEveryThreeSecondsWhereEachProbeOpensAConnectio
 
 TEST_F(LinkMonitorTest, ProbesLessOftenUnderLoad) {
     timeouts = timeouts_under(timing, {1s, 0s, 0s});
-    EXPECT_EQ(probes_in_a_minute(50, 51).size(), 10U);
+    EXPECT_EQ(probes_in_a_minute(50, 51).size(), 4U);
+}
+
+TEST_F(LinkMonitorTest, ProbesOnlyEveryThreeSecondsWhereLoadLetsConnectionsClose) {
+    timeouts = timeouts_under(timing, {100ms, 0s, 0s});
+    ASSERT_EQ(timeouts.link_probe_gap, 2s);
+    EXPECT_EQ(probes_in_a_minute(40, 41).size(), 20U);
 }
 
 TEST_F(LinkMonitorTest, ProbesAsRarelyWhereTheClusterIsSoLargeThatConnectionsCloseBetweenProbes) {
