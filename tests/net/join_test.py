@@ -298,7 +298,9 @@ class Join(JoinCase):
             cluster.close()
         self.assertEqual((self.agent(first.runtime_dir), first.serve("cache", 0).member), (agent, "ash"))
 
-        shutil.rmtree(first.runtime_dir)  # as a cleaner of /tmp may
+        # As a cleaner of /tmp may. The agent is still writing files there, so the folder is renamed first.
+        os.rename(first.runtime_dir, removed := f"{first.runtime_dir}.removed")
+        shutil.rmtree(removed, ignore_errors=True)
         self.until(
             lambda: (
                 agents_in(first.runtime_dir) not in ([], [agent]) and os.path.exists(f"{first.runtime_dir}/events.sock")
