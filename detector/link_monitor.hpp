@@ -88,12 +88,11 @@ class LinkMonitor {
     const LinkTiming& timing_;
     const Timeouts& timeouts_;
     std::vector<Link> links_;
-    std::vector<Used> used_;              // sorted by member
-    Duration interval_{};                 // between two probes of a used peer
-    Instant first_due_ = kNever;          // of used_
-    Instant may_probe_ = Instant::min();  // the rate limit ends
-    // A round over the used peers takes so long that each probe has to open a connection.
-    Instant may_connect_ = Instant::min();  // the lower rate limit for such probes ends
+    std::vector<Used> used_;                // sorted by member
+    Duration interval_{};                   // between two probes of a used peer
+    Instant first_due_ = kNever;            // of used_
+    Instant may_probe_ = Instant::min();    // the rate limit ends
+    Instant may_connect_ = Instant::min();  // the stricter one for intact links ends
 };
 
 }  // namespace memberd
