@@ -2,7 +2,6 @@
 
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
 #include <memory>
 #include <string>
 #include <sys/stat.h>
@@ -59,15 +58,6 @@ Options options_for(const Session& session, const services::ServiceFile& file) {
     return options;
 }
 
-std::vector<std::string> names_in(const std::string& permission) {
-    std::ifstream file(permission);
-    std::vector<std::string> result;
-    for (std::string unit; std::getline(file, unit);) {
-        result.push_back(unit);
-    }
-    return result;
-}
-
 // Kills the units. Gives up (false) if a process hangs on a dead disk, so that a shutdown goes on.
 bool end_units(Session& session, units::Runner left) {
     for (Instant look_at = os_now() + kLookAtSurvivors; !left.kill(os_now());) {
@@ -90,12 +80,13 @@ bool end_units(Session& session, units::Runner left) {
 bool kill_holder(Session& session, const std::string& name, const Names& declared) {
     // Kill the units recorded when the lease was acquired: the service file may have changed since.
     const std::string permission = units::permission_of(name);
-    Names names = names_in(permission);
-    names = names.empty() ? declared : names;
+    const auto recorded = units::units_of_term(permission);
+    const Names& names = recorded && !recorded->empty() ? *recorded : declared;
     auto systemd = std::make_unique<units::Systemd>(names);
     systemd->poll(kFirstLook);
-    // Spare a hot standby, and units whose service file has only just got `active`.
-    const bool had_term = fs::exists(permission) || units::is_stopping(systemd->unit_state());
+    // Spare a hot standby, and units whose service file has only just got `active`. A supervisor
+    // before 0.7 has no record of a term while the units stop.
+    const bool had_term = recorded || units::is_stopping(systemd->unit_state());
     return !had_term || names.empty() ||
            end_units(session, units::Runner({names, permission}, std::move(systemd)));
 }

@@ -286,13 +286,14 @@ class AnyDatabase:
         def interfere(key, room):
             runs.append(key)
             if len(runs) == 1:
-                self.sql("UPDATE memberd_shards SET version = 1")
+                self.sql("UPDATE memberd_shards SET version = 2")
             ring(key, room)
             return lambda: stored.append(self.rows()) or 1 / 0
 
-        rooms = self.shard(on_alarm=interfere)
+        self.stop(self.shard())
+        self.insert(["lobby"], 1)  # After a hold, the handler could run before group commit has written the row.
         with self.assertLogs("memberd", "ERROR") as logs:
-            self.set(rooms, "lobby", after(0))
+            self.shard(on_alarm=interfere)
             wait("the function has failed", lambda: logs.output)
         self.assertEqual((runs, stored), (["lobby"] * 2, [{"lobby": (["rung"], None)}]))
         self.assertIn("isn't repeated", logs.output[0])

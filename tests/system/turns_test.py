@@ -194,6 +194,17 @@ class Turns(unittest.TestCase):
         )
         self.expect_on(other)
 
+    def step_a_watchdog_that_is_killed_as_it_begins_to_kill_leaves_no_process_behind(self):
+        active, other = self.active_and_other()
+        # Its first step revokes the permission. systemd kills it as soon as the supervisor has ended.
+        active.must(
+            "sh",
+            "-c",
+            "pkill -STOP -x memberctl-guard && mv /run/memberd-here/cache /run/memberd-here/cache~ && "
+            "pkill -KILL -x memberctl",
+        )
+        self.expect_on(other)
+
     def step_a_machine_without_network_stops_it(self):
         active, other = self.active_and_other()
         active.must("ip", "link", "set", "host0", "down")

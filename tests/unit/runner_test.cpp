@@ -141,13 +141,14 @@ TEST_F(TwoUnits, StartInTheirOrderAndStopInTheOther) {
     EXPECT_THAT(systemd_->take_orders(), ElementsAre("stop db.service"));
     systemd_->says({unit_in(kDisk, "active"), db("deactivating")});
     EXPECT_FALSE(work());
-    EXPECT_TRUE(is_permitted()) << "whoever cleans up must know that they ran in a turn";
+    EXPECT_TRUE(is_permitted());
     systemd_->says({unit_in(kDisk, "active"), db("inactive")});
     EXPECT_FALSE(work());
     EXPECT_THAT(systemd_->take_orders(), ElementsAre("stop srv-data.mount"));
     systemd_->says({unit_in(kDisk, "inactive"), db("inactive")});
     EXPECT_EQ(work(), 0);
     EXPECT_FALSE(is_permitted());
+    EXPECT_TRUE(units_of_term(permission_)) << "processes may be left";
 }
 
 class SocketAndService : public RunnerTest {
@@ -307,6 +308,21 @@ TEST_F(RunnerTest, FollowsAUnitToAnotherGroup) {
     std::string killed;
     std::ifstream(group_.root() + "/db.slice/db.service/cgroup.kill") >> killed;
     EXPECT_EQ(killed, "1");
+}
+
+TEST_F(RunnerTest, ATermStaysRecordedFromAKillsBeginningToItsEnd) {
+    EXPECT_FALSE(units_of_term(permission_));
+    runner_.start(now_);
+    group_.remove();
+    int steps = 0;
+    for (; !kill() && steps < 20; ++steps) {
+        runner_.on_term_ended();  // as when the lease's deadline has passed
+        EXPECT_FALSE(is_permitted());
+        EXPECT_THAT(units_of_term(permission_), testing::Optional(ElementsAre(kDb)));
+        systemd_->says({db("inactive")});
+    }
+    EXPECT_GT(steps, 0);
+    EXPECT_FALSE(units_of_term(permission_));
 }
 
 TEST_F(RunnerTest, RemovesAPermissionThatSomebodyGivesAgain) {

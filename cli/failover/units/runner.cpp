@@ -5,6 +5,7 @@
 #include <csignal>
 #include <cstdio>
 #include <filesystem>
+#include <fstream>
 #include <poll.h>
 #include <system_error>
 #include <unistd.h>
@@ -34,6 +35,17 @@ void say(const std::string& sentence) {
     }
 }
 
+// What the permission file becomes once systemd may no longer start the units. It stays until they
+// have ended, because whoever ends them may be killed halfway.
+std::string revoked(const std::string& permission) {
+    return permission + '~';
+}
+
+// False once the permission file is gone.
+bool revoke_permission(const std::string& permission) {
+    return ::rename(permission.c_str(), revoked(permission).c_str()) == 0 || errno != ENOENT;
+}
+
 bool starts_others(const std::string& unit) {
     return unit.ends_with(".socket") || unit.ends_with(".timer") || unit.ends_with(".path");
 }
@@ -59,6 +71,19 @@ void kill_mount_users(const UnitState& state) {
 
 }  // namespace
 
+std::optional<std::vector<std::string>> units_of_term(const std::string& permission) {
+    for (const std::string& path : {permission, revoked(permission)}) {
+        if (std::ifstream file(path); file) {
+            std::vector<std::string> result;
+            for (std::string unit; std::getline(file, unit);) {
+                result.push_back(unit);
+            }
+            return result;
+        }
+    }
+    return std::nullopt;
+}
+
 Runner::Runner(UnitNames names,
                std::unique_ptr<UnitControl> systemd,
                std::string root,
@@ -72,7 +97,6 @@ void Runner::on_term_started() {
     std::error_code ignored;
     std::filesystem::create_directories(std::filesystem::path(names_.permission).parent_path(),
                                         ignored);
-    // Older versions of `memberctl units end` read the names there.
     const Status written =
         replace_file(names_.permission, fmt::format("{}\n", fmt::join(names_.units, "\n")));
     if (!written) {
@@ -81,7 +105,10 @@ void Runner::on_term_started() {
 }
 
 void Runner::on_term_ended() {
-    ::unlink(names_.permission.c_str());
+    if (!std::holds_alternative<Killing>(state_)) {  // else kill() ends the term
+        ::unlink(names_.permission.c_str());
+        ::unlink(revoked(names_.permission).c_str());
+    }
 }
 
 void Runner::start(Instant now) {
@@ -231,8 +258,7 @@ std::optional<int> Runner::follow_end(Instant now, Stopping& stopping) {
     const UnitState& unit_state = systemd_->unit_state();
     const std::string& name = names_.units[stopping.unit];
     if (stopping.unit == 0) {
-        // The last unit is stopping, so remove the file that permits systemd to start the units.
-        ::unlink(names_.permission.c_str());
+        revoke_permission(names_.permission);  // The last unit is stopping.
     }
     if (find_rest(unit_state, name).empty()) {
         if (stopping.unit == 0) {
@@ -297,7 +323,7 @@ bool Runner::kill(Instant now) {
         killing.is_target_started = false;
         return true;
     };
-    const bool is_forbidden = ::unlink(names_.permission.c_str()) != 0 && errno == ENOENT;
+    const bool is_forbidden = !revoke_permission(names_.permission);
     systemd_->work(now);
     if (systemd_->unit_state().units.empty() && now < killing.since + kFirstStateTimeout) {
         return false;  // Until systemd answers, a kill could hit a tunnel's ExecStop=.
@@ -345,6 +371,7 @@ bool Runner::kill(Instant now) {
     forget_failures();
     systemd_->close();
     state_ = Idle{};
+    on_term_ended();
     return true;
 }
 

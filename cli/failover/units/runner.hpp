@@ -26,8 +26,7 @@ namespace memberd::units {
 
 struct UnitNames {
     std::vector<std::string> units;  // as the service file says, in the order of their start
-    // While this file exists, `memberctl units end` kills the units. Without it, systemd starts no
-    // unit of a cold standby.
+    // Without this file, systemd starts no unit of a cold standby. See units_of_term().
     std::string permission;
     // The real names of the units and their parts, as known at the supervisor's start. By these,
     // the runner finds and kills the units' cgroups even while systemd doesn't answer.
@@ -35,6 +34,10 @@ struct UnitNames {
     std::string standby_target = {};  // see standby_target_of(); `systemd` must observe it
     failover::Fencing fencing = failover::Fencing::Kill;
 };
+
+// The units that may still run under the lease, from a term's start until a runner has seen their
+// end. Nothing: there is no such term. `memberctl units end` kills them before it releases a lease.
+std::optional<std::vector<std::string>> units_of_term(const std::string& permission);
 
 class Runner final : public failover::OutsideCommand {
   public:
