@@ -1,11 +1,19 @@
 #include "chaos/sim/detection_checker.hpp"
 
 #include <algorithm>
+#include <cmath>
 
 namespace memberd::sim {
 
+Duration for_fan_out(Duration bound, const Timing& timing) {
+    const double hops =
+        std::log(timing_of(TimingProfile::Lan).ring_count) / std::log(timing.ring_count);
+    return hops > 1.0 ? from_seconds(seconds(bound) * hops) : bound;
+}
+
 DetectionChecker::DetectionChecker(const Timing& timing)
-    : bound_(std::max<Duration>(std::chrono::seconds(30), 10 * timing.silence_min)) {}
+    : bound_(for_fan_out(std::max<Duration>(std::chrono::seconds(30), 10 * timing.silence_min),
+                         timing)) {}
 
 void DetectionChecker::poll(Instant now,
                             const std::vector<Situation>& all,

@@ -17,6 +17,10 @@
 
 namespace memberd::sim {
 
+// Scales a bound on the time in which all members learn of a death. A plan may give members fewer
+// subjects than the profiles do. Gossip then needs more hops, and a doubtful death waits at each.
+Duration for_fan_out(Duration bound, const Timing& timing);
+
 class DetectionChecker {
   public:
     explicit DetectionChecker(const Timing& timing);

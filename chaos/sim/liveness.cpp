@@ -290,7 +290,8 @@ LivenessBudget liveness_budget(const ClusterOptions& options,
     const Timing& timing = options.timing;
     const bool is_loaded = aftermath == Aftermath::Load;
     LivenessBudget budget;
-    budget.complete = (is_loaded ? 2 * timing.silence_ceiling : 3 * timing.silence_min) + 10s;
+    budget.complete = for_fan_out(
+        (is_loaded ? 2 * timing.silence_ceiling : 3 * timing.silence_min) + 10s, timing);
     if (core_count == 1 && options.n > 1) {
         const auto doublings = static_cast<Duration::rep>(std::bit_width(options.n - 1));
         budget.complete += timing.local_health.doubt_max * (doublings - 1);
