@@ -194,6 +194,9 @@ void EngineImpl::handle(const Message& message, ReplyToken token) {
     detection.on_message(sender);
     if (token != 0) {
         detection.on_request(sender);
+        if (sender != kNoRow && reports_own_death(message)) {
+            removal.on_told(sender);
+        }
     }
     dispatch(message, token, sender);
     dispatch_events();

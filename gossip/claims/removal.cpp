@@ -13,10 +13,8 @@ namespace {
 // up, may stay silent.
 constexpr std::size_t kProbes = 16;
 constexpr std::size_t kExcusedPart = 4;
-// A member that was declared dead tests its network with pings before it rejoins. If this many
-// peers have answered (in a small cluster half of it, but at least two), its next test pings those
-// instead of random ones. So unreachable peers don't keep a healthy member out, while a lossy
-// member still fails (PROTOCOL.md, "Returning from the dead").
+// If this many peers have answered an attempt to rejoin (in a small cluster half of it, but at
+// least two), the next one pings those. So unreachable peers don't keep a healthy member out.
 constexpr std::uint32_t kAskedAgainMin = 4;
 // A member that pings peers in order to rejoin waits for their acks this many times as long as the
 // first ack took, but at least for the shortest probe timeout.
@@ -24,13 +22,11 @@ constexpr int kQuickestAnswers = 3;
 // The pause after a failed attempt to rejoin doubles up to this many times, unless the same peers
 // keep answering.
 constexpr int kPausesDoubled = 3;
-// A member that was declared dead refutes at once if two peers still consider it alive: the death
-// came from a partition. One peer may be faulty itself, but suffices among at most eight members,
-// where it may be the only peer on this side (PROTOCOL.md, "Returning from the dead").
+// If two peers still consider this member alive, its death came from a partition. One peer may be
+// faulty itself, but among at most eight members it may be the only one on this side.
 constexpr std::size_t kAliveReportsMin = 2;
 constexpr std::uint32_t kSmallCluster = 8;
-// A member that was declared dead may rejoin although many peers are silent, if the same peers
-// answer this many rounds of its pings in a row. That shows that it isn't losing messages.
+// The same peers answering this many attempts in a row shows that this member loses no messages.
 constexpr int kSteadyAttempts = 3;
 
 }  // namespace
@@ -44,7 +40,7 @@ bool Removal::must_wait(const Update& death) {
     if (held_until_ == kNever) {
         // A member refutes at once a death with fewer than two accusers that have been alive since:
         // they may be at fault, or were beyond a partition. It does the same if the death names an
-        // incarnation that it never had (PROTOCOL.md, "Returning from the dead").
+        // incarnation that it never had.
         if (standing_accusers(core_, death).size() < 2 || claim.incarnation > own.incarnation) {
             return false;
         }
@@ -59,9 +55,8 @@ bool Removal::must_wait(const Update& death) {
         alive_reporters_.clear();
         steady_attempts_ = 0;
         if (death.age_s == 0) {
-            // A member that was just declared dead lets that news spread before it asks peers
-            // whether they consider it dead. Asked too early, they would say no, and a flapping
-            // member would escape flap damping (PROTOCOL.md, "Returning from the dead").
+            // Until the death has spread, peers would call this member alive, and a flapping member
+            // would escape flap damping.
             wait_until(core_.now + core_.timing.membership.digest_settle);
         } else if (!begin_attempt()) {
             held_until_ = kNever;
@@ -91,9 +86,8 @@ bool Removal::on_timer() {
     return is_asking_ ? finish_attempt() : !begin_attempt();
 }
 
-// A member that was declared dead pings up to 16 peers before it rejoins. One ack isn't enough: a
-// member that loses most messages would rejoin and be declared dead again and again. Returns false
-// if there is no peer to ping (PROTOCOL.md, "Returning from the dead").
+// One ack isn't enough to rejoin: a member that loses most messages would be declared dead again
+// and again. Returns false if there is no peer to ping.
 bool Removal::begin_attempt() {
     std::vector<Row> asked = std::exchange(reachable_, {});
     std::erase_if(asked, [this](Row row) { return !core_.table.is_live(row); });
@@ -108,16 +102,26 @@ bool Removal::begin_attempt() {
     wait_until(core_.now + core_.timing.probe_timeout_max + 2 * core_.timeouts.handshake_allowance);
     ++attempts_;
     for (const Row row : asked) {
-        const Ping ping{
-            core_.open_pings.open(core_.now, {.purpose = PingPurpose::Return,
-                                              .instance = core_.table.profile(row).instance,
-                                              .until = core_.now + core_.timing.open_ping_kept})};
-        ++core_.counters.probes;
         // The ping uses a new connection, because the old one may be stuck after a partition.
         // A peer that has answered since keeps its connection: a handshake may be too slow.
-        core_.outbox.request(core_.endpoint_of(row), ping, !is_among(connected, row));
+        ask(row, !is_among(connected, row));
     }
     return !asked.empty();
+}
+
+void Removal::ask(Row peer, bool on_new_connection) {
+    const Ping ping{
+        core_.open_pings.open(core_.now, {.purpose = PingPurpose::Return,
+                                          .instance = core_.table.profile(peer).instance,
+                                          .until = core_.now + core_.timing.open_ping_kept})};
+    ++core_.counters.probes;
+    core_.outbox.request(core_.endpoint_of(peer), ping, on_new_connection);
+}
+
+void Removal::on_told(Row sender) {
+    if (held_until_ != kNever && !is_removed_ && asked_at_ < core_.now) {
+        ask(sender, false);
+    }
 }
 
 bool Removal::on_answer(Row from, const OpenPing& ping, bool considers_self_dead) {
@@ -138,9 +142,8 @@ bool Removal::on_answer(Row from, const OpenPing& ping, bool considers_self_dead
         reachable_.push_back(from);
     }
     if (!is_asking_ && attempts_ > 0 && answer_count_ == 0) {
-        // If no peer answered this member's last attempt to rejoin and one answers now, a partition
-        // has healed. The member resets its backoff and tries again, at least one probe period
-        // after the last attempt (PROTOCOL.md, "Returning from the dead").
+        // No peer answered the last attempt, and one answers now: a partition has healed. So the
+        // backoff ends, but attempts stay one probe period apart.
         attempts_ = 1;
         wait_until(std::min(held_until_, std::max(core_.now, asked_at_ + core_.timing.period)));
     }
@@ -160,9 +163,7 @@ bool Removal::on_answer(Row from, const OpenPing& ping, bool considers_self_dead
 // if it may refute the death now; otherwise schedules its next attempt.
 bool Removal::finish_attempt() {
     is_asking_ = false;
-    // The attempt succeeds if at least one pinged peer has answered and at most a quarter are
-    // silent, rounded up, because even of two peers one may have failed. It also succeeds with more
-    // silent peers if the same ones keep answering: then the network loses nothing.
+    // The excused share is rounded up, because even of two peers one may have failed.
     const std::size_t excused = (asked_count_ + kExcusedPart - 1) / kExcusedPart;
     if (answer_count_ < std::max<std::size_t>(asked_count_ - excused, 1) && !has_steady_answers()) {
         const int doubled = std::clamp(attempts_ - steady_attempts_, 0, kPausesDoubled);
@@ -177,9 +178,8 @@ bool Removal::finish_attempt() {
     }
     steady_attempts_ = 0;
     if (!is_reached_) {
-        // A member doesn't refute its death if no request has reached it since it last rejoined: it
-        // would only be declared dead again. It keeps pinging its peers, because they may all exit
-        // or forget the death (PROTOCOL.md, "Returning from the dead").
+        // Without a request since its last return, the member would only be declared dead again. It
+        // keeps pinging its peers, because they may all exit or forget the death.
         waits_to_be_reached_ = true;
         wait_until(core_.now + core_.timing.membership.return_pause * (1 << kPausesDoubled));
         return false;
@@ -197,8 +197,7 @@ bool Removal::finish_attempt() {
     return false;
 }
 
-// True if the same peers have answered three of this member's attempts to rejoin in a row. On a
-// lossy network, some of those acks would be missing (PROTOCOL.md, "Returning from the dead").
+// On a lossy network, some peers of one attempt would be missing in the next.
 bool Removal::has_steady_answers() {
     std::vector<Row> answered = reachable_;
     std::sort(answered.begin(), answered.end());

@@ -31,6 +31,9 @@ class Removal {
     [[nodiscard]] bool on_answer(Row from, const OpenPing& ping, bool considers_self_dead);
 
     void on_request();
+    // A peer's request says that this member is dead. The peer may be waiting for a refutation, and
+    // be one of few that it reaches, so it is asked too.
+    void on_told(Row sender);
 
     [[nodiscard]] bool waits_to_be_reached() const { return waits_to_be_reached_; }
 
@@ -56,6 +59,7 @@ class Removal {
     [[nodiscard]] bool begin_attempt();
     [[nodiscard]] bool finish_attempt();
     [[nodiscard]] bool has_steady_answers();
+    void ask(Row peer, bool on_new_connection);
     void wait_until(Instant next);
     void note_held(Duration pause, bool is_answered);
 
