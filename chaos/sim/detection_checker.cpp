@@ -5,20 +5,20 @@
 
 namespace memberd::sim {
 
-Duration for_fan_out(Duration bound, const Timing& timing) {
-    const double hops =
-        std::log(timing_of(TimingProfile::Lan).ring_count) / std::log(timing.ring_count);
-    return hops > 1.0 ? from_seconds(seconds(bound) * hops) : bound;
+Duration time_for_extra_hops(const Timing& timing, std::size_t n) {
+    const auto hops = [n](const Timing& of) { return std::log(n + 1) / std::log(of.ring_count); };
+    const double extra = std::max(hops(timing) - hops(timing_of(TimingProfile::Lan)), 0.0);
+    return from_seconds(extra * 3 * seconds(timing.silence_min));
 }
 
-DetectionChecker::DetectionChecker(const Timing& timing)
-    : bound_(for_fan_out(std::max<Duration>(std::chrono::seconds(30), 10 * timing.silence_min),
-                         timing)) {}
+DetectionChecker::DetectionChecker(const Timing& timing) : timing_(timing) {}
 
 void DetectionChecker::poll(Instant now,
                             const std::vector<Situation>& all,
                             const ShowsLive& shows_live,
                             Violations& violations) {
+    const Duration bound = std::max<Duration>(std::chrono::seconds(30), 10 * timing_.silence_min) +
+                           time_for_extra_hops(timing_, all.size());
     processes_.resize(all.size());
     for (ProcessId id = 0; id < all.size(); ++id) {
         History& history = processes_[id];
@@ -34,14 +34,14 @@ void DetectionChecker::poll(Instant now,
         if (!all[member].is_silent || now < silent.next_look) {
             continue;
         }
-        silent.next_look = now + bound_ / 6;  // if no process shows it as live any more
+        silent.next_look = now + bound / 6;  // if no process shows it as live any more
         silent.shown_since.resize(all.size(), kNever);
         for (ProcessId observer = 0; observer < all.size(); ++observer) {
             Instant& shown = silent.shown_since[observer];
             shown =
                 observer != member && shows_live(observer, member) ? std::min(shown, now) : kNever;
             silent.next_look = shown == kNever ? silent.next_look : now;
-            if (std::max(shown, processes_[observer].detects_since) <= now - bound_) {
+            if (std::max(shown, processes_[observer].detects_since) <= now - bound) {
                 violations.add(
                     now, "I17",
                     fmt::format("{} still shows {} as live, which is silent since {:.1f} s",

@@ -17,9 +17,9 @@
 
 namespace memberd::sim {
 
-// Scales a bound on the time in which all members learn of a death. A plan may give members fewer
-// subjects than the profiles do. Gossip then needs more hops, and a doubtful death waits at each.
-Duration for_fan_out(Duration bound, const Timing& timing);
+// A plan may give members fewer subjects than the profiles do. Gossip among n members then needs
+// more hops, and a doubtful death may wait for 3 P at each. Zero for the profiles.
+Duration time_for_extra_hops(const Timing& timing, std::size_t n);
 
 class DetectionChecker {
   public:
@@ -49,7 +49,7 @@ class DetectionChecker {
         Instant next_look = Instant::min();
     };
 
-    const Duration bound_;
+    const Timing timing_;
     std::vector<History> processes_;
 };
 

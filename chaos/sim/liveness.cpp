@@ -290,8 +290,8 @@ LivenessBudget liveness_budget(const ClusterOptions& options,
     const Timing& timing = options.timing;
     const bool is_loaded = aftermath == Aftermath::Load;
     LivenessBudget budget;
-    budget.complete = for_fan_out(
-        (is_loaded ? 2 * timing.silence_ceiling : 3 * timing.silence_min) + 10s, timing);
+    budget.complete = (is_loaded ? 2 * timing.silence_ceiling : 3 * timing.silence_min) + 10s +
+                      time_for_extra_hops(timing, options.n);
     if (core_count == 1 && options.n > 1) {
         const auto doublings = static_cast<Duration::rep>(std::bit_width(options.n - 1));
         budget.complete += timing.local_health.doubt_max * (doublings - 1);
