@@ -82,13 +82,12 @@ bool kill_holder(Session& session, const std::string& name, const Names& declare
     const std::string permission = units::permission_of(name);
     const auto recorded = units::units_of_term(permission);
     const Names& names = recorded && !recorded->empty() ? *recorded : declared;
-    auto systemd = std::make_unique<units::Systemd>(names);
-    systemd->poll(kFirstLook);
     // Spare a hot standby, and units whose service file has only just got `active`. A supervisor
     // before 0.7 has no record of a term while the units stop.
-    const bool had_term = recorded || units::is_stopping(systemd->unit_state());
+    const bool had_term = recorded || units::is_stopping(units::look_at(names, kFirstLook));
     return !had_term || names.empty() ||
-           end_units(session, units::Runner({names, permission}, std::move(systemd)));
+           end_units(session, units::Runner({names, permission, names},
+                                            std::make_unique<units::Systemd>(names)));
 }
 
 // Fences a driver's program. If that fails, leaves the file by which kill_holder() kills it.
