@@ -16,11 +16,9 @@ constexpr std::size_t kExcusedPart = 4;
 // If this many peers have answered an attempt to rejoin (in a small cluster half of it, but at
 // least two), the next one pings those. So unreachable peers don't keep a healthy member out.
 constexpr std::uint32_t kAskedAgainMin = 4;
-// A member that pings peers in order to rejoin waits for their acks this many times as long as the
-// first ack took, but at least for the shortest probe timeout.
+// An attempt waits this many times as long as its first ack took, at least for a probe timeout.
 constexpr int kQuickestAnswers = 3;
-// The pause after a failed attempt to rejoin doubles up to this many times, unless the same peers
-// keep answering.
+// The pause after a failed attempt doubles up to this many times, unless the same peers answer.
 constexpr int kPausesDoubled = 3;
 // If two peers still consider this member alive, its death came from a partition. One peer may be
 // faulty itself, but among at most eight members it may be the only one on this side.
@@ -104,14 +102,14 @@ bool Removal::begin_attempt() {
     for (const Row row : asked) {
         // The ping uses a new connection, because the old one may be stuck after a partition.
         // A peer that has answered since keeps its connection: a handshake may be too slow.
-        ask(row, !is_among(connected, row));
+        ask(row, PingPurpose::Return, !is_among(connected, row));
     }
     return !asked.empty();
 }
 
-void Removal::ask(Row peer, bool on_new_connection) {
+void Removal::ask(Row peer, PingPurpose purpose, bool on_new_connection) {
     const Ping ping{
-        core_.open_pings.open(core_.now, {.purpose = PingPurpose::Return,
+        core_.open_pings.open(core_.now, {.purpose = purpose,
                                           .instance = core_.table.profile(peer).instance,
                                           .until = core_.now + core_.timing.open_ping_kept})};
     ++core_.counters.probes;
@@ -119,8 +117,9 @@ void Removal::ask(Row peer, bool on_new_connection) {
 }
 
 void Removal::on_told(Row sender) {
-    if (held_until_ != kNever && !is_removed_ && asked_at_ < core_.now) {
-        ask(sender, false);
+    if (held_until_ != kNever && !is_removed_ && asked_at_ < core_.now &&
+        core_.open_pings.count(PingPurpose::Teller) < kProbes) {
+        ask(sender, PingPurpose::Teller, false);
     }
 }
 

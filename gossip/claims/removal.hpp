@@ -59,7 +59,7 @@ class Removal {
     [[nodiscard]] bool begin_attempt();
     [[nodiscard]] bool finish_attempt();
     [[nodiscard]] bool has_steady_answers();
-    void ask(Row peer, bool on_new_connection);
+    void ask(Row peer, PingPurpose purpose, bool on_new_connection);
     void wait_until(Instant next);
     void note_held(Duration pause, bool is_answered);
 

@@ -17,6 +17,7 @@ enum class PingPurpose : std::uint8_t {
     Caller,        // Engine::probe() and Engine::probe_from()
     NameCheck,     // does the holder of a name live?
     Return,        // may this member return after it was declared dead?
+    Teller,        // does a peer that tells this member of its death believe that?
     VersionCheck,  // is a newcomer from before 0.1.0?
 };
 
