@@ -104,16 +104,16 @@ void AccuracyChecker::died(const Death& death, Violations& violations) {
 }
 
 // Whether the victim's death is fresh, and a member that had declared it on the other side of a
-// partition has become the observer's peer since.
+// partition has become the observer's peer since. A side that is still cut off has no part in it.
 bool AccuracyChecker::has_crossed_at_healing(const Death& death) const {
     bool has_healed = false;
     for (const auto& [pair, at] : dead_) {
-        if (pair.second == death.victim) {
+        const Instant since = healthy_since({pair.first, death.observer});
+        if (pair.second == death.victim && since != kNever) {
             if (death.at - at > kFreshFor) {
                 return false;
             }
-            const Instant since = healthy_since({pair.first, death.observer});
-            has_healed = has_healed || (since != kNever && since > at && healed_at_ > at);
+            has_healed = has_healed || (since > at && healed_at_ > at);
         }
     }
     return has_healed && !death.is_first_hand;
