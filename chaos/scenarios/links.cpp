@@ -86,6 +86,21 @@ bool is_cut_off(const Cluster& cluster, Member member, Member peer, bool or_unas
     return peer != member && (in.cut || out.cut || in.filters || (or_unasked && out.filters));
 }
 
+// Whether news can reach all members. A connection carries it both ways, whoever has opened it.
+bool is_connected(const Cluster& cluster) {
+    std::vector<Member> reached{0};
+    for (std::size_t i = 0; i < reached.size(); ++i) {
+        for (Member other = 0; other < cluster.size(); ++other) {
+            if (std::count(reached.begin(), reached.end(), other) == 0 &&
+                !(is_cut_off(cluster, reached[i], other, false) &&
+                  is_cut_off(cluster, other, reached[i], false))) {
+                reached.push_back(other);
+            }
+        }
+    }
+    return reached.size() == cluster.size();
+}
+
 // A member takes a census only if it misses two of its observers.
 bool misses_two_observers(const Cluster& cluster, Member member) {
     const std::vector<std::string_view> observers = cluster.engine(member).observers();
@@ -162,8 +177,11 @@ void link_matrix(Trial& trial) {
     trial.add_traffic();
     trial.add("keyless_most", static_cast<double>(most));
     trial.add("deaths", static_cast<double>(trial->deaths().size()));
-    trial.expect(2 * most < trial->size(), "half of the members have given up their keys");
-    if (trial->deaths().empty()) {
+    // In a partition, each side counts only its own announcements.
+    const bool is_whole = is_connected(*trial);
+    trial.expect(2 * most < trial->size() || !is_whole,
+                 "half of the members have given up their keys");
+    if (is_whole && trial->deaths().empty()) {
         expect_right_members(trial);
     }
     trial->heal();

@@ -58,7 +58,7 @@ constexpr std::array kSweptScenarios{
     SweptScenario{"crash", 3, [](Variation& v) { v.pick("power", {0, 1}); v.pick("share", {0, 0, 0.33, 0.5, 0.67}); }},
     SweptScenario{"delay", 3, [](Variation& v) { v.pick("slow_delay_ms", {50, 150, 300}); v.pick("duration_s", {10, 30}); }},
     SweptScenario{"handover", 3, [](Variation& v) { v.pick("copies", {1, 2}); }},
-    SweptScenario{"link-matrix", 3, [](Variation& v) { v.pick("one_way", {0, 1, 2}); v.set("duration_s", 60); }},
+    SweptScenario{"link-matrix", 3, [](Variation& v) { v.pick("one_way", {0, 1, 2}); }},
     SweptScenario{"loss-phase", 3, [](Variation& v) { v.pick("phase_loss", {0.1, 0.3}); v.set("on_s", 60); }},
     // Larger clusters don't keep the programs' views, which this scenario reads.
     SweptScenario{"orders", 10, [](Variation& /*v*/) {}, 64},
