@@ -88,6 +88,12 @@ void Claims::apply(const Update& update, Source source, Row sender) {
         case Verdict::Conflict:
             ++core_.counters.conflicts;
             conflicts_.report(row, update);
+            if (verdict == Verdict::Conflict && is_gone(update.claim.state)) {
+                // The recorded run may have ended too, and the others would join no quorum on it.
+                Claim death = core_.table.claim(row);
+                death.state = MemberState::Dead;
+                pending_.add({row, core_.table.profile(row).key, death, core_.now, {}});
+            }
             return;
     }
 }
@@ -140,9 +146,7 @@ void Claims::add_member(const Update& update, Source source) {
         core_.view.note_change(ChangeKind::State, row, MemberState::Left, true);
     }
     if (gone) {
-        // This member doesn't disseminate the death or leave of a member that it never knew. It
-        // keeps the record in order to reject stale claims that the member is alive (PROTOCOL.md,
-        // "How long to keep a record").
+        // The record isn't disseminated. It only rejects stale claims that the member is alive.
         if (update.claim.state == MemberState::Dead) {
             core_.table.set_accusers(row, keys_of_accusers(update));
         }
@@ -151,9 +155,8 @@ void Claims::add_member(const Update& update, Source source) {
     core_.neighbours.changed(row);
     core_.queue.add(row, UpdateClass::Arrival);
     events_.push_back({MembershipEventKind::Arrived, row});
-    // If a sync brings a live member at this member's own address, this machine had that name
-    // before. This member claims that the old name has left, so it isn't reported as dead
-    // (PROTOCOL.md, "Joining").
+    // A live member at this member's own address is this machine under an earlier name. That name
+    // leaves, so that it isn't reported as dead (PROTOCOL.md, "Joining").
     if (source == Source::Sync && core_.endpoint_of(row) == core_.endpoint_of(core_.self)) {
         declare_left(row);
     }
@@ -273,18 +276,14 @@ void Claims::consider_death(Row row, const Update& update, Source source, Row se
         }
     }
     if (!is_gone(core_.table[row].state)) {
-        // A member rejects a gossiped death with too few live accusers, and pings the accused
-        // itself. The accusers may have been on the other side of a partition (PROTOCOL.md,
-        // "Believing a death").
+        // The accusers may have been beyond a partition, so this member pings the accused itself.
         if (source != Source::Sync && !has_live_accusers(update)) {
             core_.note_evidence(EvidenceKind::DeathNotBelieved, row, sender);
             events_.push_back({MembershipEventKind::DeathRejected, row});
             return;
         }
-        // A member believes a death at once only if it is fresh gossip. An older death, one just
-        // after a partition has healed, or one that reaches a bridge, may come from the other side,
-        // where healthy members were declared dead. So the accused first gets time to refute it
-        // (PROTOCOL.md, "Believing a death").
+        // An older death, one just after a partition has healed, or one that reaches a bridge, may
+        // be the other side's mistake. So the accused first gets time to refute it.
         const MembershipTiming& timing = core_.timing.membership;
         if (source != Source::Gossip || time_of(update) < core_.now - timing.fresh_death ||
             partition_.has_healed() || partition_.is_bridge()) {
