@@ -94,7 +94,11 @@ void AccuracyChecker::died(const Death& death, Violations& violations) {
     const Instant since = healthy_since(pair);
     const bool is_right = (death.observer_is_away && may_stay_away(death.at, death.observer)) ||
                           (death.victim_is_away && may_stay_away(death.at, death.victim));
-    if (since != kNever && !is_right && death.at - since > kEvidenceMax &&
+    // The rest may remove a member that was cut off with few others, and these then learn of it.
+    const bool was_removed = death.victim_is_away && !death.is_first_hand &&
+                             death.victim < faults_.size() &&
+                             faults_[death.victim].ended > death.at - kEvidenceMax;
+    if (since != kNever && !is_right && !was_removed && death.at - since > kEvidenceMax &&
         !has_crossed_at_healing(death)) {
         violations.add(
             death.at, "I14",

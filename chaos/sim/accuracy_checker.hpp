@@ -5,10 +5,11 @@
 // they have become one, none may show the other as dead. If they reach less than a quarter of the
 // others, they first get the time to contact each dead member.
 //
-// There are two exceptions. A partition that heals just as its first deaths spread may let one
-// through (detector/README.md, "Partitions"). And a member that was at fault twice may have been
-// removed twice. Then it stays away for a while, although it is healthy again. It shows what the
-// others hold, and is no company for a member that is cut off with it.
+// There are three exceptions. A partition that heals just as its first deaths spread may let one
+// through (detector/README.md, "Partitions"). A member that reached less than a quarter was rightly
+// removed, and its companions may believe that while it tests its network. And a member that was at
+// fault twice may have been removed twice. Then it stays away for a while, although it is healthy
+// again. It shows what the others hold, and is no company for a member that is cut off with it.
 //
 // Thread rule: one thread. Complexity: O(members^2) when the health of a process or link changes,
 // else O(deaths shown).
