@@ -68,6 +68,7 @@ class AccuracyChecker {
         Instant began;           // the last one
         Instant ended;
         bool is_cut_off = false;      // from a quarter of the others or more
+        Instant lost_peers_until;     // as many have just failed, and it may still ask them
         std::vector<Instant> mended;  // the ends of all that could cause a removal
     };
 
@@ -82,6 +83,7 @@ class AccuracyChecker {
 
     const Timing timing_;
     std::size_t count_ = 0;
+    std::size_t healthy_before_ = 0;
     // Until then the whole network was bad, so nobody knows who was at fault; kNever: it is bad
     // now.
     Instant unclear_until_ = Instant::min();
