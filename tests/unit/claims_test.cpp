@@ -278,8 +278,9 @@ TEST_F(Claims, AboutADeadInstanceInTheGenerationOfALivingOneAreToldToIt) {
     twin.profile.instance = 0x9999;
     rig.hear_gossip(a(), {dead(twin, {"p02", "p03"})});
     const auto told = rig.said_of("p01", &b());
-    ASSERT_EQ(told.size(), 2U);
-    EXPECT_EQ(told.back().claim, twin.claim(MemberState::Dead));
+    ASSERT_EQ(told.size(), 3U);
+    EXPECT_EQ(told[1].claim, twin.claim(MemberState::Dead));
+    EXPECT_EQ(told[2].claim, b().claim(MemberState::Dead)) << "it may have ended too";
 }
 
 TEST_F(Claims, InConflictAreToldForAtMost64NamesAtATime) {
