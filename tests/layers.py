@@ -168,6 +168,7 @@ OWNED = [
             "membership/agent/api/history.cpp",
             "cli/failover/store_admin/installation.cpp",
             "cli/failover/process/watchdog_process.cpp",
+            "cli/failover/units/runner.cpp",  # It renames the permission, and writes nothing.
         },
         "a full disk must leave the old file",
     ),
