@@ -8,6 +8,7 @@
 
 #include <fmt/core.h>
 
+#include "chaos/sim/detection_checker.hpp"
 #include "chaos/sim/load_checker.hpp"
 #include "chaos/sim/program_views.hpp"
 #include "detector/base/check.hpp"

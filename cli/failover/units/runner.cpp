@@ -307,6 +307,15 @@ void Runner::stop_all() {
     }
 }
 
+bool Runner::Killing::may_repeat(Instant now) {
+    if (now < repeat_at) {
+        return false;
+    }
+    repeat_at = now + kKillOrderAgain;
+    is_target_started = false;
+    return true;
+}
+
 // An empty control group isn't enough, because ExecStopPost= and a start under way come later. The
 // word of systemd isn't enough either: it calls a unit failed while a process still waits for a
 // dead disk. So both must agree, and systemd must have been asked last.
@@ -315,14 +324,6 @@ bool Runner::kill(Instant now) {
         state_ = Killing{now, now};
     }
     auto& killing = std::get<Killing>(state_);
-    const auto may_repeat = [&killing, now] {
-        if (now < killing.repeat_at) {
-            return false;
-        }
-        killing.repeat_at = now + kKillOrderAgain;
-        killing.is_target_started = false;
-        return true;
-    };
     const bool is_forbidden = !revoke_permission(names_.permission);
     systemd_->work(now);
     if (systemd_->unit_state().units.empty() && now < killing.since + kFirstStateTimeout) {
@@ -342,7 +343,7 @@ bool Runner::kill(Instant now) {
         killing.is_stop_ordered = false;
         // The stop is ordered even while systemd is slow to answer: it may be about to restart the
         // units.
-        if (may_repeat()) {
+        if (killing.may_repeat(now)) {
             stop_all();
             killing.is_stop_ordered = is_forbidden && is_dead;
         }
@@ -353,7 +354,7 @@ bool Runner::kill(Instant now) {
     }
     if (has_live_units()) {
         kill_mount_users(systemd_->unit_state());
-        if (may_repeat()) {
+        if (killing.may_repeat(now)) {
             repeat_stops(systemd_->unit_state().all());
         }
         return false;

@@ -83,6 +83,8 @@ class Runner final : public failover::OutsideCommand {
     };
 
     struct Killing {
+        [[nodiscard]] bool may_repeat(Instant now);  // a stop order, which the caller then gives
+
         Instant since;
         Instant repeat_at;
         std::set<std::string> killed_once = {};  // see UnitGroups::kill()
