@@ -86,7 +86,7 @@ bool is_cut_off(const Cluster& cluster, Member member, Member peer, bool or_unas
     return peer != member && (in.cut || out.cut || in.filters || (or_unasked && out.filters));
 }
 
-// Whether news can reach all members. A connection carries it both ways, whoever has opened it.
+// Whether gossip can reach all members. Two members exchange it if either can connect to the other.
 bool is_connected(const Cluster& cluster) {
     std::vector<Member> reached{0};
     for (std::size_t i = 0; i < reached.size(); ++i) {

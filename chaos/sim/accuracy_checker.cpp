@@ -56,9 +56,6 @@ void AccuracyChecker::set_health(Instant now, const std::vector<ProcessHealth>& 
         const bool is_alone = all[a].reach <= 1 && healthy > 1;
         Faults& faults = faults_[a];
         faults.is_cut_off = std::size_t{all[a].reach} * 4 < healthy * 3;
-        if (healthy * 4 < healthy_before_ * 3) {
-            faults.lost_peers_until = now + timing_.silence_max;
-        }
         if (all[a].is_unsteady) {
             faults.mended.push_back(now);
         }
@@ -75,7 +72,9 @@ void AccuracyChecker::set_health(Instant now, const std::vector<ProcessHealth>& 
             }
         }
     }
-    healthy_before_ = healthy;
+    if (healthy * 4 < std::exchange(healthy_before_, healthy) * 3) {
+        mass_failure_until_ = now + timing_.silence_max;
+    }
     std::transform(all.begin(), all.end(), was_healthy_.begin(),
                    [](const ProcessHealth& each) { return each.group != 0; });
 }
@@ -159,7 +158,7 @@ bool AccuracyChecker::may_stay_away(Instant now, ProcessId member) const {
     if (member >= faults_.size()) {
         return false;
     }
-    if (faults_[member].is_cut_off || now < faults_[member].lost_peers_until) {
+    if (faults_[member].is_cut_off || now < mass_failure_until_) {
         return true;  // Too few of those answer that it asks.
     }
     const FlapSettings& settings = timing_.membership.flapping;

@@ -7,7 +7,7 @@
 //
 // There are three exceptions. A partition that heals just as its first deaths spread may let one
 // through (detector/README.md, "Partitions"). A member that reached less than a quarter was rightly
-// removed, and its companions may believe that while it tests its network. And a member that was at
+// removed, and the members on its side may believe that before it rejoins. And a member that was at
 // fault twice may have been removed twice. Then it stays away for a while, although it is healthy
 // again. It shows what the others hold, and is no company for a member that is cut off with it.
 //
@@ -68,7 +68,6 @@ class AccuracyChecker {
         Instant began;           // the last one
         Instant ended;
         bool is_cut_off = false;      // from a quarter of the others or more
-        Instant lost_peers_until;     // as many have just failed, and it may still ask them
         std::vector<Instant> mended;  // the ends of all that could cause a removal
     };
 
@@ -84,6 +83,8 @@ class AccuracyChecker {
     const Timing timing_;
     std::size_t count_ = 0;
     std::size_t healthy_before_ = 0;
+    // Over a quarter have failed at once. Until then, a returning member may still ping them.
+    Instant mass_failure_until_;
     // Until then the whole network was bad, so nobody knows who was at fault; kNever: it is bad
     // now.
     Instant unclear_until_ = Instant::min();

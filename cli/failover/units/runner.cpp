@@ -36,12 +36,12 @@ void say(const std::string& sentence) {
 }
 
 // What the permission file becomes once systemd may no longer start the units. It stays until they
-// have ended, because whoever ends them may be killed halfway.
+// have ended, because the watchdog or the supervisor may be killed while it ends them.
 std::string revoked(const std::string& permission) {
     return permission + '~';
 }
 
-// False once the permission file is gone.
+// False if there was no permission file left to revoke.
 bool revoke_permission(const std::string& permission) {
     return ::rename(permission.c_str(), revoked(permission).c_str()) == 0 || errno != ENOENT;
 }
