@@ -246,6 +246,9 @@ set_tests_properties(net:find_package net:pip PROPERTIES COST 70)  # They take l
 set(kv ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DIR}/chaos/kv/run --bin ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --every 0)
 set(half_in_cpp --store $<TARGET_FILE:kv_store> --store ${PROJECT_SOURCE_DIR}/chaos/kv/store)
 memberd_add_script(net kv ${kv} --members 5 --faults 7 --keys 500 ${half_in_cpp})
+# These wait for about a minute, so they begin before the short ones.
+set_tests_properties(net:ephemeral net:join net:kv net:maintenance net:orders net:owners net:quickstart net:run-once net:service-files
+                     net:shard PROPERTIES COST 65)
 
 foreach(group RANGE 1 4)
   math(EXPR index "${group} - 1")

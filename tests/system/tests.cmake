@@ -51,34 +51,34 @@ memberd_add_system_test(redis-history 180 system/redis_history_test.py ${program
 memberd_add_system_test(sentinel 100 system/sentinel_test.py ${programs})
 memberd_add_system_test(postgres 80 system/postgres_test.py ${programs})
 memberd_add_system_test(standbys 140 system/standbys_test.py ${programs})
-memberd_add_system_test(key-rotation 60 system/key_rotation_test.py ${programs})
+memberd_add_system_test(key-rotation 40 system/key_rotation_test.py ${programs})
 memberd_add_system_test(invite 60 system/invite_test.py ${programs})
-memberd_add_system_test(take-out 60 system/take_out_test.py ${programs})
-memberd_add_system_test(units 60 system/units_test.py ${programs})
+memberd_add_system_test(take-out 20 system/take_out_test.py ${programs})
+memberd_add_system_test(units 35 system/units_test.py ${programs})
 memberd_add_system_test(unit-states 60 system/unit_states_test.py ${programs})
-memberd_add_system_test(unit-end 60 system/unit_end_test.py $<TARGET_FILE:end_unit>)
+memberd_add_system_test(unit-end 25 system/unit_end_test.py $<TARGET_FILE:end_unit>)
 memberd_add_system_test(systemd 60 system/systemd_test.py ${programs})
 
 # What strangers and local users can't do.
 memberd_add_system_test(security 10 system/security_test.py ${programs})
-memberd_add_system_test(large-inputs 15 system/large_inputs_test.py ${programs})
+memberd_add_system_test(large-inputs 60 system/large_inputs_test.py ${programs})
 
 # Networks and their faults.
-memberd_add_system_test(network 120 system/network_test.py ${memberd})
-memberd_add_system_test(links 60 system/links_test.py ${memberd} ${memberctl})
+memberd_add_system_test(network 180 system/network_test.py ${memberd})
+memberd_add_system_test(links 40 system/links_test.py ${memberd} ${memberctl})
 memberd_add_system_test(partial-partition 60 system/links_test.py ${memberd} ${memberctl} partial)
 memberd_add_system_test(switches 60 system/switches_test.py ${memberd})
 memberd_add_system_test(life-cycle 60 system/life_cycle_test.py ${memberd} ${memberctl} --seed 1 --changes 16)
-memberd_add_system_test(long-partition 40 system/long_partition_test.py ${memberd} ${memberctl})
-memberd_add_system_test(new-machine 60 system/new_machine_test.py ${memberd} ${memberctl})
-memberd_add_system_test(each-death 70 net/each_test.py ${memberd} ${memberctl} --machines 5 --lines 100 --kills 20)
+memberd_add_system_test(long-partition 70 system/long_partition_test.py ${memberd} ${memberctl})
+memberd_add_system_test(new-machine 20 system/new_machine_test.py ${memberd} ${memberctl})
+memberd_add_system_test(each-death 45 net/each_test.py ${memberd} ${memberctl} --machines 5 --lines 100 --kills 20)
 memberd_add_system_test(chat 100 system/chat_test.py ${memberd})
-memberd_add_system_test(database 75 system/database_test.py ${memberd})
+memberd_add_system_test(database 120 system/database_test.py ${memberd})
 memberd_add_system_test(database-failover 20 system/database_failover_test.py ${memberd})
-memberd_add_system_test(alarms 70 system/alarms_test.py ${memberd})
-memberd_add_system_test(deletion 20 system/deletion_test.py ${memberd})
+memberd_add_system_test(alarms 110 system/alarms_test.py ${memberd})
+memberd_add_system_test(deletion 50 system/deletion_test.py ${memberd})
 memberd_add_system_test(released-chat 5 system/released_chat_test.py ${memberd})
-memberd_add_system_test(released-formats 30 system/released_formats_test.py ${programs})
+memberd_add_system_test(released-formats 70 system/released_formats_test.py ${programs})
 memberd_add_system_test(pods 65 system/pods_test.py ${programs} $<TARGET_FILE:pod_server>)
 memberd_add_system_test(history 90 system/history_test.py ${programs})
 memberd_add_system_test(history-unfenced 40 system/history_test.py ${programs} --without-version-check)
@@ -87,50 +87,50 @@ memberd_add_system_test(history-alarms-sqlite 70 system/history_test.py ${progra
 memberd_add_system_test(history-alarms-separate-commit 10 system/history_test.py ${programs} --alarms separate-commit)
 memberd_add_system_test(history-alarms-unsaved-effects 25 system/history_test.py ${programs} --alarms unsaved-effects)
 memberd_add_system_test(zones 25 system/zones_test.py ${memberd} ${memberctl})
-memberd_add_system_test(icmp 20 net/icmp_test.py ${memberd})
-memberd_add_system_test(addresses 20 net/services_test.py ${memberd} ${memberctl} --addresses)
-memberd_add_system_test(data-disk 20 net/data_disk_test.py ${memberd} ${memberctl})
+memberd_add_system_test(icmp 5 net/icmp_test.py ${memberd})
+memberd_add_system_test(addresses 10 net/services_test.py ${memberd} ${memberctl} --addresses)
+memberd_add_system_test(data-disk 5 net/data_disk_test.py ${memberd} ${memberctl})
 
 # Leases, with real etcd and Redis.
 memberd_add_system_test(run-once-etcd 100 net/run_test.py ${memberctl} --etcd $<TARGET_FILE:lease_holder>)
 memberd_add_system_test(commands 100 system/commands_test.py ${memberd} ${memberctl})
 memberd_add_system_test(store-away 90 net/store_away_test.py ${memberctl} ${memberd} --etcd)
-memberd_add_system_test(once 50 system/once_test.py ${memberd} ${memberctl})
+memberd_add_system_test(once 100 system/once_test.py ${memberd} ${memberctl})
 memberd_add_system_test(logins 50 net/run_test.py ${memberctl} --logins)
-memberd_add_system_test(store-setup 110 system/store_test.py ${programs} --only Setup)
+memberd_add_system_test(store-setup 150 system/store_test.py ${programs} --only Setup)
 memberd_add_system_test(store-restore 220 system/store_test.py ${programs} --only Restore)
 memberd_add_system_test(run-as-root 60 net/run_as_root_test.py ${memberctl})
-memberd_add_system_test(redis 150 system/redis_test.py ${programs})
-memberd_add_system_test(redis-valkey 70 system/redis_test.py ${programs} ${CMAKE_BINARY_DIR}/system/valkey PlainServers
+memberd_add_system_test(redis 300 system/redis_test.py ${programs})
+memberd_add_system_test(redis-valkey 120 system/redis_test.py ${programs} ${CMAKE_BINARY_DIR}/system/valkey PlainServers
                         Commands.test_a_move_and_a_signal_lose_no_write
                         Commands.test_a_stop_saves_a_server_that_refuses_the_driver_and_a_wiped_one_is_not_promoted)
-memberd_add_system_test(bucket 60 net/bucket_test.py ${memberctl} ${memberd})
+memberd_add_system_test(bucket 100 net/bucket_test.py ${memberctl} ${memberd})
 
 # keep() and shard() under Python's servers: those of Debian, and their current releases from PyPI.
 set(asgi_servers ${CMAKE_BINARY_DIR}/system/asgi-servers)
-memberd_add_system_test(conformance 110 system/conformance_test.py ${memberd} ${asgi_servers})
+memberd_add_system_test(conformance 250 system/conformance_test.py ${memberd} ${asgi_servers})
 memberd_add_system_test(python-hosts 60 system/hosts_test.py ${memberd} ${memberctl} ${asgi_servers})
 memberd_add_system_test(python-names 5 net/python_names_test.py)
 memberd_add_system_test(admission 35 system/admission_test.py ${memberd})
 memberd_add_system_test(forward 25 system/forward_test.py ${memberd})
-memberd_add_system_test(sharding-guide 30 system/sharding_guide_test.py ${memberd})
+memberd_add_system_test(sharding-guide 110 system/sharding_guide_test.py ${memberd})
 memberd_add_system_test(alarm-guide 15 system/alarm_guide_test.py ${memberd})
-memberd_add_system_test(python-servers 40 system/servers_test.py ${memberd} ${memberctl})
+memberd_add_system_test(python-servers 100 system/servers_test.py ${memberd} ${memberctl})
 
 # The Go module, with the oldest Go that it supports.
 set(go ${CMAKE_BINARY_DIR}/system/go)
 memberd_add_system_test(go 200 system/go_test.py ${programs} ${go})
 memberd_add_system_test(go-programs 50 system/go_programs_test.py ${programs} ${go})
-memberd_add_system_test(same-owners 70 system/same_owners_test.py ${programs} $<TARGET_FILE:print_owners> ${go})
+memberd_add_system_test(same-owners 45 system/same_owners_test.py ${programs} $<TARGET_FILE:print_owners> ${go})
 
 # What users and other programs see: the web page in Chromium, alerts in Prometheus, DNS and HAProxy.
-memberd_add_system_test(web 120 system/web_test.py ${memberd})
-memberd_add_system_test(haproxy 60 system/haproxy_test.py ${memberd} ${memberctl} ${haproxy_servers})
-memberd_add_system_test(haproxy-ring 35 system/haproxy_ring_test.py ${memberd} ${memberctl})
+memberd_add_system_test(web 170 system/web_test.py ${memberd})
+memberd_add_system_test(haproxy 10 system/haproxy_test.py ${memberd} ${memberctl} ${haproxy_servers})
+memberd_add_system_test(haproxy-ring 70 system/haproxy_ring_test.py ${memberd} ${memberctl})
 memberd_add_system_test(grpc-dns 5 system/grpc_dns_test.py ${memberd})
 memberd_add_system_test(examples 80 system/examples_test.py ${memberd} ${memberctl})  # with npm and Maven Central
 memberd_add_system_test(go-subscriber 20 system/go_subscriber_test.py ${memberd} ${memberctl} ${CMAKE_BINARY_DIR}/system/go)
-memberd_add_system_test(rolling-reboot 60 system/rolling_reboot_test.py ${memberctl} ${memberd} ${haproxy_servers})
+memberd_add_system_test(rolling-reboot 25 system/rolling_reboot_test.py ${memberctl} ${memberd} ${haproxy_servers})
 
 # The other tests need a release build: they make packages of it, or would take hours without optimisation.
 if(NOT CMAKE_BUILD_TYPE MATCHES "Rel")
@@ -141,16 +141,16 @@ memberd_add_system_test(large-cluster 150 system/large_cluster_test.py ${program
 memberd_add_system_test(small-group 80 system/small_group_test.py ${programs})
 
 # The packages.
-memberd_add_system_test(packages 200 system/package_test.py ${CMAKE_BINARY_DIR})
-memberd_add_system_test(first-cluster 130 system/first_cluster_test.py ${CMAKE_BINARY_DIR})
-memberd_add_system_test(fleet 210 system/fleet_test.py ${CMAKE_BINARY_DIR})
-memberd_add_system_test(hardening 10 system/hardening_test.py ${CMAKE_BINARY_DIR})
-memberd_add_system_test(wheel 30 system/wheel_test.py ${programs})
-memberd_add_system_test(old-glibc 50 system/old_glibc_test.py ${programs})  # with conda-forge and PyPI
+memberd_add_system_test(packages 250 system/package_test.py ${CMAKE_BINARY_DIR})
+memberd_add_system_test(first-cluster 250 system/first_cluster_test.py ${CMAKE_BINARY_DIR})
+memberd_add_system_test(fleet 400 system/fleet_test.py ${CMAKE_BINARY_DIR})
+memberd_add_system_test(hardening 30 system/hardening_test.py ${CMAKE_BINARY_DIR})
+memberd_add_system_test(wheel 70 system/wheel_test.py ${programs})
+memberd_add_system_test(old-glibc 130 system/old_glibc_test.py ${programs})  # with conda-forge and PyPI
 memberd_add_system_test(package-upgrade 500 system/package_upgrade_test.py ${CMAKE_BINARY_DIR})
 set_tests_properties(system:package-upgrade PROPERTIES TIMEOUT 2400)  # It first builds the latest release.
 # This begins late, when system:package-upgrade has built the release for both.
-memberd_add_system_test(go-released 20 system/go_released_test.py ${CMAKE_BINARY_DIR} ${go})
+memberd_add_system_test(go-released 45 system/go_released_test.py ${CMAKE_BINARY_DIR} ${go})
 set_tests_properties(system:go-released PROPERTIES TIMEOUT 2400)
 
 # What the build preset `slow` builds.
