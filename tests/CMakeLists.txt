@@ -117,6 +117,8 @@ file(CONFIGURE OUTPUT ${CTEST_RESOURCE_SPEC_FILE}
 function(memberd_add_background_test label name)
   add_test(NAME ${label}:${name} COMMAND nice ${ARGN})
   set_tests_properties(${label}:${name} PROPERTIES LABELS ${label} TIMEOUT 1800 COST 200 RESOURCE_GROUPS cores:1)
+  # AddressSanitizer finds the same faults with fewer frames of each allocation. To see more, run the program by hand.
+  set_tests_properties(${label}:${name} PROPERTIES ENVIRONMENT_MODIFICATION "ASAN_OPTIONS=string_append::malloc_context_size=3")
 endfunction()
 
 # Runs the tests of a program in `count` groups, each in one process: starting a process for each test would take longer than

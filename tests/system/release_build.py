@@ -31,6 +31,7 @@ def build_release(build_dir: pathlib.Path) -> pathlib.Path:
             must("cmake", "--preset", "release", *options, cwd=folder)
         if not (build / "complete").exists():
             jobs = max(1, (os.cpu_count() or 1) // 4)
-            must("nice", "cmake", "--build", build, "--parallel", jobs, "--target", "memberd", "memberctl")
+            quickly = "nice", "env", "GLIBC_TUNABLES=glibc.malloc.hugetlb=1"  # See the build preset `whole`.
+            must(*quickly, "cmake", "--build", build, "--parallel", jobs, "--target", "memberd", "memberctl")
             (build / "complete").touch()
     return build
