@@ -33,7 +33,7 @@ memberd_link_for_speed(sim_tests sim)
 
 # Programs that are members themselves. As those of users, they link only what they need for that.
 file(GLOB sources CONFIGURE_DEPENDS member/*_test.cpp)
-add_executable(member_tests ${sources} net/support/agent_process.cpp net/support/ports.cpp net/support/transport_node.cpp)
+add_executable(member_tests ${sources} support/net/agent_process.cpp support/net/ports.cpp support/net/transport_node.cpp)
 target_link_libraries(member_tests PRIVATE memberd::testing memberd_options memberd_test_paths GTest::gtest GTest::gtest_main)
 memberd_link_for_speed(member_tests)
 foreach(example cache workers)
@@ -46,37 +46,37 @@ target_sources(unit_tests PRIVATE bench/growth.cpp)
 add_dependencies(unit_tests memberctl)  # It makes the manual page, and completes options in the shell.
 
 # Programs that the network tests start, kill and stop.
-memberd_add_program(echo_peer net/programs/echo_peer.cpp)
-memberd_add_program(view_follower net/programs/view_follower.cpp)
+memberd_add_program(echo_peer support/programs/echo_peer.cpp)
+memberd_add_program(view_follower support/programs/view_follower.cpp)
 add_dependencies(net_tests memberd memberctl echo_peer view_follower)
-add_executable(lease_holder net/programs/lease_holder.cpp)
+add_executable(lease_holder failover/programs/lease_holder.cpp)
 target_link_libraries(lease_holder PRIVATE memberd::client)
-add_executable(pod_server net/programs/pod_server.cpp)
+add_executable(pod_server packaging/programs/pod_server.cpp)
 target_link_libraries(pod_server PRIVATE memberd::client memberd_options)
 add_executable(size_follower EXCLUDE_FROM_ALL ../chaos/size/followers/follower.cpp)  # for system:large-cluster
 target_link_libraries(size_follower PRIVATE memberd::client memberd_options)
-add_executable(print_owners EXCLUDE_FROM_ALL net/programs/print_owners.cpp)  # for system:same-owners
+add_executable(print_owners EXCLUDE_FROM_ALL ring/programs/print_owners.cpp)  # for system:same-owners
 target_link_libraries(print_owners PRIVATE memberd::client memberd_options)
-add_executable(service_user EXCLUDE_FROM_ALL net/programs/service_user.cpp)  # for chaos/live/scale
+add_executable(service_user EXCLUDE_FROM_ALL chaos/programs/service_user.cpp)  # for chaos/live/scale
 target_link_libraries(service_user PRIVATE memberd::client memberd_options)
-add_executable(kv_store net/programs/kv_store.cpp)
+add_executable(kv_store sharding/programs/kv_store.cpp)
 target_link_libraries(kv_store PRIVATE memberd::client memberd_options)
-add_executable(keep_endings net/programs/keep_endings.cpp)
+add_executable(keep_endings sharding/programs/keep_endings.cpp)
 target_link_libraries(keep_endings PRIVATE memberd::testing memberd_options)
-add_executable(picker_traces unit/picker_traces.cpp ../detector/base/random.cpp)
+add_executable(picker_traces client/programs/picker_traces.cpp ../detector/base/random.cpp)
 target_link_libraries(picker_traces PRIVATE memberd::client memberd_options)
 add_dependencies(unit_tests picker_traces)
-add_executable(guest net/programs/guest.cpp)
+add_executable(guest client/programs/guest.cpp)
 target_link_libraries(guest PRIVATE memberd::client)
-add_executable(end_unit net/programs/end_unit.cpp)
+add_executable(end_unit failover/programs/end_unit.cpp)
 target_link_libraries(end_unit PRIVATE memberd_cli)
-add_library(failing_calls MODULE net/programs/failing_calls.cpp)
-add_library(hanging_disk MODULE net/programs/hanging_disk.cpp)
-add_library(clock_ahead MODULE net/programs/clock_ahead.cpp)
+add_library(failing_calls MODULE support/programs/failing_calls.cpp)
+add_library(hanging_disk MODULE support/programs/hanging_disk.cpp)
+add_library(clock_ahead MODULE support/programs/clock_ahead.cpp)
 add_dependencies(net_tests failing_calls hanging_disk clock_ahead)
 
 # Examples and test programs of released versions, as they were then.
-file(GLOB sources CONFIGURE_DEPENDS net/programs/released/*/*.cpp)
+file(GLOB sources CONFIGURE_DEPENDS compat/programs/released/*/*.cpp)
 foreach(source ${sources})
   string(REGEX REPLACE ".*/([^/]*)/([^/]*)\\.cpp$" "released_\\1_\\2" program ${source})
   add_executable(${program} ${source})
@@ -106,7 +106,7 @@ foreach(number 1 2)
 endforeach()
 
 # This file replaces the global operator new. GCC would warn about a mismatch if it saw it together with its users.
-set_source_files_properties(unit/support/allocation_count.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(support/unit/allocation_count.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 # A background test only computes, so load can't change its result. With a low priority, it uses the time in which the network tests wait.
 # Background tests begin first, but at most one per core runs at a time: the other slots of ctest stay free.
@@ -157,91 +157,91 @@ endfunction()
 
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 memberd_add_script(unit layers ${Python3_EXECUTABLE} ${here}/layers.py)
-memberd_add_script(unit layers-self-test ${Python3_EXECUTABLE} ${here}/unit/layers_test.py)
+memberd_add_script(unit layers-self-test ${Python3_EXECUTABLE} ${here}/project/unit/layers_test.py)
 memberd_add_script(unit mutants-fit ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/chaos/mutants/run --check)
 # Second implementations in Python, written from the documents alone, must agree on the ring and on the bytes of each message.
-memberd_add_script(unit ring-vectors ${MEMBERD_PYTHON} ${here}/unit/ring_reference.py ${here}/unit/data/ring_vectors.json)
-memberd_add_script(unit python-client ${MEMBERD_PYTHON} ${here}/unit/python_client_test.py)
-memberd_add_script(unit python-members ${MEMBERD_PYTHON} ${here}/unit/python_members_test.py)
-memberd_add_script(unit python-versions ${MEMBERD_PYTHON} ${here}/unit/python_versions_test.py)
-memberd_add_script(unit picker-traces ${MEMBERD_PYTHON} ${here}/unit/picker_traces_test.py $<TARGET_FILE:picker_traces>)
-memberd_add_script(unit results ${MEMBERD_PYTHON} ${here}/unit/results_test.py)
-memberd_add_script(unit value-types ${MEMBERD_PYTHON} ${here}/unit/value_types_test.py)
-memberd_add_script(unit compare ${MEMBERD_PYTHON} ${here}/unit/compare_test.py)
-memberd_add_script(unit clean-debian ${MEMBERD_PYTHON} ${here}/unit/clean_debian_test.py)
-memberd_add_script(unit maintainer-scripts ${MEMBERD_PYTHON} ${here}/unit/maintainer_scripts_test.py ${PROJECT_SOURCE_DIR}/cli/packaging/debian/memberd)
+memberd_add_script(unit ring-vectors ${MEMBERD_PYTHON} ${here}/ring/unit/ring_reference.py ${here}/ring/data/ring_vectors.json)
+memberd_add_script(unit python-client ${MEMBERD_PYTHON} ${here}/client/unit/python_client_test.py)
+memberd_add_script(unit python-members ${MEMBERD_PYTHON} ${here}/client/unit/python_members_test.py)
+memberd_add_script(unit python-versions ${MEMBERD_PYTHON} ${here}/client/unit/python_versions_test.py)
+memberd_add_script(unit picker-traces ${MEMBERD_PYTHON} ${here}/client/unit/picker_traces_test.py $<TARGET_FILE:picker_traces>)
+memberd_add_script(unit results ${MEMBERD_PYTHON} ${here}/project/unit/results_test.py)
+memberd_add_script(unit value-types ${MEMBERD_PYTHON} ${here}/sharding/unit/value_types_test.py)
+memberd_add_script(unit compare ${MEMBERD_PYTHON} ${here}/chaos/unit/compare_test.py)
+memberd_add_script(unit clean-debian ${MEMBERD_PYTHON} ${here}/project/unit/clean_debian_test.py)
+memberd_add_script(unit maintainer-scripts ${MEMBERD_PYTHON} ${here}/packaging/unit/maintainer_scripts_test.py ${PROJECT_SOURCE_DIR}/cli/packaging/debian/memberd)
 set_tests_properties(unit:maintainer-scripts PROPERTIES SKIP_RETURN_CODE 77)
-memberd_add_script(unit package-documents ${MEMBERD_PYTHON} ${here}/unit/package_documents_test.py ${PROJECT_VERSION})
-memberd_add_script(unit pages ${MEMBERD_PYTHON} ${here}/unit/pages_test.py ${PROJECT_BINARY_DIR}/pages)
+memberd_add_script(unit package-documents ${MEMBERD_PYTHON} ${here}/packaging/unit/package_documents_test.py ${PROJECT_VERSION})
+memberd_add_script(unit pages ${MEMBERD_PYTHON} ${here}/project/unit/pages_test.py ${PROJECT_BINARY_DIR}/pages)
 memberd_add_script(unit reference-pages ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DIR}/cli/packaging/man/reference.py ${PROJECT_BINARY_DIR} --check)
-memberd_add_script(unit shapes ${MEMBERD_PYTHON} ${here}/unit/shapes/shapes.py check ${CMAKE_CXX_COMPILER} ${PROJECT_VERSION})
-memberd_add_script(unit wire-vectors ${MEMBERD_PYTHON} ${here}/unit/wire_vectors_check.py ${here}/unit/data/wire_vectors.txt
+memberd_add_script(unit shapes ${MEMBERD_PYTHON} ${here}/compat/unit/shapes/shapes.py check ${CMAKE_CXX_COMPILER} ${PROJECT_VERSION})
+memberd_add_script(unit wire-vectors ${MEMBERD_PYTHON} ${here}/gossip/unit/wire_vectors_check.py ${here}/gossip/data/wire_vectors.txt
                    ${PROJECT_SOURCE_DIR}/docs/reference/PROTOCOL.md)
-memberd_add_script(net quickstart ${MEMBERD_PYTHON} ${here}/net/quickstart_test.py ${PROJECT_SOURCE_DIR}/cli/quickstart $<TARGET_FILE:memberd>
+memberd_add_script(net quickstart ${MEMBERD_PYTHON} ${here}/cli/net/quickstart_test.py ${PROJECT_SOURCE_DIR}/cli/quickstart $<TARGET_FILE:memberd>
                    $<TARGET_FILE:memberctl>)
-memberd_add_script(net peers ${MEMBERD_PYTHON} ${here}/net/peers_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net peers ${MEMBERD_PYTHON} ${here}/chaos/net/peers_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
 # A sanitizer has its own `new`, which the library can't refuse.
-set(scarcity ${MEMBERD_PYTHON} ${here}/net/scarcity_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:failing_calls>)
+set(scarcity ${MEMBERD_PYTHON} ${here}/agent/net/scarcity_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:failing_calls>)
 if(MEMBERD_SANITIZE)
   list(APPEND scarcity --kinds thread,process,descriptor,disk)
 endif()
 if(NOT MEMBERD_SANITIZE STREQUAL "thread")
   memberd_add_script(net scarcity ${scarcity} --passes 3)
 endif()
-memberd_add_script(net setup ${MEMBERD_PYTHON} ${here}/net/setup_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net readers ${MEMBERD_PYTHON} ${here}/net/readers_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net greetings ${MEMBERD_PYTHON} ${here}/net/greetings_test.py $<TARGET_FILE:memberd>)
-memberd_add_script(net released ${MEMBERD_PYTHON} ${here}/net/released_test.py $<TARGET_FILE:memberd> $<TARGET_FILE_DIR:memberd>)
-memberd_add_script(net released-libraries ${MEMBERD_PYTHON} ${here}/net/released_libraries_test.py $<TARGET_FILE:memberd> ${CMAKE_CXX_COMPILER}
+memberd_add_script(net setup ${MEMBERD_PYTHON} ${here}/cli/net/setup_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net read-only-sockets ${MEMBERD_PYTHON} ${here}/agent/net/read_only_sockets_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net zmtp-greeting ${MEMBERD_PYTHON} ${here}/agent/net/zmtp_greeting_test.py $<TARGET_FILE:memberd>)
+memberd_add_script(net released ${MEMBERD_PYTHON} ${here}/compat/net/released_test.py $<TARGET_FILE:memberd> $<TARGET_FILE_DIR:memberd>)
+memberd_add_script(net released-libraries ${MEMBERD_PYTHON} ${here}/compat/net/released_libraries_test.py $<TARGET_FILE:memberd> ${CMAKE_CXX_COMPILER}
                    ${CMAKE_BINARY_DIR}/released-libraries)
 set_tests_properties(net:released-libraries PROPERTIES TIMEOUT 1200 COST 110)  # It compiles a library for each release, so it begins first.
-memberd_add_script(net clients ${MEMBERD_PYTHON} ${here}/net/clients_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:service_example>)
-memberd_add_script(net subscribers ${MEMBERD_PYTHON} ${here}/net/subscribers_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>
+memberd_add_script(net clients ${MEMBERD_PYTHON} ${here}/client/net/clients_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:service_example>)
+memberd_add_script(net subscribers ${MEMBERD_PYTHON} ${here}/client/net/subscribers_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>
                    $<TARGET_FILE:subscriber_example>)
-memberd_add_script(net member-page ${MEMBERD_PYTHON} ${here}/net/member_page_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>
+memberd_add_script(net member-page ${MEMBERD_PYTHON} ${here}/embedded/net/member_page_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>
                    $<TARGET_FILE:member_example_1> $<TARGET_FILE:member_example_2>)
-memberd_add_script(net join ${MEMBERD_PYTHON} ${here}/net/join_test.py $<TARGET_FILE:memberd>)
-memberd_add_script(net python-follow ${MEMBERD_PYTHON} ${here}/net/python_follow_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net python-exit ${MEMBERD_PYTHON} ${here}/net/python_exit_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net guests ${MEMBERD_PYTHON} ${here}/net/guests_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:guest>)
-memberd_add_script(net services ${MEMBERD_PYTHON} ${here}/net/services_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net keep ${MEMBERD_PYTHON} ${here}/net/keep_test.py $<TARGET_FILE:memberd>)
-memberd_add_script(net keep-faults ${MEMBERD_PYTHON} ${here}/net/keep_faults_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net keep-end ${MEMBERD_PYTHON} ${here}/net/keep_end_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:keep_endings>)
+memberd_add_script(net join ${MEMBERD_PYTHON} ${here}/embedded/net/join_test.py $<TARGET_FILE:memberd>)
+memberd_add_script(net python-follow ${MEMBERD_PYTHON} ${here}/client/net/python_follow_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net python-exit ${MEMBERD_PYTHON} ${here}/client/net/python_exit_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net host-process ${MEMBERD_PYTHON} ${here}/client/net/host_process_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:guest>)
+memberd_add_script(net run-service ${MEMBERD_PYTHON} ${here}/services/net/run_service_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net keep ${MEMBERD_PYTHON} ${here}/sharding/net/keep_test.py $<TARGET_FILE:memberd>)
+memberd_add_script(net keep-faults ${MEMBERD_PYTHON} ${here}/sharding/net/keep_faults_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net keep-end ${MEMBERD_PYTHON} ${here}/sharding/net/keep_end_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:keep_endings>)
 set_tests_properties(net:keep-faults net:keep-end PROPERTIES TIMEOUT 900 COST 105)  # They mostly wait, so they begin early.
-memberd_add_script(net shard ${MEMBERD_PYTHON} ${here}/net/shard_test.py $<TARGET_FILE:memberd>)
-memberd_add_script(net shard-requests ${MEMBERD_PYTHON} ${here}/net/shard_requests_test.py $<TARGET_FILE:memberd>)
-memberd_add_script(net promises ${MEMBERD_PYTHON} ${here}/net/promises_test.py $<TARGET_FILE:memberd>)
-memberd_add_script(net share ${MEMBERD_PYTHON} ${here}/net/share_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net each ${MEMBERD_PYTHON} ${here}/net/each_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net answers ${MEMBERD_PYTHON} ${here}/net/answers_test.py $<TARGET_FILE:memberd>)
-memberd_add_script(net complaints ${MEMBERD_PYTHON} ${here}/net/complaints_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net near ${MEMBERD_PYTHON} ${here}/net/near_test.py $<TARGET_FILE:memberd>)
-memberd_add_script(net maintenance ${MEMBERD_PYTHON} ${here}/net/maintenance_test.py $<TARGET_FILE:memberctl> $<TARGET_FILE:memberd>)
-memberd_add_script(net orders ${MEMBERD_PYTHON} ${here}/net/orders_test.py $<TARGET_FILE:memberctl> $<TARGET_FILE:memberd>)
-memberd_add_script(net wrong-clocks ${MEMBERD_PYTHON} ${here}/net/wrong_clocks_test.py $<TARGET_FILE:memberctl> $<TARGET_FILE:memberd>)
-memberd_add_script(net service-files ${MEMBERD_PYTHON} ${here}/net/service_files_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net boot ${MEMBERD_PYTHON} ${here}/net/boot_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net secrets ${MEMBERD_PYTHON} ${here}/net/secrets_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net consul-register ${MEMBERD_PYTHON} ${here}/net/consul_register_test.py $<TARGET_FILE:memberd>)
-memberd_add_script(net run ${MEMBERD_PYTHON} ${here}/net/run_test.py $<TARGET_FILE:memberctl>)
-memberd_add_script(net run-once ${MEMBERD_PYTHON} ${here}/net/run_test.py $<TARGET_FILE:memberctl> --fake $<TARGET_FILE:lease_holder>)
-memberd_add_script(net jobs ${MEMBERD_PYTHON} ${here}/net/jobs_test.py $<TARGET_FILE:memberctl>)
-memberd_add_script(net status ${MEMBERD_PYTHON} ${here}/net/status_test.py $<TARGET_FILE:memberctl> $<TARGET_FILE:memberd>)
-memberd_add_script(net declared ${MEMBERD_PYTHON} ${here}/net/declared_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>
+memberd_add_script(net shard ${MEMBERD_PYTHON} ${here}/sharding/net/shard_test.py $<TARGET_FILE:memberd>)
+memberd_add_script(net shard-requests ${MEMBERD_PYTHON} ${here}/sharding/net/shard_requests_test.py $<TARGET_FILE:memberd>)
+memberd_add_script(net witnesses ${MEMBERD_PYTHON} ${here}/failover/net/witnesses_test.py $<TARGET_FILE:memberd>)
+memberd_add_script(net share ${MEMBERD_PYTHON} ${here}/ring/net/share_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net run-each ${MEMBERD_PYTHON} ${here}/cli/net/run_each_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net outlier-ejection ${MEMBERD_PYTHON} ${here}/services/net/outlier_ejection_test.py $<TARGET_FILE:memberd>)
+memberd_add_script(net outlier-votes ${MEMBERD_PYTHON} ${here}/services/net/outlier_votes_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net pick-near ${MEMBERD_PYTHON} ${here}/client/net/pick_near_test.py $<TARGET_FILE:memberd>)
+memberd_add_script(net maintenance ${MEMBERD_PYTHON} ${here}/fleet/net/maintenance_test.py $<TARGET_FILE:memberctl> $<TARGET_FILE:memberd>)
+memberd_add_script(net cordons ${MEMBERD_PYTHON} ${here}/fleet/net/cordons_test.py $<TARGET_FILE:memberctl> $<TARGET_FILE:memberd>)
+memberd_add_script(net wrong-clocks ${MEMBERD_PYTHON} ${here}/failover/net/wrong_clocks_test.py $<TARGET_FILE:memberctl> $<TARGET_FILE:memberd>)
+memberd_add_script(net service-files ${MEMBERD_PYTHON} ${here}/services/net/service_files_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net boot ${MEMBERD_PYTHON} ${here}/agent/net/boot_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net secrets ${MEMBERD_PYTHON} ${here}/security/net/secrets_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net consul-register ${MEMBERD_PYTHON} ${here}/servers/net/consul_register_test.py $<TARGET_FILE:memberd>)
+memberd_add_script(net run ${MEMBERD_PYTHON} ${here}/failover/net/run_test.py $<TARGET_FILE:memberctl>)
+memberd_add_script(net run-once ${MEMBERD_PYTHON} ${here}/failover/net/run_test.py $<TARGET_FILE:memberctl> --fake $<TARGET_FILE:lease_holder>)
+memberd_add_script(net jobs ${MEMBERD_PYTHON} ${here}/failover/net/jobs_test.py $<TARGET_FILE:memberctl>)
+memberd_add_script(net status ${MEMBERD_PYTHON} ${here}/status/net/status_test.py $<TARGET_FILE:memberctl> $<TARGET_FILE:memberd>)
+memberd_add_script(net declared-services ${MEMBERD_PYTHON} ${here}/status/net/declared_services_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>
                    $<TARGET_FILE:service_example> $<TARGET_FILE:keep_endings>)
-memberd_add_script(net owners ${MEMBERD_PYTHON} ${here}/net/owners_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-memberd_add_script(net ephemeral ${MEMBERD_PYTHON} ${here}/net/ephemeral_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
-set_tests_properties(net:declared PROPERTIES COST 85)  # It mostly waits, so it begins early.
-memberd_add_script(net store-away ${MEMBERD_PYTHON} ${here}/net/store_away_test.py $<TARGET_FILE:memberctl> $<TARGET_FILE:memberd>)
+memberd_add_script(net owners ${MEMBERD_PYTHON} ${here}/ring/net/owners_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+memberd_add_script(net ephemeral ${MEMBERD_PYTHON} ${here}/fleet/net/ephemeral_test.py $<TARGET_FILE:memberd> $<TARGET_FILE:memberctl>)
+set_tests_properties(net:declared-services PROPERTIES COST 85)  # It mostly waits, so it begins early.
+memberd_add_script(net store-away ${MEMBERD_PYTHON} ${here}/failover/net/store_away_test.py $<TARGET_FILE:memberctl> $<TARGET_FILE:memberd>)
 set_tests_properties(net:store-away PROPERTIES COST 95)  # It mostly waits, so it begins early.
 if(MEMBERD_SANITIZE)
   set(sanitize_flag -fsanitize=${MEMBERD_SANITIZE})
 endif()
 # Builds an application with the installed client package.
-memberd_add_script(net find_package ${here}/net/support/find_package_example/run ${CMAKE_COMMAND} ${CMAKE_BINARY_DIR}
+memberd_add_script(net find_package ${here}/compat/programs/find_package_example/run ${CMAKE_COMMAND} ${CMAKE_BINARY_DIR}
                    ${CMAKE_CXX_COMPILER} ${sanitize_flag})
-memberd_add_script(net pip ${MEMBERD_PYTHON} ${here}/net/pip_test.py ${PROJECT_VERSION})
+memberd_add_script(net pip ${MEMBERD_PYTHON} ${here}/packaging/net/pip_test.py ${PROJECT_VERSION})
 set_tests_properties(net:find_package net:pip PROPERTIES COST 70)  # They take longest of the scripts, so they begin early.
 
 # The example store loses nothing while its machines fail, and its checker notices stores that are wrong on purpose.
@@ -249,7 +249,7 @@ set(kv ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DIR}/chaos/kv/run --bin ${CMAKE_RUNTIM
 set(half_in_cpp --store $<TARGET_FILE:kv_store> --store ${PROJECT_SOURCE_DIR}/chaos/kv/store)
 memberd_add_script(net kv ${kv} --members 5 --faults 7 --keys 500 ${half_in_cpp})
 # These wait for about a minute, so they begin before the short ones.
-set_tests_properties(net:ephemeral net:join net:kv net:maintenance net:orders net:owners net:quickstart net:run-once net:service-files
+set_tests_properties(net:ephemeral net:join net:kv net:maintenance net:cordons net:owners net:quickstart net:run-once net:service-files
                      net:shard PROPERTIES COST 65)
 
 foreach(group RANGE 1 4)
@@ -259,8 +259,8 @@ endforeach()
 memberd_add_background_test(sim rotation-model $<TARGET_FILE:rotation_model> --quick)
 # The invariants of the handoff protocol hold in a model, and Python has the same rules as C++.
 memberd_add_background_test(sim handoff-model $<TARGET_FILE:handoff_model> --quick)
-memberd_add_background_test(sim handoff-traces ${MEMBERD_PYTHON} ${here}/unit/handoff_traces_test.py $<TARGET_FILE:handoff_model>)
-memberd_add_background_test(unit group-commit-model ${MEMBERD_PYTHON} ${here}/unit/group_commit_test.py)
+memberd_add_background_test(sim handoff-traces ${MEMBERD_PYTHON} ${here}/sharding/sim/handoff_traces_test.py $<TARGET_FILE:handoff_model>)
+memberd_add_background_test(unit group-commit-model ${MEMBERD_PYTHON} ${here}/sharding/unit/group_commit_test.py)
 memberd_add_background_test(sim lifeguard $<TARGET_FILE:memsim> lifeguard threshold --n 32 --c 2 --d-ms 16384)
 # About five CPU-minutes with sanitizers, in two parts.
 memberd_add_background_test(sim sweep-from-1 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 48)
@@ -277,5 +277,5 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   memberd_add_background_test(unit headers ${MEMBERD_PYTHON} ${here}/headers.py)
 endif()
 
-include(system/tests.cmake)
+include(support/tests.cmake)
 include(precompiled/precompiled.cmake)

@@ -22,7 +22,7 @@ Rules
   top        The top folder holds only the source folders, and files that tools expect there.
 
 Forbidden words in comments and strings don't count. Imports inside functions and for type checkers do. Needs only
-Python's standard library. unit/layers_test.py breaks every rule once.
+Python's standard library. project/unit/layers_test.py breaks every rule once.
 """
 
 import argparse

@@ -33,7 +33,7 @@ check_reports_and_skips() {
     [[ ${#names[@]} == 0 || $may_skip == yes ]] || fail "here, a skipped test is a failure. $logs/LastTest.log has the reasons."
 }
 
-# Fails if a failed test has printed the marker of net/support/safety.py: a race would probably pass the repeat. A test that has passed
+# Fails if a failed test has printed the marker of support/safety.py: a race would probably pass the repeat. A test that has passed
 # may print it, because some break a program on purpose. ctest truncates output in its reports, but not in LastTest.log.
 check_safety() {
     local logs=build/$1/Testing/Temporary names

@@ -12,10 +12,10 @@ import time
 import types
 from typing import Any, Optional, Tuple
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests/net"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
 
 from cluster import Failed, Network  # noqa: E402
-from support.storage import Storage  # noqa: E402
+from tests.support.storage import Storage  # noqa: E402
 
 CLONE_NEWNET = 0x40000000
 PORT = 9000

@@ -29,7 +29,7 @@ ExecStart=/bin/sh -c 'MEMBERD_TOKEN=$(date +%%s%%N) exec /usr/bin/python3 -S -E 
 
 def load_systems() -> Any:
     """The module with machines for tests. Its name is taken here."""
-    spec = importlib.util.spec_from_file_location("system_machines", ROOT / "tests/system/machines.py")
+    spec = importlib.util.spec_from_file_location("system_machines", ROOT / "tests/support/machines.py")
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
     return module

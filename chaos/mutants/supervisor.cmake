@@ -9,8 +9,8 @@ add_library(supervisor_support OBJECT cli/failover/process/programs.cpp cli/fail
 file(GLOB model CONFIGURE_DEPENDS chaos/model/supervisor/*.cpp)
 add_executable(lean_supervisor_model ${model})
 
-file(GLOB tests CONFIGURE_DEPENDS tests/unit/*_test.cpp)
-add_executable(town_tests tests/unit/support/failover_town.cpp tests/support/rounds.cpp)
+file(GLOB tests CONFIGURE_DEPENDS tests/*/unit/*_test.cpp)
+add_executable(town_tests tests/support/unit/failover_town.cpp tests/support/rounds.cpp)
 foreach(test ${tests})
   file(STRINGS ${test} uses_town REGEX "failover_town\\.hpp")
   if(uses_town)

@@ -100,7 +100,7 @@ func must[T any](value T, err error) T {
 
 func TestTheRingPassesTheVectors(t *testing.T) {
 	var vectors ringVectors
-	if err := json.Unmarshal(must(os.ReadFile("../../tests/unit/data/ring_vectors.json")), &vectors); err != nil {
+	if err := json.Unmarshal(must(os.ReadFile("../../tests/ring/data/ring_vectors.json")), &vectors); err != nil {
 		t.Fatal(err)
 	}
 	expectEqual(t, "the constants", []int{ringVersion, pointsPerWeight}, []int{vectors.Version, vectors.PointsPerWeight})

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures shard(on_alarm=...), with threads and a database of its own. Commits wait for the disk.
 
     tests/bench/alarms.py MEMBERD [--only postgresql|sqlite] [--pending 1000000]
@@ -19,12 +19,12 @@ import time
 import unittest.mock
 from datetime import datetime, timedelta, timezone
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(SOURCES / "membership/python"), str(SOURCES / "tests/net")]
-import memberd  # noqa: E402
-from support.agents import expect, free_ports, start_agent  # noqa: E402
-from support.postgres import Postgres  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support import LIBRARY
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.postgres import Postgres
+from tests.support.waits import wait_until
+
+import memberd
 
 IDLE_S, BURST, TAKEOVERS = 11, 10_000, 3
 # An instance whose handler fails, so that the alarms of its keys are overdue when they move.
@@ -112,7 +112,7 @@ class Bench:
                     self.shard(service) as shard,
                     subprocess.Popen(
                         [sys.executable, "-c", FAILING, self.agent_folder, service, self.url],
-                        cwd=SOURCES / "membership/python",
+                        cwd=LIBRARY,
                         stdin=subprocess.PIPE,
                     ) as other,
                 ):

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """What the map of a ring costs HAProxy, by the number of instances. Prints the table of FIGURES.md.
 
     tests/bench/haproxy_ring.py
@@ -12,16 +12,14 @@ import http.client
 import pathlib
 import runpy
 import subprocess
-import sys
 import tempfile
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(SOURCES / folder) for folder in ("membership/python", "tests/net", "tests/system")]
-from page_steps import blocks  # noqa: E402
-from support.ports import free_ports  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support import SOURCES
+from tests.support.page_steps import blocks
+from tests.support.ports import free_ports
+from tests.support.waits import wait_until
 
-import memberd  # noqa: E402
+import memberd
 
 EXAMPLE = runpy.run_path(str(SOURCES / "cli/packaging/examples/haproxy-ring"))
 REQUESTS = 2000

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures the traffic and the CPU time of an agent in a healthy cluster of 16, in which each member has an instance of
 one service.
 
@@ -17,10 +17,9 @@ import sys
 import tempfile
 import time
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "tests/net"), str(ROOT / "membership/python")]
-import memberd  # noqa: E402
-from support.agents import start_agent  # noqa: E402
+from tests.support.agents import start_agent
+
+import memberd
 
 COUNT, SETTLE_S, TIME_S, FIRST_PORT = 16, 40, 120, 7000
 CLONE_NEWNET = 0x40000000

@@ -6,7 +6,7 @@
 #include <benchmark/benchmark.h>
 
 #include "membership/agent/api/long_answers.hpp"
-#include "tests/unit/support/core_rig.hpp"
+#include "tests/support/unit/core_rig.hpp"
 
 namespace memberd {
 namespace {

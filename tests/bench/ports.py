@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures what the agent needs to know where the services of its machine listen, as CPU time within 10 s.
 
     tests/bench/ports.py MEMBERD
@@ -16,8 +16,7 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import free_ports, start_agent  # noqa: E402
+from tests.support.agents import free_ports, start_agent
 
 COUNT, TIME_S = 256, 10
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Prints the CPU time that a Python client needs with N instances of a service. growth_bench runs it.
 
 python_growth.py drain N       ms when one instance drains, and the client asks for an owner; `end` when one ends
@@ -8,15 +7,15 @@ python_growth.py LOOKUP N      µs for one lookup: see LOOKUPS
 
 from __future__ import annotations
 
-import pathlib
 import sys
 import time
 from collections.abc import Callable
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "membership/python"))
-import memberd  # noqa: E402
-from memberd.ring import MoveTracker  # noqa: E402
+import tests.support  # noqa: F401 (it makes memberd importable)
+
+import memberd
+from memberd.ring import MoveTracker
 
 LOOKUPS: dict[str, Callable[[memberd.Service, str], object]] = {
     "owner": lambda web, key: web.owner(key),

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures a busy key beside asyncio.Lock and threading.Lock: the median time from a request's arrival to its end.
 
 Requests arrive at random, and hold the key for 1 ms. Needs an agent, which it finds as memberd.connect() does.
@@ -6,15 +6,14 @@ Requests arrive at random, and hold the key for 1 ms. Needs an agent, which it f
 
 import asyncio
 import itertools
-import pathlib
 import random
-import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "membership/python"))
-import memberd  # noqa: E402
-import memberd.aio  # noqa: E402
+import tests.support  # noqa: F401 (it makes memberd importable)
+
+import memberd
+import memberd.aio
 
 THREADS, ROUNDS, HOLD_S = 64, 5, 0.001
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Redis under memberd's driver and under Sentinel, with the same faults and clients that write all the time. Prints
 the table of FIGURES.md.
 
@@ -19,13 +19,13 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "system"))
+from tests.failover.system.redis_faults import Cluster
+from tests.failover.system.redis_lab import Client, Host, Lab, Writer, info
+from tests.failover.system.sentinel_lab import PASSWORD, VIP, SentinelLab, sentinel_lab
+from tests.support.machines import enter_own_world, must, until
 
-from machines import enter_own_world, must, until  # noqa: E402
-from redis_faults import Cluster  # noqa: E402
-from redis_lab import Client, Host, Lab, Writer, info  # noqa: E402
-from sentinel_lab import PASSWORD, VIP, SentinelLab, sentinel_lab  # noqa: E402
+sys.dont_write_bytecode = True
+
 
 CLIENT_TIMEOUT_S = 0.5
 PARTITION_S = 15

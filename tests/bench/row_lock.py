@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Measures shard(database=...) beside SELECT ... FOR UPDATE, with asyncio and a PostgreSQL of its own. Each request
 increments a counter.
 
@@ -23,18 +23,16 @@ import pathlib
 import random
 import select
 import socket
-import sys
 import tempfile
 import time
 
 import asyncpg
 import psycopg
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(SOURCES / "membership/python"), str(SOURCES / "tests/net")]
-import memberd.aio  # noqa: E402
-from support.agents import expect, free_ports, start_agent  # noqa: E402
-from support.postgres import Postgres  # noqa: E402
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.postgres import Postgres
+
+import memberd.aio
 
 CLIENTS, KEYS, SERVERS, ROUNDS = 32, 1000, 3, 2
 LOADS = {"one key": (CLIENTS, 1), "1,000 keys": (CLIENTS, KEYS), "one client": (1, 1)}  # clients and keys
@@ -108,9 +106,10 @@ def serve(agent, url, service, port, ports):
     control at /hop."""
     import aiohttp
     import fastapi
-    import memberd.asgi
     import uvicorn
     import uvloop
+
+    import memberd.asgi
 
     async def run():
         counters = await Counters().open(agent, url, service, port, CLIENTS // 2)

@@ -7,8 +7,8 @@ import signal
 import subprocess
 import sys
 
-from support.ports import free_ports  # noqa: F401 (for the tests)
-from support.waits import wait_until
+from tests.support.ports import free_ports  # noqa: F401 (for the tests)
+from tests.support.waits import wait_until
 
 
 def expect(condition, sentence):

@@ -4,16 +4,13 @@ Protocol)."""
 import base64
 import json
 import os
-import pathlib
 import select
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.waits import poll  # noqa: E402
+from tests.support.waits import poll
 
 FLAGS = [
     "--headless",

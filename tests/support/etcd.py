@@ -15,7 +15,7 @@ import threading
 import time
 import urllib.request
 
-from support.waits import wait_until
+from tests.support.waits import wait_until
 
 
 def encoded(text):

@@ -14,7 +14,8 @@ import shutil
 import subprocess
 from collections.abc import Iterator
 
-from machines import SOURCES, must
+from tests.support import SOURCES
+from tests.support.machines import must
 
 MODULE = SOURCES / "membership/go"
 VERSION = "1.23.12"

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../python" "$0" "$@"'
 """Runs a command in a clean Debian 13, in the same folder: a build there finds and leaves everything where it is
 outside.
 
@@ -15,9 +15,9 @@ import shutil
 import sys
 import tempfile
 
-from packages import APART, expect, inside, make_debian, must, run
+from tests.support import SOURCES
+from tests.support.packages import APART, expect, inside, make_debian, must, run
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
 ROOT = SOURCES / "build/debian13/system/trixie"
 
 

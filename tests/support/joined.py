@@ -9,8 +9,8 @@ import sys
 import tempfile
 import unittest
 
-from support.ports import free_ports
-from support.waits import wait_until
+from tests.support.ports import free_ports
+from tests.support.waits import wait_until
 
 LIMIT_S = 60
 

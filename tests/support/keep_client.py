@@ -1,12 +1,12 @@
 """Sends requests to processes of programs/keep_program.py. Each `program` has an `address`: its host and its port."""
 
 import json
-import pathlib
 import socket
 
-from support.waits import wait_until
+from tests.support import SOURCES
+from tests.support.waits import wait_until
 
-PROGRAM = pathlib.Path(__file__).resolve().parents[1] / "programs/keep_program.py"
+PROGRAM = SOURCES / "tests/sharding/programs/keep_program.py"
 KEYS = [f"key-{i}" for i in range(30)]
 
 

@@ -3,17 +3,14 @@
 import json
 import pathlib
 import socket
-import sys
 import tempfile
 import unittest
 
 import msgpack
 import zmq
 
-from machines import must
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import Node  # noqa: E402
+from tests.support.agents import Node
+from tests.support.machines import must
 
 GROUP = 61000  # stands for the group memberd
 

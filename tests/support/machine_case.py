@@ -8,7 +8,8 @@ import shutil
 import subprocess
 import unittest
 
-from machines import SOURCES, BareMachine, mount_folder, remove_folder, until
+from tests.support import SOURCES
+from tests.support.machines import BareMachine, mount_folder, remove_folder, until
 
 CLONE_NEWNS, LIMIT_S = 0x20000, 60
 

@@ -11,9 +11,8 @@ import subprocess
 import sys
 import tempfile
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path.append(str(SOURCES / "tests/net"))
-from support.waits import wait_until  # noqa: E402
+from tests.support import SOURCES
+from tests.support.waits import wait_until
 
 NETWORK = "10.77.48"
 BRIDGE = "store-test"

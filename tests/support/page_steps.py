@@ -1,11 +1,12 @@
 """Reads the steps of a page of the manual: its code blocks of shell commands, each with the output that the page shows
 for it."""
 
-import pathlib
 import re
 from typing import NamedTuple
 
-DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
+from tests.support import SOURCES
+
+DOCS = SOURCES / "docs"
 
 
 class Step(NamedTuple):

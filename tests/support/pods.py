@@ -17,10 +17,11 @@ import urllib.error
 import urllib.request
 
 import yaml
-from machines import SOURCES, must, run, until
 
-sys.path.insert(0, str(SOURCES / "membership/python"))
-import memberd  # noqa: E402
+from tests.support import LIBRARY, SOURCES
+from tests.support.machines import must, run, until
+
+import memberd
 
 MANIFEST = yaml.safe_load_all((SOURCES / "cli/packaging/image/kubernetes.yaml").read_text())
 AGENT = next(one for one in MANIFEST if one["kind"] == "DaemonSet")["spec"]["template"]["spec"]["containers"][0]
@@ -78,7 +79,7 @@ class Network:
         environment = {
             **os.environ,
             "MEMBERD_RUNTIME_DIR": str(node.folder),
-            "PYTHONPATH": str(SOURCES / "membership/python"),
+            "PYTHONPATH": str(LIBRARY),
         }
         return self.spawn("unshare", "--pid", "--fork", "--kill-child", "--mount-proc", *command, env=environment)
 

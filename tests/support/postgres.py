@@ -10,7 +10,7 @@ import tempfile
 
 import psycopg
 
-from support.waits import wait_until
+from tests.support.waits import wait_until
 
 
 class Postgres:

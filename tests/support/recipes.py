@@ -1,11 +1,12 @@
 """Follows a recipe of the manual. The first line of each code block says where it goes, or where it runs."""
 
-import pathlib
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-DOCS = pathlib.Path(__file__).resolve().parents[2] / "docs"
+from tests.support import SOURCES
+
+DOCS = SOURCES / "docs"
 PAGES = ("DATABASES.md", "reference/REDIS_DRIVER.md")
 
 

@@ -4,7 +4,8 @@ import pathlib
 import subprocess
 import sys
 
-SOURCES = pathlib.Path(__file__).resolve().parents[3]
+from tests.support import SOURCES
+
 # Name and commit, oldest first. Two commits were published as 0.2.0.
 RELEASES = {
     "before-0.1.0": "3133862",

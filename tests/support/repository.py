@@ -1,14 +1,12 @@
 """A git repository with the files of the source tree as they are now, committed or not."""
 
 import os
-import pathlib
 import shutil
 import subprocess
 import sys
 
-SOURCES = pathlib.Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(SOURCES / "tests"))
-import layers  # noqa: E402
+from tests import layers
+from tests.support import SOURCES
 
 
 def must(*command, **more):

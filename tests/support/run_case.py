@@ -11,11 +11,10 @@ import threading
 import time
 import unittest
 
-from support import waits
-from support.etcd import FakeEtcd, RealEtcd
-from support.ports import free_port
+from tests.support import LIBRARY, waits
+from tests.support.etcd import FakeEtcd, RealEtcd
+from tests.support.ports import free_port
 
-SOURCES = pathlib.Path(__file__).resolve().parents[3]
 MEMBERCTL = sys.argv[1]
 LIMIT_S = 60
 # Writes to the file $0 for as long as its folder exists.
@@ -104,10 +103,8 @@ class StoreCase(Case):
         )
         cls.addClassCleanup(cls.etcd.close)
         # For leases, which this process and others take.
-        python = str(SOURCES / "membership/python")
-        sys.path.insert(0, python)
         path = f"{pathlib.Path(MEMBERCTL).resolve().parent}:{os.environ['PATH']}"
-        os.environ.update(MEMBERD_STORE=cls.etcd.address, PYTHONPATH=python, PATH=path)
+        os.environ.update(MEMBERD_STORE=cls.etcd.address, PYTHONPATH=str(LIBRARY), PATH=path)
 
     def free_slot(self, name):
         """Makes the first use of a name as quick as later ones."""

@@ -4,18 +4,15 @@ line."""
 import collections
 import logging
 import os
-import pathlib
 import sys
 import tempfile
 import unittest
 
-from support.agents import free_ports, start_agent
-from support.waits import wait_until
+from tests.support.agents import free_ports, start_agent
+from tests.support.waits import wait_until
 
-SOURCES = pathlib.Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(SOURCES / "membership/python"))
-import memberd  # noqa: E402
-import memberd.aio  # noqa: E402
+import memberd
+import memberd.aio
 
 MEMBERD = os.path.abspath(sys.argv.pop(1))
 ROOT = unittest.enterModuleContext(tempfile.TemporaryDirectory(prefix="memberd-shard-"))

@@ -14,8 +14,8 @@ import time
 import traceback
 import urllib.request
 
-from support.agents import Node, free_ports
-from support.waits import wait_until
+from tests.support.agents import Node, free_ports
+from tests.support.waits import wait_until
 
 WITH_PARENT = ["setpriv", "--pdeathsig", "KILL"]
 PATIENCE_S = 90

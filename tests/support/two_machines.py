@@ -8,8 +8,8 @@ import tempfile
 import time
 import unittest
 
-from support.agents import free_ports, start_agent
-from support.run_case import MEMBERCTL, wait_until
+from tests.support.agents import free_ports, start_agent
+from tests.support.run_case import MEMBERCTL, wait_until
 
 MEMBERD = sys.argv[2]
 NAMES = ("ash", "elm")

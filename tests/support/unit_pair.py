@@ -5,8 +5,8 @@ import pathlib
 import sys
 import unittest
 
-from machines import Machines, enter_own_world, form_cluster, until
-from scenario import run_scenarios
+from tests.support.machines import Machines, enter_own_world, form_cluster, until
+from tests.support.scenario import run_scenarios
 
 # Each start adds its time to a file. SIGUSR1 lets the program exit without an error.
 UNIT = """[Unit]

@@ -3,7 +3,7 @@
 import subprocess
 import sys
 
-from support.agents import Node, agent_command
+from tests.support.agents import Node, agent_command
 
 # Answers GET /SECONDS after this time.
 SERVER = """

@@ -1,4 +1,5 @@
-// Calls of the C++ rules with their results. tests/unit/handoff_traces_test.py replays them.
+// Calls of the C++ rules with their results. tests/sharding/sim/handoff_traces_test.py replays
+// them.
 #include <algorithm>
 #include <utility>
 

@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/net/support/agent_process.hpp"
+#include "tests/support/net/agent_process.hpp"
 
 namespace memberd::test {
 namespace {

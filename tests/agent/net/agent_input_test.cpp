@@ -17,7 +17,7 @@
 #include "gossip/wire/codec.hpp"
 #include "gossip/zmq/transport.hpp"
 #include "membership/os/os_clock.hpp"
-#include "tests/net/support/agent_process.hpp"
+#include "tests/support/net/agent_process.hpp"
 
 namespace memberd::test {
 namespace {

@@ -11,7 +11,7 @@
 
 #include "membership/agent/state/state_file.hpp"
 #include "membership/os/os_clock.hpp"
-#include "tests/net/support/agent_process.hpp"
+#include "tests/support/net/agent_process.hpp"
 
 namespace memberd::test {
 namespace {

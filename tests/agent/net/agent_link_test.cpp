@@ -4,8 +4,8 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/net/support/agent_process.hpp"
-#include "tests/net/support/link_relay.hpp"
+#include "tests/support/net/agent_process.hpp"
+#include "tests/support/net/link_relay.hpp"
 
 namespace memberd::test {
 namespace {

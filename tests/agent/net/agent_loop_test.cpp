@@ -20,8 +20,8 @@
 #include <zmq.h>
 
 #include "membership/local_protocol.hpp"
-#include "tests/net/support/agent_process.hpp"
-#include "tests/net/support/program.hpp"
+#include "tests/support/net/agent_process.hpp"
+#include "tests/support/net/program.hpp"
 
 namespace memberd::test {
 namespace {

@@ -8,8 +8,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "tests/net/support/agent_process.hpp"
-#include "tests/net/support/cpu_pressure.hpp"
+#include "tests/support/net/agent_process.hpp"
+#include "tests/support/net/cpu_pressure.hpp"
 
 namespace memberd::test {
 namespace {

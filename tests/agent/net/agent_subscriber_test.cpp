@@ -6,7 +6,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "tests/net/support/agent_process.hpp"
+#include "tests/support/net/agent_process.hpp"
 #include "tests/support/paths.hpp"
 
 namespace memberd::test {

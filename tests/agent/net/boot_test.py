@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """What clients, systemd and load balancers hear from an agent that has just started, and from one whose instances
 change.
 
@@ -19,10 +18,12 @@ import unittest
 
 import msgpack
 import zmq
-from support.agents import Node, free_ports
-from support.queries import NO_ERROR, NXDOMAIN, SERVFAIL, ask_http, read_dns, send_dns
-from support.releases import SOURCES, extract
-from support.waits import wait_until
+
+from tests.support import SOURCES
+from tests.support.agents import Node, free_ports
+from tests.support.queries import NO_ERROR, NXDOMAIN, SERVFAIL, ask_http, read_dns, send_dns
+from tests.support.releases import extract
+from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv.pop(1), sys.argv.pop(1)
 HERE = "127.0.0.1"

@@ -1,20 +1,18 @@
-#!/usr/bin/python3
 """Tests the sockets that everybody may use, to ask and to follow, but not to change anything.
 
-    readers_test.py MEMBERD MEMBERCTL
+    read_only_sockets_test.py MEMBERD MEMBERCTL
 
 As root, it also asks as a user who may use no other socket.
 """
 
 import os
-import pathlib
 import subprocess
 import sys
 import tempfile
 
-from support.agents import expect, free_ports, start_agent
+from tests.support import LIBRARY
+from tests.support.agents import expect, free_ports, start_agent
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
 # Follows a service until an instance comes, and tries to offer one itself.
 FOLLOWER = """
 import memberd, sys
@@ -54,10 +52,9 @@ def check(root, memberctl, directory, user=()):
         [*user, sys.executable, "-c", FOLLOWER, directory],
         stdout=subprocess.PIPE,
         text=True,
-        env={**os.environ, "PYTHONPATH": str(SOURCES / "membership/python")},
+        env={**os.environ, "PYTHONPATH": str(LIBRARY)},
     )
     expect(follower.stdout.readline() == "follows\n", "a reader can follow")
-    sys.path.insert(0, str(SOURCES / "membership/python"))
     import memberd
 
     with memberd.connect(f"{root}/a") as owner:

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """A member whose machine has nothing left lives on: no thread, process, descriptor, room on the disk, or memory.
 
     scarcity_test.py MEMBERD LIBRARY [--passes COUNT]
@@ -27,8 +26,9 @@ from typing import Any
 
 import msgpack
 import zmq
-from support.agents import expect, free_ports, launch_agent, start_agent
-from support.waits import wait_until
+
+from tests.support.agents import expect, free_ports, launch_agent, start_agent
+from tests.support.waits import wait_until
 
 KINDS = ["thread", "process", "descriptor", "disk", "memory"]
 PATIENCE_S = 30

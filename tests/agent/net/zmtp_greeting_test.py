@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """No version in a ZMTP greeting lets a client send the agent a message without an end.
 
-greetings_test.py MEMBERD
+zmtp_greeting_test.py MEMBERD
 """
 
 import socket
@@ -9,7 +8,7 @@ import sys
 import tempfile
 import time
 
-from support.agents import expect, free_ports, start_agent
+from tests.support.agents import expect, free_ports, start_agent
 
 LIMIT_BYTES = 32_000_000  # far more than the buffers of a connection hold
 PART = b"\x03" + (8000).to_bytes(8, "big") + bytes(8000)  # announces another part

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """An agent whose data disk is full or read-only works on, says so, and forgets nothing that was saved.
 
     data_disk_test.py MEMBERD MEMBERCTL
@@ -13,8 +12,8 @@ import subprocess
 import sys
 import tempfile
 
-from support.agents import expect, free_ports, start_agent
-from support.waits import wait_until
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:]
 SKIPPED = 77

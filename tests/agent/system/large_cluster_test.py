@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """A real agent is among 2,000 played members that change at random. All commands, routes and libraries show them.
 
     large_cluster_test.py PROGRAMS GO_FOLDER [--members N] [--seed S] [unittest's options]
@@ -23,13 +22,15 @@ import unittest
 
 import msgpack
 import zmq
-from browser import Browser
-from go_toolchain import Go
-from scenario import run_scenarios
-from support.queries import NO_ERROR, read_dns, send_dns
-from support.waits import wait_until
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "chaos/size"))
+from tests.support import SOURCES
+from tests.support.browser import Browser
+from tests.support.go_toolchain import Go
+from tests.support.queries import NO_ERROR, read_dns, send_dns
+from tests.support.scenario import run_scenarios
+from tests.support.waits import wait_until
+
+sys.path.append(str(SOURCES / "chaos/size"))
 from feeder import name_of  # noqa: E402
 from large_cluster import Follower, LargeCluster, enter_namespaces, follower_commands, is_in_namespaces  # noqa: E402
 

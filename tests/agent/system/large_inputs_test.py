@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """No pass of the agent's loop takes long, however large the things are that local programs control.
 
     large_inputs_test.py PROGRAMS
@@ -15,8 +14,8 @@ import sys
 import time
 import unittest
 
-from lone_agent import LoneAgent, connect, request, say
-from machines import enter_own_world, until
+from tests.support.lone_agent import LoneAgent, connect, request, say
+from tests.support.machines import enter_own_world, until
 
 PASS_CPU_MS_MAX = 500  # Other members declare an agent dead after about a second without an answer.
 # Has 80 children with 3,000 files each.

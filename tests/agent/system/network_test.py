@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Tests agents whose network changes, and fires each alert by its real cause.
 
-    tests/system/network_test.py MEMBERD [TEST]...
+    network_test.py MEMBERD [TEST]...
 
 A TEST is named like Addresses.test_others_follow_a_member_to_its_new_address.
 
@@ -21,13 +20,11 @@ import time
 import unittest
 import urllib.parse
 
-import web_test
-from web_test import eventually, get, program
+from tests.servers.system import web_test
+from tests.servers.system.web_test import eventually, get, program
+from tests.support import SOURCES
+from tests.support.agents import spawn_agent
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import spawn_agent  # noqa: E402
-
-HERE = pathlib.Path(__file__).resolve().parent
 # Registers a service for as long as it lives.
 OFFER = """
 import socket, sys, time
@@ -374,7 +371,7 @@ class Alerts(Machines):
         self.offer("near1")
         self.offer("far1")
         # The same rules, but they don't wait.
-        rules = (HERE.parents[1] / "cli/packaging/alerts.yml").read_text()
+        rules = (SOURCES / "cli/packaging/alerts.yml").read_text()
         pathlib.Path(self.folder, "alerts.yml").write_text(re.sub(r"\bfor: \w+", "for: 0s", rules))
         targets = json.dumps(["10.0.2.1:8001", "10.0.2.1:8002", "10.0.2.2:8003", "10.0.2.2:8004"])
         pathlib.Path(self.folder, "prometheus.yml").write_text(
@@ -415,11 +412,9 @@ class Monitoring(Machines):
         return {one["metric"].get("instance", ""): float(one["value"][1]) for one in answer["data"]["result"]}
 
     def test_the_set_up_of_the_manual_works_as_written(self):
-        page = (HERE.parents[1] / "docs/MONITORING.md").read_text()
+        page = (SOURCES / "docs/MONITORING.md").read_text()
         settings, scraping = (re.search(f"(?s)```{language}\n(.*?)```", page)[1] for language in ("toml", "yaml"))
-        default = re.search(r"(?m)^http = .*\n", (HERE.parents[1] / "cli/packaging/memberd.toml.example").read_text())[
-            0
-        ]
+        default = re.search(r"(?m)^http = .*\n", (SOURCES / "cli/packaging/memberd.toml.example").read_text())[0]
 
         def start_both(lines):
             pathlib.Path(self.folder, "memberd.toml").write_text(lines)
@@ -464,7 +459,7 @@ class Monitoring(Machines):
         for written, here in (
             ("//ash:", "//10.0.1.1:"),
             ("//birch:", "//10.0.1.2:"),
-            ("/usr/share/memberd", str(HERE.parents[1] / "cli/packaging")),
+            ("/usr/share/memberd", str(SOURCES / "cli/packaging")),
         ):
             self.assertIn(written, scraping)
             scraping = scraping.replace(written, here)
@@ -512,7 +507,7 @@ class Monitoring(Machines):
             time.sleep(3)  # Prometheus has asked again for its targets.
             self.assertEqual(self.ask("up"), {"near": 1, "far": 0, "far/web/1": 0})
 
-            dashboard = json.loads((HERE.parents[1] / "cli/packaging/dashboard.json").read_text())
+            dashboard = json.loads((SOURCES / "cli/packaging/dashboard.json").read_text())
             for panel in dashboard["panels"]:
                 for target in panel["targets"]:
                     query = target["expr"].replace("$cluster", "prod")

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """What a new machine lacks or does otherwise than expected: rights, free ports, programs that listen, large packets.
 
     new_machine_test.py MEMBERD MEMBERCTL
@@ -16,10 +15,8 @@ import subprocess
 import sys
 import tempfile
 
-HERE = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(HERE / "net")]
-from support.agents import expect, launch_agent  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support.agents import expect, launch_agent
+from tests.support.waits import wait_until
 
 MAY_USE_LOW_PORTS = ["--inh-caps", "+net_bind_service", "--ambient-caps", "+net_bind_service"]
 

@@ -1,5 +1,5 @@
 // By which address others reach a member. How a connection shows it is in
-// tests/system/network_test.py, because the kernel's routes decide.
+// tests/agent/system/network_test.py, because the kernel's routes decide.
 #include "membership/member/bootstrap/advertise_address.hpp"
 
 #include <string>
@@ -8,7 +8,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/core_rig.hpp"
+#include "tests/support/unit/core_rig.hpp"
 
 namespace memberd {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "gossip/wire/codec.hpp"
 #include "membership/member/bootstrap/initial_sync.hpp"
-#include "tests/unit/support/core_rig.hpp"
+#include "tests/support/unit/core_rig.hpp"
 
 namespace memberd {
 namespace {

@@ -8,7 +8,7 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/quiet_log.hpp"
+#include "tests/support/unit/quiet_log.hpp"
 
 namespace memberd {
 namespace {

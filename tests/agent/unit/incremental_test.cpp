@@ -26,7 +26,7 @@
 #include "membership/servers/dns/dns_zone.hpp"
 #include "membership/servers/http/event_stream.hpp"
 #include "membership/service_ring.hpp"
-#include "tests/unit/support/service_samples.hpp"
+#include "tests/support/unit/service_samples.hpp"
 
 namespace memberd {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/start.hpp"
+#include "tests/support/unit/start.hpp"
 
 namespace memberd {
 namespace {

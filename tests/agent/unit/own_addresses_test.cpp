@@ -1,5 +1,5 @@
 // Which of a machine's addresses others should use. The kernel's part is in
-// tests/system/network_test.py.
+// tests/agent/system/network_test.py.
 #include "membership/os/own_addresses.hpp"
 
 #include <gtest/gtest.h>

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/core_rig.hpp"
+#include "tests/support/unit/core_rig.hpp"
 
 namespace memberd {
 namespace {

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "gossip/wire/messages.hpp"
-#include "tests/unit/support/start.hpp"
+#include "tests/support/unit/start.hpp"
 
 namespace memberd {
 namespace {

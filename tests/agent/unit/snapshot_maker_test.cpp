@@ -5,7 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/core_rig.hpp"
+#include "tests/support/unit/core_rig.hpp"
 
 namespace memberd {
 namespace {

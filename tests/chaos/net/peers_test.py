@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Tests chaos/peers with three real agents: the others notice the failure, a frozen agent continues, and --at-most is
 respected.
 
@@ -13,9 +12,10 @@ import sys
 import tempfile
 import time
 
-from support.agents import expect, free_ports, start_agent
+from tests.support import SOURCES
+from tests.support.agents import expect, free_ports, start_agent
 
-PEERS = pathlib.Path(__file__).resolve().parents[2] / "chaos/peers"
+PEERS = SOURCES / "chaos/peers"
 MEMBERD, os.environ["MEMBERCTL"] = sys.argv[1:]
 NAMES = ("a", "b", "c")
 

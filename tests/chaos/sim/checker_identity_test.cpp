@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "chaos/sim/identity_checker.hpp"
-#include "tests/sim/support/checker_rig.hpp"
+#include "tests/support/sim/checker_rig.hpp"
 
 namespace memberd::sim {
 namespace {

@@ -2,8 +2,8 @@
 #include <gtest/gtest.h>
 
 #include "chaos/sim/load_checker.hpp"
-#include "tests/sim/support/checker_rig.hpp"
-#include "tests/sim/support/cluster_case.hpp"
+#include "tests/support/sim/checker_rig.hpp"
+#include "tests/support/sim/cluster_case.hpp"
 
 namespace memberd::sim {
 namespace {

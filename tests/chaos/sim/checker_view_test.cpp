@@ -2,7 +2,7 @@
 // pinged.
 #include <gtest/gtest.h>
 
-#include "tests/sim/support/checker_rig.hpp"
+#include "tests/support/sim/checker_rig.hpp"
 
 namespace memberd::sim {
 namespace {

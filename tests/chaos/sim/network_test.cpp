@@ -5,7 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "tests/sim/support/wire_rig.hpp"
+#include "tests/support/sim/wire_rig.hpp"
 
 namespace memberd::sim {
 namespace {

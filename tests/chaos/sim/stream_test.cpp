@@ -6,7 +6,7 @@
 #include <gtest/gtest.h>
 
 #include "chaos/sim/network.hpp"
-#include "tests/sim/support/wire_rig.hpp"
+#include "tests/support/sim/wire_rig.hpp"
 
 namespace memberd::sim {
 namespace {

@@ -1,15 +1,15 @@
-#!/usr/bin/python3
 """Which deaths does chaos/live/compare count as false? Plays faults and logs to it, without agents."""
 
 import importlib.machinery
 import importlib.util
-import pathlib
 import sys
 import types
 import unittest
 
+from tests.support import SOURCES
+
 sys.dont_write_bytecode = True
-LIVE = pathlib.Path(__file__).resolve().parents[2] / "chaos/live"
+LIVE = SOURCES / "chaos/live"
 sys.path.insert(0, str(LIVE))
 loader = importlib.machinery.SourceFileLoader("compare", str(LIVE / "compare"))
 compare = importlib.util.module_from_spec(importlib.util.spec_from_loader("compare", loader))

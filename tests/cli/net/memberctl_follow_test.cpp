@@ -5,8 +5,8 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/net/support/answering_agent.hpp"
-#include "tests/net/support/program.hpp"
+#include "tests/support/net/answering_agent.hpp"
+#include "tests/support/net/program.hpp"
 #include "tests/support/paths.hpp"
 
 namespace memberd {

@@ -10,8 +10,8 @@
 #include <gtest/gtest.h>
 
 #include "membership/local_protocol.hpp"
-#include "tests/net/support/ports.hpp"
-#include "tests/net/support/program.hpp"
+#include "tests/support/net/ports.hpp"
+#include "tests/support/net/program.hpp"
 #include "tests/support/paths.hpp"
 
 namespace memberd {

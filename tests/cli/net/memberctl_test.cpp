@@ -16,9 +16,9 @@
 #include "cli/terminal/text.hpp"
 #include "membership/config/version.hpp"
 #include "membership/view.hpp"
-#include "tests/net/support/answering_agent.hpp"
-#include "tests/net/support/fake_agent.hpp"
-#include "tests/net/support/program.hpp"
+#include "tests/support/net/answering_agent.hpp"
+#include "tests/support/net/fake_agent.hpp"
+#include "tests/support/net/program.hpp"
 #include "tests/support/paths.hpp"
 
 namespace memberd {

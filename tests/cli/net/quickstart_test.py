@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """What a new user reads: the whole quickstart, the README's commands on its cluster, and `memberctl members` at any
 moment while five agents start.
 
@@ -15,11 +14,11 @@ import sys
 import tempfile
 import time
 
-from support.agents import expect, free_ports, spawn_agent
-from support.instances import start
-from support.waits import wait_until
+from tests.support import SOURCES
+from tests.support.agents import expect, free_ports, spawn_agent
+from tests.support.instances import start
+from tests.support.waits import wait_until
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
 NAMES = ("ash", "birch", "cedar", "elm", "fir")
 STARTS = 5
 WHY = r"""cedar has been dead since \S+ \(.* s\)\.

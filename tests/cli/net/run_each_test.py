@@ -1,8 +1,7 @@
-#!/usr/bin/python3
 """`memberctl run --each`: each line of a file has one process, while machines die and return, agents restart and the
 file changes.
 
-    each_test.py MEMBERD MEMBERCTL [--machines N] [--lines N] [--kills N] [--within SECONDS]
+    run_each_test.py MEMBERD MEMBERCTL [--machines N] [--lines N] [--kills N] [--within SECONDS]
 
 With --kills, only machines die, N times. --within makes that a benchmark for an idle machine: WORKERS.md says that the
 lines of a killed `memberctl run` run again within 2 s.
@@ -20,8 +19,8 @@ import subprocess
 import tempfile
 import time
 
-from support.agents import Node, agent_command, expect, free_ports
-from support.waits import wait_until
+from tests.support.agents import Node, agent_command, expect, free_ports
+from tests.support.waits import wait_until
 
 PATIENCE_S = 30
 NO_SHELL = "a b; kill $$ `kill $$` 'c' \"d\" {} \\"

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """memberctl setup learns the name of the cluster from its members, or says why it can't.
 
 setup_test.py MEMBERD MEMBERCTL
@@ -9,7 +8,7 @@ import subprocess
 import sys
 import tempfile
 
-from support.agents import expect, free_ports, launch_agent, start_agent
+from tests.support.agents import expect, free_ports, launch_agent, start_agent
 
 MEMBERD, MEMBERCTL = sys.argv[1:]
 

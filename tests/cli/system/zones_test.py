@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """`memberctl zones` finds the two machines of thirty that have the wrong zone.
 
     zones_test.py MEMBERD MEMBERCTL
@@ -22,9 +21,8 @@ import tempfile
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import Node, expect  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support.agents import Node, expect
+from tests.support.waits import wait_until
 
 PLACES, MEMBERS = 3, 30
 WRONG = {"m07", "m20"}

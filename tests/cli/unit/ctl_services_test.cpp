@@ -4,7 +4,7 @@
 #include "cli/commands/on_change.hpp"
 #include "cli/commands/services.hpp"
 #include "membership/member_info.hpp"
-#include "tests/unit/support/ctl_documents.hpp"
+#include "tests/support/unit/ctl_documents.hpp"
 
 namespace memberd::ctl {
 namespace {

@@ -1,4 +1,5 @@
-// The pure parts of `memberctl setup`. tests/system/package_test.py runs the whole command.
+// The pure parts of `memberctl setup`. tests/packaging/system/package_test.py runs the whole
+// command.
 #include <string>
 
 #include <gtest/gtest.h>

@@ -17,7 +17,7 @@
 #include "cli/commands/services.hpp"
 #include "cli/commands/why.hpp"
 #include "membership/config/version.hpp"
-#include "tests/unit/support/ctl_documents.hpp"
+#include "tests/support/unit/ctl_documents.hpp"
 
 namespace memberd::ctl {
 namespace {

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "cli/terminal/table.hpp"
-#include "tests/unit/support/ctl_documents.hpp"
+#include "tests/support/unit/ctl_documents.hpp"
 
 namespace memberd::ctl {
 namespace {

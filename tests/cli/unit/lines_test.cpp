@@ -6,7 +6,7 @@
 
 #include "cli/run_each/line_file.hpp"
 #include "cli/run_each/line_owner.hpp"
-#include "tests/unit/support/service_samples.hpp"
+#include "tests/support/unit/service_samples.hpp"
 
 namespace memberd::failover {
 namespace {

@@ -1,5 +1,5 @@
 // Where `memberctl setup` lets an agent listen. What depends on the kernel's routes is in
-// tests/system/network_test.py.
+// tests/agent/system/network_test.py.
 #include "cli/commands/setup_address.hpp"
 
 #include <string>

@@ -1,11 +1,9 @@
-#!/usr/bin/python3
 """Runs the programs of LIBRARIES.md that register, and tests the Python module, against two real agents.
 
 clients_test.py MEMBERD SERVICE_EXAMPLE      (the compiled C++ program)
 """
 
 import os
-import pathlib
 import re
 import signal
 import subprocess
@@ -14,18 +12,17 @@ import tempfile
 import threading
 import time
 
-from support.agents import expect, free_ports, start_agent
-from support.waits import wait_until
+from tests.support import LIBRARY, SOURCES
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.waits import wait_until
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(SOURCES / "membership/python"))
-import memberd  # noqa: E402
+import memberd
 
 PRINTED = "user:4711 is kept by me\nthe next request goes to 127.0.0.1:7000\n"
 
 
 def check_examples(root, compiled):
-    environment = {**os.environ, "MEMBERD_RUNTIME_DIR": f"{root}/a", "PYTHONPATH": str(SOURCES / "membership/python")}
+    environment = {**os.environ, "MEMBERD_RUNTIME_DIR": f"{root}/a", "PYTHONPATH": str(LIBRARY)}
     programs = re.findall(r"(?s)```python\n(.*?)```", (SOURCES / "docs/LIBRARIES.md").read_text())
     for command in ([compiled], [sys.executable, "-c", next(code for code in programs if ".pick()" in code)]):
         done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60)
@@ -116,7 +113,7 @@ def check_last_moves(root):
         environment = {
             **os.environ,
             "MEMBERD_RUNTIME_DIR": f"{root}/a",
-            "PYTHONPATH": str(SOURCES / "membership/python"),
+            "PYTHONPATH": str(LIBRARY),
         }
         done = subprocess.run(
             [sys.executable, "-c", ASYNCIO], env=environment, capture_output=True, text=True, timeout=60
@@ -140,7 +137,7 @@ def check_hanging(root):
         environment = {
             **os.environ,
             "MEMBERD_RUNTIME_DIR": f"{root}/{agent}",
-            "PYTHONPATH": str(SOURCES / "membership/python"),
+            "PYTHONPATH": str(LIBRARY),
         }
         command = ["setpriv", "--pdeathsig", "KILL", sys.executable, "-c", SERVER]
         server = subprocess.Popen(

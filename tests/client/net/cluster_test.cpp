@@ -1,4 +1,4 @@
-// What the C++ library can do only with an agent. tests/member/cluster_test.cpp has the rest.
+// What the C++ library can do only with an agent. tests/embedded/net/cluster_test.cpp has the rest.
 #include "membership/cluster.hpp"
 
 #include <array>
@@ -12,7 +12,7 @@
 #include <gtest/gtest.h>
 
 #include "membership/registrar.hpp"
-#include "tests/net/support/agent_process.hpp"
+#include "tests/support/net/agent_process.hpp"
 
 namespace memberd::test {
 namespace {

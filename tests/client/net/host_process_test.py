@@ -1,8 +1,7 @@
-#!/usr/bin/python3
 """The libraries are guests in the processes of others: those that fork, run out of descriptors, use gevent or asyncio,
 or wait for signals. Each test is a program of its own, beside a real agent.
 
-    guests_test.py MEMBERD GUEST      (the compiled C++ programs)
+    host_process_test.py MEMBERD GUEST      (the compiled C++ programs)
 
 After fork() and in serve(), a library waits only 1 s for its agent's news, and then goes on with an older view. So the
 programs poll for the view.
@@ -16,16 +15,15 @@ import sys
 import tempfile
 import time
 
-from support.agents import expect, free_ports, start_agent
+from tests.support import LIBRARY, SOURCES
+from tests.support.agents import expect, free_ports, start_agent
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(SOURCES / "membership/python"))
-import memberd  # noqa: E402
-from memberd.base.threads import start_thread  # noqa: E402
+import memberd
+from memberd.base.threads import start_thread
 
 FORK = """
 import os, signal, sys, threading, time, memberd
-from support.waits import wait_until
+from tests.support.waits import wait_until
 
 def worker(number):
     signal.alarm(30)  # A child that hangs must not keep the test waiting.
@@ -99,7 +97,7 @@ GEVENT = """
 import gevent.monkey
 gevent.monkey.patch_all()
 import gevent, os, memberd
-from support.waits import wait_until
+from tests.support.waits import wait_until
 ticks = 0
 def tick():
     global ticks
@@ -180,7 +178,7 @@ class Guest:
         environment = {
             **os.environ,
             "MEMBERD_RUNTIME_DIR": runtime_dir,
-            "PYTHONPATH": f"{SOURCES}/membership/python:{SOURCES}/tests/net",
+            "PYTHONPATH": f"{LIBRARY}:{SOURCES}",
         }
         # Otherwise ThreadSanitizer ends each child that starts a thread.
         environment["TSAN_OPTIONS"] = os.environ.get("TSAN_OPTIONS", "") + ":die_after_fork=0"

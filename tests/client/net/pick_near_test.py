@@ -1,18 +1,16 @@
-#!/usr/bin/python3
 """How many requests cross the border of their zone, with and without pick(near=True): three agents in three zones, with
 two instances each.
 
-near_test.py MEMBERD
+pick_near_test.py MEMBERD
 """
 
-import pathlib
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "membership/python"))
-import memberd  # noqa: E402
-from support.agents import expect, free_ports, start_agent  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.waits import wait_until
+
+import memberd
 
 ZONES = ("eu-1", "eu-2", "eu-3")
 REQUESTS = 1000

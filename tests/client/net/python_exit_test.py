@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The Python library leaves its program's local variables and exit handlers alone, and the exit stays orderly.
 
     python_exit_test.py MEMBERD MEMBERCTL [TEST...]
@@ -13,11 +12,11 @@ import sys
 import tempfile
 import unittest
 
-from support.agents import Node, agent_command, free_ports
-from support.waits import wait_until
+from tests.support import LIBRARY
+from tests.support.agents import Node, agent_command, free_ports
+from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = (pathlib.Path(path).resolve() for path in sys.argv[1:3])
-LIBRARY = pathlib.Path(__file__).resolve().parents[2] / "membership/python"
 LIMIT_S = 90
 # Without the garbage collector, a cycle of frames shows too.
 HEAD = """

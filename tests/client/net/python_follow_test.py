@@ -1,5 +1,5 @@
-#!/usr/bin/python3
-"""Python programs follow the members of a cluster of real agents. unit/python_members_test.py has the rare cases.
+"""Python programs follow the members of a cluster of real agents. client/unit/python_members_test.py has the rare
+cases.
 
 python_follow_test.py MEMBERD MEMBERCTL [TEST...]
 """
@@ -13,16 +13,16 @@ import sys
 import threading
 import unittest
 
-from support.agents import Node, agent_command
-from support.joined import LIMIT_S, JoinCase, agents_in
-from support.waits import wait_until
+from tests.support import LIBRARY, SOURCES
+from tests.support.agents import Node, agent_command
+from tests.support.joined import LIMIT_S, JoinCase, agents_in
+from tests.support.waits import wait_until
+
+import memberd
+import memberd.aio
 
 MEMBERD, MEMBERCTL = (pathlib.Path(path).resolve() for path in sys.argv[1:3])
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(SOURCES / "membership/python"))
-os.environ.update(PATH=f"{MEMBERD.parent}:{os.environ['PATH']}", PYTHONPATH=sys.path[0], PYTHONUNBUFFERED="1")
-import memberd  # noqa: E402
-import memberd.aio  # noqa: E402
+os.environ.update(PATH=f"{MEMBERD.parent}:{os.environ['PATH']}", PYTHONPATH=str(LIBRARY), PYTHONUNBUFFERED="1")
 
 KEYS = [f"user:{number}" for number in range(60)]
 

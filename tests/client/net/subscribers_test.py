@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The example subscribers of the manual print a death and exactly the keys that it moves, also after a restart of
 their agent. The example follow.py keeps a complete copy.
 
@@ -16,13 +15,13 @@ import signal
 import sys
 import tempfile
 
-from support.agents import Node, agent_command, expect, free_ports
-from support.instances import serve, start
-from support.waits import wait_until
+from tests.support import LIBRARY, SOURCES
+from tests.support.agents import Node, agent_command, expect, free_ports
+from tests.support.instances import serve, start
+from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL, PROGRAM = sys.argv[1:4]
 IS_ALONE = "--alone" in sys.argv
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
 KEYS = [f"user:{number}" for number in range(30)]
 NAMES = "ash", "birch", "cedar", "elm"
 LIMIT_S = 90
@@ -43,7 +42,7 @@ class Subscriber:
     def __init__(self, stack, node, command):
         self.command, self.read_count = command, 0
         self.output = stack.enter_context(tempfile.NamedTemporaryFile("a"))
-        environment = {"MEMBERD_RUNTIME_DIR": node.runtime_dir, "PYTHONPATH": str(SOURCES / "membership/python")}
+        environment = {"MEMBERD_RUNTIME_DIR": node.runtime_dir, "PYTHONPATH": str(LIBRARY)}
         start(stack, *command, stdout=self.output, env={**os.environ, **environment})
 
     def lines(self):

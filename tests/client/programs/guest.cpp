@@ -1,5 +1,5 @@
 // Processes that the C++ library is a guest in: one that forks, one without file descriptors, and
-// so on. guests_test.py has the same programs in Python, and says what must happen.
+// so on. host_process_test.py has the same programs in Python, and says what must happen.
 #include <algorithm>
 #include <atomic>
 #include <csignal>

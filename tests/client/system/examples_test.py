@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The examples for Node, Java and Rust name the owners that memberctl names, or say why they can't.
 
     examples_test.py MEMBERD MEMBERCTL
@@ -26,11 +25,10 @@ import urllib.request
 
 import xxhash
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(SOURCES / "tests/net"))
-from support.agents import Node  # noqa: E402
-from support.instances import owners, serve, start  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support import SOURCES
+from tests.support.agents import Node
+from tests.support.instances import owners, serve, start
+from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv.pop(1), sys.argv.pop(1)
 SOURCE_FILES = "share.mjs", "Share.java", "share.rs"

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The examples of the Go module, in pods and in containers that have only the agent's sockets.
 
     go_programs_test.py PROGRAMS GO_FOLDER [unittest options]
@@ -21,9 +20,9 @@ import threading
 import time
 import unittest
 
-from go_toolchain import Go
-from machines import enter_own_world, must, until
-from pods import PATIENCE_S, Network, Pods
+from tests.support.go_toolchain import Go
+from tests.support.machines import enter_own_world, must, until
+from tests.support.pods import PATIENCE_S, Network, Pods
 
 go = Go(pathlib.Path(sys.argv[2]).resolve())
 go.install()

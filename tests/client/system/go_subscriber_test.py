@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Builds the first program of GO.md with that page's commands, and checks it like those in C++ and Python.
 
     go_subscriber_test.py MEMBERD MEMBERCTL GO_FOLDER
@@ -11,9 +10,9 @@ import subprocess
 import sys
 import tempfile
 
-from go_toolchain import Go
-from machines import SOURCES
-from page_steps import blocks
+from tests.support import SOURCES
+from tests.support.go_toolchain import Go
+from tests.support.page_steps import blocks
 
 
 def main():
@@ -26,7 +25,7 @@ def main():
         pathlib.Path(root, "memberd").symlink_to(SOURCES)
         (folder / "main.go").write_text(blocks("GO.md", "go")[0])
         go.run("sh", "-ec", blocks("GO.md", "sh")[0], cwd=folder)
-        test = SOURCES / "tests/net/subscribers_test.py"
+        test = SOURCES / "tests/client/net/subscribers_test.py"
         return subprocess.run([sys.executable, test, memberd, memberctl, folder / "myprogram", "--alone"]).returncode
 
 

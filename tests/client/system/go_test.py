@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The Go module, with the oldest Go that it supports: its own tests, the linters, and the guide's recipe.
 
     go_test.py PROGRAMS GO_FOLDER [unittest options]
@@ -17,11 +16,9 @@ import tempfile
 import textwrap
 import unittest
 
-from go_toolchain import MODULE, STATICCHECK, Go
-from machines import SOURCES
-
-sys.path.append(str(SOURCES / "tests/net"))
-from support.agents import Node, agent_command, free_ports  # noqa: E402
+from tests.support import SOURCES
+from tests.support.agents import Node, agent_command, free_ports
+from tests.support.go_toolchain import MODULE, STATICCHECK, Go
 
 PROGRAMS, GO_FOLDER = (pathlib.Path(sys.argv.pop(1)).resolve() for _ in range(2))
 GUIDE = (SOURCES / "docs/GO.md").read_text()

@@ -7,7 +7,7 @@
 
 #include "cli/commands/services.hpp"
 #include "membership/service_table.hpp"
-#include "tests/unit/support/service_samples.hpp"
+#include "tests/support/unit/service_samples.hpp"
 
 namespace memberd {
 namespace {

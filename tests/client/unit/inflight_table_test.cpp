@@ -12,7 +12,7 @@
 #include <gtest/gtest.h>
 
 #include "membership/service_table.hpp"
-#include "tests/unit/support/service_samples.hpp"
+#include "tests/support/unit/service_samples.hpp"
 
 namespace memberd {
 namespace {

@@ -1,17 +1,16 @@
-#!/usr/bin/python3
 """The pickers of Python choose what those of C++ choose, given the same members, requests, times and random numbers.
 
 picker_traces_test.py PICKER_TRACES [FIRST_SEED GAMES]
 """
 
 import json
-import pathlib
 import subprocess
 import sys
 import unittest.mock
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "membership/python"))
-import memberd  # noqa: E402
+import tests.support  # noqa: F401 (it makes memberd importable)
+
+import memberd
 
 
 class Game:

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Checks the ring of the Python module against the test vectors, and its pickers. Needs no agent."""
 
 import collections
@@ -21,17 +20,17 @@ import time
 import unittest
 import unittest.mock
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(SOURCES / "membership/python"), str(SOURCES / "tests/net")]
-import memberd  # noqa: E402
-from memberd.view.follower import Follower  # noqa: E402
-from memberd.local_api.lease import Lease  # noqa: E402
-from memberd.balancer.machine import MachineRequests  # noqa: E402
-from memberd.local_api.registrar import Registrar, Registration  # noqa: E402
-from memberd.ring import MoveTracker, Ring, in_range, moved  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support import SOURCES
+from tests.support.waits import wait_until
 
-VECTORS = json.loads((SOURCES / "tests/unit/data/ring_vectors.json").read_text())
+import memberd
+from memberd.balancer.machine import MachineRequests
+from memberd.local_api.lease import Lease
+from memberd.local_api.registrar import Registrar, Registration
+from memberd.ring import MoveTracker, Ring, in_range, moved
+from memberd.view.follower import Follower
+
+VECTORS = json.loads((SOURCES / "tests/ring/data/ring_vectors.json").read_text())
 
 
 def instance(name, weight=1.0, zone="", runs_on=None, state="ready"):

@@ -1,12 +1,9 @@
-#!/usr/bin/python3
 """Checks how the Python library follows members and their ring, against an agent that the test plays."""
 
 import asyncio
-import pathlib
 import pickle
 import queue
 import random
-import sys
 import tempfile
 import threading
 import unittest
@@ -15,12 +12,11 @@ import unittest.mock
 import msgpack
 import zmq
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(SOURCES / "membership/python"), str(SOURCES / "tests/net")]
-import memberd  # noqa: E402
-import memberd.aio  # noqa: E402
-from memberd.view import members  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support.waits import wait_until
+
+import memberd
+import memberd.aio
+from memberd.view import members
 
 KEYS = [f"user:{number}" for number in range(300)]
 PAGE = 200

@@ -1,10 +1,8 @@
-#!/usr/bin/python3
 """After any changes, Python's rings and services answer as ones that are made from nothing, and a change costs the same
 at any size. Needs no agent."""
 
 import bisect
 import itertools
-import pathlib
 import random
 import struct
 import sys
@@ -12,10 +10,11 @@ import unittest
 
 import xxhash
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "membership/python"))
-import memberd  # noqa: E402
-from memberd.ring import POINT_SEED, Points, moved, point_count  # noqa: E402
-from memberd.view.members import MemberReader, MemberTable  # noqa: E402
+import tests.support  # noqa: F401 (it makes memberd importable)
+
+import memberd
+from memberd.ring import POINT_SEED, Points, moved, point_count
+from memberd.view.members import MemberReader, MemberTable
 
 
 def member(name, *entries, **more):

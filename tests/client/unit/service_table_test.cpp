@@ -9,7 +9,7 @@
 #include <nlohmann/json.hpp>
 
 #include "detector/base/random.hpp"
-#include "tests/unit/support/service_samples.hpp"
+#include "tests/support/unit/service_samples.hpp"
 
 namespace memberd {
 namespace {

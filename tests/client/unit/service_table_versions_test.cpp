@@ -14,7 +14,7 @@
 #include "membership/service_document.hpp"
 #include "membership/service_ring.hpp"
 #include "membership/service_table.hpp"
-#include "tests/unit/support/service_samples.hpp"
+#include "tests/support/unit/service_samples.hpp"
 
 namespace memberd {
 namespace {

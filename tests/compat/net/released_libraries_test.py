@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Programs with the libraries of each released version behave on today's agent as they did on their own.
 
     released_libraries_test.py MEMBERD COMPILER FOLDER
@@ -21,11 +20,12 @@ import subprocess
 import sys
 import tempfile
 
-from support.agents import expect, free_ports, start_agent
-from support.releases import RELEASES, SOURCES, extract
-from support.waits import wait_until
+from tests.support import LIBRARY, SOURCES
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.releases import RELEASES, extract
+from tests.support.waits import wait_until
 
-PROGRAMS = SOURCES / "tests/net/programs"
+PROGRAMS = SOURCES / "tests/compat/programs"
 # The first release had no services and no Python module, and listed the sources of its client.
 FIRST = "before-0.1.0"
 FIRST_SOURCES = (
@@ -212,7 +212,7 @@ def check_handoff(release, module, root):
 
         old = Program(stack, f"keep() of {release}", command, f"{root}/ash", module)
         count_until_all_have_keys(old)
-        new = Program(stack, "today's keep()", command, f"{root}/birch", SOURCES / "membership/python")
+        new = Program(stack, "today's keep()", command, f"{root}/birch", LIBRARY)
         count_until_all_have_keys(old, new)
         new.end()
         count_until_all_have_keys(old)
@@ -222,7 +222,6 @@ def check_handoff(release, module, root):
 def main():
     memberd, compiler, folder = sys.argv[1], sys.argv[2], pathlib.Path(sys.argv[3]).resolve()
     sys.dont_write_bytecode = True
-    sys.path.insert(0, str(SOURCES / "membership/python"))
     programs = {}
     for release in RELEASES:
         extract(release, folder / release, "membership", "gossip", "detector")

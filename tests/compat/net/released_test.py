@@ -1,10 +1,9 @@
-#!/usr/bin/python3
 """Programs that were written for a released version work with today's headers, libraries and agent.
 
     released_test.py MEMBERD PROGRAMS
 
 Runs what is in programs/released/. PROGRAMS is the folder with those in C++. Then it asks what is in
-tests/unit/data/released/ again. Each answer must have all keys of the saved one, with values of the same type.
+tests/compat/data/released/ again. Each answer must have all keys of the saved one, with values of the same type.
 """
 
 import contextlib
@@ -20,11 +19,12 @@ import time
 
 import msgpack
 import zmq
-from support.agents import expect, free_ports, start_agent
-from support.waits import wait_until
 
-RELEASED = pathlib.Path(__file__).resolve().parents[1] / "unit/data/released"
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
+from tests.support import LIBRARY, SOURCES
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.waits import wait_until
+
+RELEASED = SOURCES / "tests/compat/data/released"
 NAMES = ("ash", "birch")
 OWNS_ALL = "user:4711 is kept by me\nthe next request goes to 127.0.0.1:7000\n"
 # Release, program with arguments, what is typed, what it says.
@@ -70,13 +70,13 @@ def check_programs(folder, runtime_dir, port):
     environment = {
         **os.environ,
         "MEMBERD_RUNTIME_DIR": runtime_dir,
-        "PYTHONPATH": str(SOURCES / "membership/python"),
+        "PYTHONPATH": str(LIBRARY),
         "PYTHONDONTWRITEBYTECODE": "1",
     }
     for release, command, typed, says in PROGRAMS:
         name, *words = command.replace("RUNTIME_DIR", runtime_dir).replace("PORT", str(port)).split()
         if name.endswith(".py"):
-            program = [sys.executable, SOURCES / "tests/net/programs/released" / release / name]
+            program = [sys.executable, SOURCES / "tests/compat/programs/released" / release / name]
         else:
             program = [pathlib.Path(folder, f"released_{release}_{name}")]
         with subprocess.Popen(

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """`memberctl run` of 0.1.0 takes no slot whose holder goes on while the store is away.
 
     old_waiter_test.py FOLDER
@@ -14,11 +13,9 @@ import sys
 import tempfile
 import time
 
-from upgrade_test import build_release
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import expect, free_ports  # noqa: E402
-from support.etcd import FakeEtcd, encoded  # noqa: E402
+from tests.compat.slow.upgrade_test import build_release
+from tests.support.agents import expect, free_ports
+from tests.support.etcd import FakeEtcd, encoded
 
 PREFIX = "memberd/failover/db/"
 SILENCE_S = 5.5

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Upgrades six agents of 0.1.0 one after the other, and goes back again. One of them is killed in between.
 
     upgrade_test.py MEMBERD MEMBERCTL FOLDER
@@ -19,12 +18,11 @@ import time
 import msgpack
 import zmq
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import Node, expect, free_ports  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support import SOURCES
+from tests.support.agents import Node, expect, free_ports
+from tests.support.waits import wait_until
 
 RELEASE = "a4c83b3"  # 0.1.0
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
 NAMES = [f"u{i}" for i in range(6)]
 KILLED = "u4"
 AGREE_WITHIN = 2

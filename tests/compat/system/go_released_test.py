@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The Go module works with the agent and the memberctl of the latest release.
 
     go_released_test.py BUILD_DIR GO_FOLDER
@@ -9,9 +8,9 @@ It shares its build of the release with package_upgrade_test.py.
 import pathlib
 import sys
 
-from go_toolchain import Go
-from machines import must
-from release_build import RELEASE, build_release
+from tests.compat.system.release_build import RELEASE, build_release
+from tests.support.go_toolchain import Go
+from tests.support.machines import must
 
 BUILD, GO_FOLDER = (pathlib.Path(argument).resolve() for argument in sys.argv[1:])
 

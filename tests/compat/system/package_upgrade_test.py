@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Upgrades a cluster from the packages of the latest release to those of this build, as UPGRADING.md says, and
 downgrades it again.
 
@@ -14,10 +13,10 @@ import sys
 import tempfile
 import unittest
 
-from machines import Machines, enter_own_world, form_cluster, until
-from packages import pack
-from release_build import RELEASE, build_release
-from scenario import run_scenarios
+from tests.compat.system.release_build import RELEASE, build_release
+from tests.support.machines import Machines, enter_own_world, form_cluster, until
+from tests.support.packages import pack
+from tests.support.scenario import run_scenarios
 
 PACKAGES = "memberd", "python3-memberd"
 # Each machine has these units. The first three need a lease, and write down each start.

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Imports and pickles of programs that were written for a released Python library work with today's.
 
 Takes each release from the git history. If a test fails after a move, add the old module to `FORMER_MODULES` in
@@ -17,14 +16,13 @@ import tempfile
 import typing
 import unittest
 
-from support.releases import RELEASES, SOURCES, extract
+from tests.support import LIBRARY, SOURCES
+from tests.support.releases import RELEASES, extract
 
-LIBRARY = SOURCES / "membership/python"
-sys.path.insert(0, str(LIBRARY))
-import memberd  # noqa: E402
-import memberd.aio  # noqa: E402
-import memberd.asgi  # noqa: E402
-import memberd.prometheus  # noqa: E402
+import memberd
+import memberd.aio
+import memberd.asgi
+import memberd.prometheus
 
 SINCE_0_6_0 = list(RELEASES)[list(RELEASES).index("0.6.0") :]
 PUBLIC_MODULES = "memberd", "memberd.aio", "memberd.asgi", "memberd.prometheus"

@@ -4,12 +4,9 @@ import fcntl
 import os
 import pathlib
 import shutil
-import sys
 
-from machines import SOURCES, must
-
-sys.path.append(str(SOURCES / "tests/net"))
-from support.releases import RELEASES, extract  # noqa: E402
+from tests.support.machines import must
+from tests.support.releases import RELEASES, extract
 
 RELEASE = list(RELEASES)[-1]
 

@@ -1,24 +1,22 @@
-#!/usr/bin/python3
-"""The example chat.py of each release works with today's module and agent. It needs FastAPI, so net/released_test.py
-can't run it.
+"""The example chat.py of each release works with today's module and agent. It needs FastAPI, so
+compat/net/released_test.py can't run it.
 
 released_chat_test.py MEMBERD
 """
 
 import contextlib
 import os
-import pathlib
 import subprocess
 import sys
 import tempfile
 
 import httpx
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-RELEASED = SOURCES / "tests/net/programs/released"
-sys.path.append(str(SOURCES / "tests/net"))
-from support.agents import expect, free_ports, start_agent  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support import LIBRARY, SOURCES
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.waits import wait_until
+
+RELEASED = SOURCES / "tests/compat/programs/released"
 
 
 def check(release, database_scheme, line):
@@ -28,7 +26,7 @@ def check(release, database_scheme, line):
         environment = {
             **os.environ,
             "MEMBERD_RUNTIME_DIR": f"{root}/ash",
-            "PYTHONPATH": str(SOURCES / "membership/python"),
+            "PYTHONPATH": str(LIBRARY),
             "PORT": str(port),
             "DATABASE": f"{database_scheme}{root}/chat.db",
         }

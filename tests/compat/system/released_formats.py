@@ -14,7 +14,8 @@ import subprocess
 import sys
 
 import pydantic
-from machines import run, until
+
+from tests.support.machines import run, until
 
 LIMIT_S = 60
 # The rows of memberd_shards, by service and key.

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Today's programs open what releases have written: the table memberd_shards, the Redis driver's state, the headers of
 Forward, the secret of `memberctl export`, and registrations of Consul's clients.
 
@@ -17,8 +16,7 @@ import sys
 import tempfile
 import unittest
 
-from machines import SOURCES, enter_own_world, must, until
-from released_formats import (
+from tests.compat.system.released_formats import (
     ALARMS,
     LIMIT_S,
     PERSISTENCE,
@@ -34,15 +32,16 @@ from released_formats import (
     redis_server,
     running,
 )
+from tests.support import LIBRARY, SOURCES
+from tests.support.agents import Node, start_agent
+from tests.support.machines import enter_own_world, must, until
+from tests.support.postgres import Postgres
+from tests.support.queries import ask_http
+from tests.support.releases import extract
+
+import memberd
 
 enter_own_world()
-MODULE = SOURCES / "membership/python"
-sys.path[:0] = [str(MODULE), str(SOURCES / "tests/net")]
-import memberd  # noqa: E402
-from support.agents import Node, start_agent  # noqa: E402
-from support.postgres import Postgres  # noqa: E402
-from support.queries import ask_http  # noqa: E402
-from support.releases import extract  # noqa: E402
 
 PROGRAMS = pathlib.Path(sys.argv.pop(1)).resolve()
 SELECT = "SELECT service, key, CAST(value AS text), version FROM memberd_shards ORDER BY service, key"
@@ -61,7 +60,7 @@ class Of060(unittest.TestCase):
 
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="memberd-released-")))
-        self.saved = shutil.copytree(SOURCES / "tests/unit/data/released" / self.release, self.root / "saved")
+        self.saved = shutil.copytree(SOURCES / "tests/compat/data/released" / self.release, self.root / "saved")
 
     def connect(self):
         self.addCleanup(self.enterContext(start_agent(PROGRAMS / "memberd", str(self.root), "ash", 7747, 7747)).kill)
@@ -118,7 +117,7 @@ class Of060(unittest.TestCase):
             return body
 
         saved, cluster = json.loads((self.saved / "forward.json").read_text()), self.connect()
-        self.enterContext(forward_app(MODULE, self.root / "ash", 8001))
+        self.enterContext(forward_app(LIBRARY, self.root / "ash", 8001))
         key_served_by(8001, 8001)
         replay_until(saved["refused"])
         cluster.serve("rooms", 0, weight=0, tags=saved["tags"])
@@ -127,7 +126,7 @@ class Of060(unittest.TestCase):
     def test_instances_of_the_release_and_of_today_forward_to_each_other(self):
         extract(self.release, self.root, "membership/python")
         self.connect()
-        for module, port in (self.root / "membership/python", 8001), (MODULE, 8002):
+        for module, port in (self.root / "membership/python", 8001), (LIBRARY, 8002):
             self.enterContext(forward_app(module, self.root / "ash", port))
         for owner, entry in (8002, 8001), (8001, 8002):
             key = key_served_by(owner, entry)

@@ -1,5 +1,5 @@
-#!/usr/bin/python3
-"""Saves what a released version sends, answers and stores, in tests/unit/data/released/RELEASE.
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../../python" "$0" "$@"'
+"""Saves what a released version sends, answers and stores, in tests/compat/data/released/RELEASE.
 
     save_release.py RELEASE BIN
 
@@ -22,8 +22,8 @@ import threading
 
 import msgpack
 import zmq
-from machines import enter_own_world, must
-from released_formats import (
+
+from tests.compat.system.released_formats import (
     PERSISTENCE,
     REDIS_PORT,
     REPLICA_PORT,
@@ -37,13 +37,13 @@ from released_formats import (
     post_as_client,
     redis_server,
 )
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import Node, expect, free_ports  # noqa: E402
-from support.postgres import Postgres  # noqa: E402
-from support.queries import ask_http  # noqa: E402
-from support.releases import SOURCES, extract  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support import SOURCES
+from tests.support.agents import Node, expect, free_ports
+from tests.support.machines import enter_own_world, must
+from tests.support.postgres import Postgres
+from tests.support.queries import ask_http
+from tests.support.releases import extract
+from tests.support.waits import wait_until
 
 NAMES = ("ash", "birch", "cedar")
 QUESTIONS = [
@@ -87,7 +87,7 @@ with memberd.connect(sys.argv[1]) as cluster:
 """
 # Its handler fails, so an overdue alarm stays in the table.
 ALARM_WRITER = """import datetime, sys, time, memberd
-from released_formats import ALARMS, Lot
+from tests.compat.system.released_formats import ALARMS, Lot
 with memberd.connect(sys.argv[1]) as cluster:
     lots = cluster.shard("lots", 0, database=sys.argv[2], type=Lot, default=Lot, on_alarm=lambda *_: 1 / 0)
     while not lots.is_settled():
@@ -345,7 +345,7 @@ def save_tables(cluster, ports, target):
                 cluster.root / "ash",
                 url,
                 json.dumps(ROWS),
-                env={**os.environ, "PYTHONPATH": f"{cluster.module}:{SOURCES}/tests/system"},
+                env={**os.environ, "PYTHONPATH": f"{cluster.module}:{SOURCES}"},
             )
     dump = must("pg_dump", "--inserts", "--no-owner", server.url).splitlines()
     # Only psql knows commands with a backslash.
@@ -526,15 +526,15 @@ def save_cluster(cluster, ports, target):
 
 def main():
     release, programs = sys.argv[1], pathlib.Path(sys.argv[2]).resolve()
-    target = SOURCES / "tests/unit/data/released" / release
+    target = SOURCES / "tests/compat/data/released" / release
     expect(not target.exists(), f"{target} is new: what a release has saved never changes")
     must("ip", "link", "set", "lo", "up")
     ports = free_ports(14)
     with tempfile.TemporaryDirectory(prefix="memberd-capture-") as folder:
         root = pathlib.Path(folder)
-        extract(release, root, "membership/python", "tests/unit/data/wire_vectors.txt")
+        extract(release, root, "membership/python", "tests/gossip/data/wire_vectors.txt")
         (root / "saved").mkdir()
-        vectors = (root / "tests/unit/data/wire_vectors.txt").read_text().splitlines(keepends=True)
+        vectors = (root / "tests/gossip/data/wire_vectors.txt").read_text().splitlines(keepends=True)
         # The other vectors are parts of messages, or have another protocol version.
         (root / "saved/messages.txt").write_text("".join(line for line in vectors if line.split()[1][2:4] == "01"))
         for step, own_ports in (

@@ -1,7 +1,7 @@
 // Agents of 0.1.0 may join, and those from before are refused.
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/engine_rig.hpp"
+#include "tests/support/unit/engine_rig.hpp"
 
 namespace memberd::tests {
 namespace {

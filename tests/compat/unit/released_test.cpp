@@ -35,7 +35,7 @@
 #include "membership/member/services/registered_service.hpp"
 #include "membership/view.hpp"
 #include "tests/support/paths.hpp"
-#include "tests/unit/support/quiet_log.hpp"
+#include "tests/support/unit/quiet_log.hpp"
 
 namespace memberd::released {
 namespace {
@@ -46,7 +46,7 @@ constexpr const char* kReleases[] = {"0.7.0", "0.6.0", "0.5.0",       "0.4.0",
                                      "0.3.0", "0.1.0", "before-0.1.0"};
 
 std::string file_of(const std::string& release, const std::string& name) {
-    return test::source_path("tests/unit/data/released/") + release + '/' + name;
+    return test::source_path("tests/compat/data/released/") + release + '/' + name;
 }
 
 std::string text_of(const std::string& path) {

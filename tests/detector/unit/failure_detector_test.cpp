@@ -8,7 +8,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/start.hpp"
+#include "tests/support/unit/start.hpp"
 
 namespace memberd {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "gossip/zmq/transport.hpp"
 #include "membership/member/core/core.hpp"
-#include "tests/unit/support/start.hpp"
+#include "tests/support/unit/start.hpp"
 
 namespace memberd {
 namespace {

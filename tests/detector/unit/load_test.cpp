@@ -9,7 +9,7 @@
 #include "detector/failure_detector.hpp"
 #include "detector/load_meter.hpp"
 #include "detector/stalls.hpp"
-#include "tests/unit/support/start.hpp"
+#include "tests/support/unit/start.hpp"
 
 namespace memberd {
 namespace {

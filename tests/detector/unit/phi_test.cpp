@@ -21,7 +21,7 @@ struct PhiCase {
 };
 
 constexpr PhiCase kTable[] = {
-#include "tests/unit/data/phi_table.inc"
+#include "tests/detector/data/phi_table.inc"
 };
 
 RoundTrips history(Duration mean, Duration sd) {

@@ -14,8 +14,8 @@
 
 #include "membership/cluster.hpp"
 #include "membership/follow.hpp"
-#include "tests/net/support/agent_process.hpp"
-#include "tests/net/support/ports.hpp"
+#include "tests/support/net/agent_process.hpp"
+#include "tests/support/net/ports.hpp"
 
 namespace memberd::test {
 namespace {

@@ -1,6 +1,5 @@
-#!/usr/bin/python3
-"""memberd.join() in Python, with the agent from the PATH, and the agent's --lifeline. system/wheel_test.py tests the
-wheel.
+"""memberd.join() in Python, with the agent from the PATH, and the agent's --lifeline. packaging/system/wheel_test.py
+tests the wheel.
 
 join_test.py MEMBERD [TEST...]
 """
@@ -20,15 +19,16 @@ from unittest import mock
 
 import msgpack
 import zmq
-from support.joined import LIMIT_S, JoinCase, agents_in
-from support.releases import extract
+
+from tests.support import LIBRARY
+from tests.support.joined import LIMIT_S, JoinCase, agents_in
+from tests.support.releases import extract
+
+import memberd
+import memberd.aio
 
 MEMBERD = pathlib.Path(sys.argv[1]).resolve()
-LIBRARY = pathlib.Path(__file__).resolve().parents[2] / "membership/python"
-sys.path.insert(0, str(LIBRARY))
 os.environ.update(PATH=f"{MEMBERD.parent}:{os.environ['PATH']}", PYTHONPATH=str(LIBRARY))
-import memberd  # noqa: E402
-import memberd.aio  # noqa: E402
 
 # Joins, runs its argument, says so, and ends with its input.
 PROGRAM = """

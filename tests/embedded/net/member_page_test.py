@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Runs the programs of MEMBER.md as people do: against a cluster that was made as README.md says, and several on one
 machine.
 
@@ -6,18 +5,17 @@ member_page_test.py MEMBERD MEMBERCTL FIRST DRIVEN      (the compiled programs)
 """
 
 import os
-import pathlib
 import re
 import subprocess
 import sys
 import tempfile
 
-from support.agents import expect, free_ports, launch_agent
+from tests.support import SOURCES
+from tests.support.agents import expect, free_ports, launch_agent
+
+import memberd
 
 MEMBERD, MEMBERCTL, FIRST, DRIVEN = sys.argv[1:]
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(SOURCES / "membership/python"))
-import memberd  # noqa: E402
 
 PATIENCE_S = 60
 

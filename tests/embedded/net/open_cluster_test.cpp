@@ -9,8 +9,8 @@
 #include "membership/keyring/key_files.hpp"
 #include "membership/os/own_addresses.hpp"
 #include "membership/world.hpp"
-#include "tests/net/support/agent_process.hpp"
-#include "tests/net/support/ports.hpp"
+#include "tests/support/net/agent_process.hpp"
+#include "tests/support/net/ports.hpp"
 
 namespace memberd::test {
 namespace {

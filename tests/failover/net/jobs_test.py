@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Jobs, locks and leases do what people mean who know cron, flock and supervisord. With a fake store.
 
 jobs_test.py MEMBERCTL
@@ -12,9 +11,11 @@ import subprocess
 import sys
 import time
 
+from tests.support import SOURCES
+from tests.support.run_case import LIMIT_S, MEMBERCTL, StoreCase, run_tests, wait_until
+from tests.support.safety import expect_safe
+
 sys.argv.append("--fake")
-from support.run_case import LIMIT_S, MEMBERCTL, SOURCES, StoreCase, run_tests, wait_until  # noqa: E402
-from support.safety import expect_safe  # noqa: E402
 
 MANUAL = SOURCES / "docs/LOCKS.md"
 # Stands for each program that the manual's lines run.

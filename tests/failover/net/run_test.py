@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """`memberctl run` and `lock`, as users see them.
 
 run_test.py MEMBERCTL                        with a fake agent
@@ -15,9 +14,9 @@ import subprocess
 import sys
 import time
 
-from support.run_case import GRANDCHILD, LIMIT_S, MEMBERCTL, Case, FakeAgent, StoreCase, run_tests, wait_until
-from support.safety import expect_safe
-from support.ports import free_port
+from tests.support.ports import free_port
+from tests.support.run_case import GRANDCHILD, LIMIT_S, MEMBERCTL, Case, FakeAgent, StoreCase, run_tests, wait_until
+from tests.support.safety import expect_safe
 
 
 def only_with(option):

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """What runs on one machine goes on while the store is away: with real agents, and a store that the test stops.
 
 store_away_test.py MEMBERCTL MEMBERD [--etcd]      --etcd uses a real etcd instead of the fake one
@@ -10,11 +9,11 @@ import sys
 import time
 import unittest
 
-from support.agents import free_ports
-from support.etcd import FakeEtcd, RealEtcd
-from support.ports import free_port
-from support.run_case import wait_until
-from support.two_machines import TwoMachines
+from tests.support.agents import free_ports
+from tests.support.etcd import FakeEtcd, RealEtcd
+from tests.support.ports import free_port
+from tests.support.run_case import wait_until
+from tests.support.two_machines import TwoMachines
 
 
 class StoreAway(TwoMachines):

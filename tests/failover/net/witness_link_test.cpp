@@ -10,7 +10,7 @@
 
 #include "cli/failover/lease_client/links.hpp"
 #include "membership/socket_paths.hpp"
-#include "tests/net/support/fake_agent.hpp"
+#include "tests/support/net/fake_agent.hpp"
 
 namespace memberd::failover {
 namespace {

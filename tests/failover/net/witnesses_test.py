@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """Real agents promise each other to let nobody take a slot, and keep that when they restart or stand still.
 
-promises_test.py MEMBERD
+witnesses_test.py MEMBERD
 """
 
 import pathlib
@@ -13,8 +12,9 @@ import time
 
 import msgpack
 import zmq
-from support.agents import Node, agent_command, expect, free_ports
-from support.safety import expect_safe
+
+from tests.support.agents import Node, agent_command, expect, free_ports
+from tests.support.safety import expect_safe
 
 LASTS_S = 5.5
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The clocks of two machines are wrong. A job that is due again and again is still done once each time, and the right
 clock isn't blamed.
 
@@ -12,10 +11,10 @@ import sys
 import tempfile
 import time
 
-from support.agents import expect, free_ports
-from support.etcd import FakeEtcd
-from support.machine import Machine
-from support.waits import wait_until
+from tests.support.agents import expect, free_ports
+from tests.support.etcd import FakeEtcd
+from tests.support.waits import wait_until
+from tests.support.web_node import Machine
 
 # Sets the wall clock of a process forward. Its other clocks stay right.
 LIBRARY = """

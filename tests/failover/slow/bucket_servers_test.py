@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Two machines and a bucket of a real storage: MinIO, SeaweedFS or Garage, whichever of them is on PATH. conda-forge
 has all of them, as minio-server, seaweedfs and garage.
 
@@ -6,7 +5,6 @@ has all of them, as minio-server, seaweedfs and garage.
 """
 
 import os
-import pathlib
 import shutil
 import ssl
 import subprocess
@@ -17,12 +15,10 @@ import unittest
 import urllib.error
 import urllib.request
 
-from machines import until
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import free_ports  # noqa: E402
-from support.storage import KEY, REGION, SECRET, signature  # noqa: E402
-from support.two_machines import TwoMachines  # noqa: E402
+from tests.support.agents import free_ports
+from tests.support.machines import until
+from tests.support.storage import KEY, REGION, SECRET, signature
+from tests.support.two_machines import TwoMachines
 
 EMPTY_DIGEST = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 GARAGE_KEY, GARAGE_SECRET = "GK" + "0123456789ab" * 2, "0123456789abcdef" * 4

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Failover units under the systemd of Debian 13, whose automatic restarts skip a unit's conditions (since systemd 254).
 
 new_systemd_test.py PROGRAMS DEBIAN      DEBIAN is a folder in which the Debian 13 is made, and kept for a day
@@ -9,9 +8,9 @@ import pathlib
 import sys
 import time
 
-import unit_pair
-from machines import enter_own_world
-from packages import make_debian
+from tests.support import unit_pair
+from tests.support.machines import enter_own_world
+from tests.support.packages import make_debian
 
 PACKAGES = [
     "systemd-sysv",

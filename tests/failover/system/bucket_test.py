@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Two machines and a bucket: with real agents, and a storage on loopback that checks all signatures.
 
 bucket_test.py MEMBERCTL MEMBERD
@@ -11,10 +10,10 @@ import sys
 import time
 import unittest
 
-from support.run_case import wait_until
-from support.storage import EMPTY, SECRET, Storage
-from support.two_machines import TwoMachines
-from support.ports import free_port
+from tests.support.ports import free_port
+from tests.support.run_case import wait_until
+from tests.support.storage import EMPTY, SECRET, Storage
+from tests.support.two_machines import TwoMachines
 
 STORE = "s3://bucket/office"
 

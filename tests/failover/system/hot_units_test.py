@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """A unit that runs on all machines, and only its role moves: Redis with its driver, as DATABASES.md describes it.
 
     hot_units_test.py BIN [VALKEY]
@@ -16,13 +15,11 @@ import sys
 import time
 import unittest
 
-from machines import BRIDGE, NETWORK, SOURCES, Machines, enter_own_world, form_cluster, must, until
-from recipes import follow
-from redis_lab import Client, Writer, info, install_valkey
-from scenario import run_scenarios
-
-sys.path.insert(0, str(SOURCES / "tests/net"))
-from support.safety import expect_safe  # noqa: E402
+from tests.failover.system.redis_lab import Client, Writer, info, install_valkey
+from tests.support.machines import BRIDGE, NETWORK, Machines, enter_own_world, form_cluster, must, until
+from tests.support.recipes import follow
+from tests.support.safety import expect_safe
+from tests.support.scenario import run_scenarios
 
 SKIPPED = 77
 UNIT, SUPERVISOR, VIP, PASSWORD = "redis-server.service", "memberd-unit@redis", f"{NETWORK}.99", "s3cret"

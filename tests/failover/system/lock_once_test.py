@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """`memberctl lock --once` in the crontab of five machines, with a real etcd, while machines die.
 
-    once_test.py MEMBERD MEMBERCTL [JOBS]
+    lock_once_test.py MEMBERD MEMBERCTL [JOBS]
 
 Each of the JOBS (default: 8) is due five times, and done once each time. If its machine dies in the middle, another one
 repeats it. Needs Debian's etcd-server, etcd-client and openssl; exits with 77 without them.
@@ -22,11 +21,10 @@ import tempfile
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import Node, agent_command, expect, free_ports  # noqa: E402
-from support.etcd import RealEtcd  # noqa: E402
-from support.safety import expect_safe  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support.agents import Node, agent_command, expect, free_ports
+from tests.support.etcd import RealEtcd
+from tests.support.safety import expect_safe
+from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 JOBS, TIMES = int(sys.argv[3]) if len(sys.argv) > 3 else 8, 5

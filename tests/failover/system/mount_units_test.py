@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """The holder of a mount unit releases its lease only when the file system is gone, and harms no other file system.
 
-    disks_test.py BIN
+    mount_units_test.py BIN
 
 Each test has a service and a tmpfs of its own, inside one container. A tmpfs stands for all file systems whose device
 number the kernel reuses: NFS, CIFS, btrfs, ZFS, Ceph. Needs root and the Debian packages systemd-container,
@@ -15,7 +14,7 @@ import sys
 import time
 import unittest
 
-from machines import Machines, enter_own_world, until
+from tests.support.machines import Machines, enter_own_world, until
 
 SKIPPED = 77
 LAZY = "LazyUnmount=yes\n"

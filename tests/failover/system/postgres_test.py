@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The recipes of DATABASES.md for PostgreSQL on a shared disk, and for an address that follows Patroni.
 
     postgres_test.py BIN
@@ -11,8 +10,8 @@ import sys
 import time
 import unittest
 
-from machines import NETWORK, Machines, enter_own_world, form_cluster, must, until
-from recipes import follow
+from tests.support.machines import NETWORK, Machines, enter_own_world, form_cluster, must, until
+from tests.support.recipes import follow
 
 VIP = f"{NETWORK}.99"
 # Patroni as its own manual sets it up.

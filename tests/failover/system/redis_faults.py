@@ -15,9 +15,9 @@ import subprocess
 import threading
 import time
 
-from machines import BRIDGE, NETWORK, run, until
-from recipes import blocks
-from redis_lab import Client
+from tests.failover.system.redis_lab import Client
+from tests.support.machines import BRIDGE, NETWORK, run, until
+from tests.support.recipes import blocks
 
 UNIT, SUPERVISOR, STORE, VIP = "redis-server", "memberd-unit@redis", "memberd-store", f"{NETWORK}.99"
 # Each prints the pids of these processes of a machine.

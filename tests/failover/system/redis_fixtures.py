@@ -6,8 +6,8 @@ import os
 import pathlib
 import unittest
 
-from machines import must, run, until
-from redis_lab import Client
+from tests.failover.system.redis_lab import Client
+from tests.support.machines import must, run, until
 
 PASSWORD = pathlib.Path("/run/lab/password")
 

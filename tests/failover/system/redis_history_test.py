@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../../python" "$0" "$@"'
 """Random faults, two at a time, on three machines with the Redis recipe of DATABASES.md, under a writing client.
 
     redis_history_test.py BIN SEED...       a round for each seed, or for each of a range such as 100-129
@@ -26,13 +26,11 @@ import sys
 import threading
 import time
 
-from machines import BRIDGE, NETWORK, SOURCES, Machines, enter_own_world, form_cluster, must, until
-from recipes import follow
-from redis_faults import BACKUP, FILL, SLOW_START, SUPERVISOR, UNIT, VIP, Cluster, choose_round
-from redis_lab import Writer
-
-sys.path.insert(0, str(SOURCES / "tests/net"))
-from support.safety import expect_safe  # noqa: E402
+from tests.failover.system.redis_faults import BACKUP, FILL, SLOW_START, SUPERVISOR, UNIT, VIP, Cluster, choose_round
+from tests.failover.system.redis_lab import Writer
+from tests.support.machines import BRIDGE, NETWORK, Machines, enter_own_world, form_cluster, must, until
+from tests.support.recipes import follow
+from tests.support.safety import expect_safe
 
 SERVES_WITHIN_S, WRONG_STATUS_MAX_S = 30, 10
 REPLICATION_LAG_S = 1.5  # before the faults, even on a loaded machine

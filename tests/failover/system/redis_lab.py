@@ -16,8 +16,8 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from machines import must, run, until
-from recipes import blocks
+from tests.support.machines import must, run, until
+from tests.support.recipes import blocks
 
 PORT = 6379
 LIBC = ctypes.CDLL(None, use_errno=True)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The Redis driver beside plain servers, and under `memberctl run` as REDIS_DRIVER.md describes it. hot_units_test.py
 has it under systemd.
 
@@ -18,13 +17,11 @@ import threading
 import time
 import unittest
 
-from machines import SOURCES, enter_own_world, must, run, until
-from recipes import blocks
-from redis_fixtures import PASSWORD, InLab, WithDriver, snapshot
-from redis_lab import Client, Lab, ReplyError, Writer, info, install_valkey, socket_in
-
-sys.path.insert(0, str(SOURCES / "tests/net"))
-from support.safety import expect_safe  # noqa: E402
+from tests.failover.system.redis_fixtures import PASSWORD, InLab, WithDriver, snapshot
+from tests.failover.system.redis_lab import Client, Lab, ReplyError, Writer, info, install_valkey, socket_in
+from tests.support.machines import enter_own_world, must, run, until
+from tests.support.recipes import blocks
+from tests.support.safety import expect_safe
 
 HOOKS_OF_0_5 = r"""memberctl run --service redis:6379 --active 1 --vip 10.0.0.9/24@eth0 --standby hot --every 1s \
     --check "redis-cli info replication | grep -q role:master" \

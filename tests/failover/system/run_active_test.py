@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """When `memberctl run --active 1` fails over, and when it must not: two agents and a real etcd.
 
-    commands_test.py MEMBERD MEMBERCTL [Commands.TEST]
+    run_active_test.py MEMBERD MEMBERCTL [Commands.TEST]
 
 The tests mostly wait, so they run side by side, each in namespaces of its own. Needs root and the Debian packages
 etcd-server, etcd-client, openssl, iproute2 and procps.
@@ -22,12 +21,10 @@ import time
 import unittest
 import urllib.request
 
-from machines import GROUPS, enter_own_world, must, run, until, uptime
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import start_agent  # noqa: E402
-from support.etcd import RealEtcd  # noqa: E402
-from support.safety import expect_safe  # noqa: E402
+from tests.support.agents import start_agent
+from tests.support.etcd import RealEtcd
+from tests.support.machines import GROUPS, enter_own_world, must, run, until, uptime
+from tests.support.safety import expect_safe
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 PORTS = {"ash": 7747, "elm": 7757}

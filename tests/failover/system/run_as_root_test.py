@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """What `memberctl run` does with addresses, interfaces, mounts and processes.
 
     run_as_root_test.py MEMBERCTL
@@ -18,9 +17,10 @@ import sys
 import threading
 import time
 
-from support.etcd import FakeEtcd
-from support.ports import free_port
-from support.run_case import GRANDCHILD, LIMIT_S, MEMBERCTL, SOURCES, StoreCase, run_tests, wait_until
+from tests.support import SOURCES
+from tests.support.etcd import FakeEtcd
+from tests.support.ports import free_port
+from tests.support.run_case import GRANDCHILD, LIMIT_S, MEMBERCTL, StoreCase, run_tests, wait_until
 
 CLONE_NEWNET, CLONE_NEWNS = 0x40000000, 0x20000
 
@@ -269,7 +269,7 @@ class AsRoot(StoreCase):
     def test_others_know_of_a_process_that_waits_for_a_dead_disk(self):
         """Whoever stops memberctl, such as systemd, kills it when that takes too long."""
         disk = self.path("disk")
-        server = subprocess.Popen([sys.executable, SOURCES / "tests/system/dead_disk.py", disk])
+        server = subprocess.Popen([sys.executable, SOURCES / "tests/failover/system/dead_disk.py", disk])
         self.started.append(server)
         wait_until(lambda: os.path.ismount(disk), "the disk is there")
         self.free_slot("disk")

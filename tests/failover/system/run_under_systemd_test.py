@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """Runs `memberctl run` as a service of systemd, with the unit that FAILOVER.md tells people to copy.
 
-    systemd_test.py BIN
+    run_under_systemd_test.py BIN
 
 Needs root and the Debian packages systemd-container, etcd-server and iproute2.
 """
@@ -13,8 +12,9 @@ import shutil
 import sys
 import time
 
-from container import SOURCES, Container
-from scenario import run_scenarios
+from tests.support import SOURCES
+from tests.support.machine_case import Container
+from tests.support.scenario import run_scenarios
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 SKIPPED = 77

@@ -5,9 +5,9 @@ import pathlib
 from collections.abc import Iterator
 from typing import Any
 
-from machines import BRIDGE, NETWORK, Machines, form_cluster, must, until
-from recipes import blocks, follow
-from redis_lab import Client, info
+from tests.failover.system.redis_lab import Client, info
+from tests.support.machines import BRIDGE, NETWORK, Machines, form_cluster, must, until
+from tests.support.recipes import blocks, follow
 
 VIP, PASSWORD, SENTINEL_PORT = f"{NETWORK}.9", "s3cret", 26379
 

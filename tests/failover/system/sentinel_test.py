@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """A virtual IP follows the Redis primary that Sentinel chooses, as DATABASES.md describes it.
 
     sentinel_test.py BIN
@@ -10,10 +9,10 @@ import pathlib
 import sys
 import unittest
 
-from machines import enter_own_world, until
-from redis_lab import Client, Writer, info
-from scenario import run_scenarios
-from sentinel_lab import PASSWORD, VIP, sentinel_lab
+from tests.failover.system.redis_lab import Client, Writer, info
+from tests.failover.system.sentinel_lab import PASSWORD, VIP, sentinel_lab
+from tests.support.machines import enter_own_world, until
+from tests.support.scenario import run_scenarios
 
 
 class Sentinel(unittest.TestCase):

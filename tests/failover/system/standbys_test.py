@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Which standby takes over, hooks, `memberctl stop`, and services that are only addresses.
 
     standbys_test.py BIN [-k TEST]
@@ -12,8 +11,8 @@ import concurrent.futures
 import functools
 import time
 
-from machines import NETWORK, uptime
-from unit_pair import UnitPair, main
+from tests.support.machines import NETWORK, uptime
+from tests.support.unit_pair import UnitPair, main
 
 CHECK = '{{command = "test ! -e /srv/{}", every = "500ms", unhealthy_after = 1}}'
 ADDRESSES = [f"{NETWORK}.97/24", "fd77::97/64"]

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The cluster's own store on four machines with systemd: `memberctl setup --store`, as STORE.md describes it.
 
     store_test.py BIN [FOLDER VERSION [LATER]]
@@ -23,8 +22,9 @@ import threading
 import time
 import unittest
 
-from machines import SOURCES, Machines, enter_own_world, form_cluster, must, until
-from scenario import run_scenarios
+from tests.support import SOURCES
+from tests.support.machines import Machines, enter_own_world, form_cluster, must, until
+from tests.support.scenario import run_scenarios
 
 SKIPPED = 77
 GUIDE = "".join((SOURCES / "docs" / page).read_text() for page in ("FAILOVER.md", "DATABASES.md"))

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Which unhealthy units fail over after a minute, and which stay. All faults begin at once, so the tests share that
 minute.
 
@@ -9,8 +8,8 @@ Needs root and the Debian packages systemd-container, etcd-server, etcd-client a
 
 import time
 
-from machines import uptime
-from unit_pair import UnitPair, main
+from tests.support.machines import uptime
+from tests.support.unit_pair import UnitPair, main
 
 MINUTE = 59.9  # by a clock that counts hundredths
 CHECK = 'check = {{command = "test -e /srv/{}", every = "1s"}}\n'.format

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """What systemctl, a changed service file and a lost lease do to a failover unit. Each test has a service of its own.
 
     unit_actions_test.py BIN
@@ -10,8 +9,8 @@ import os
 import signal
 import time
 
-from machines import NETWORK
-from unit_pair import UnitPair, main
+from tests.support.machines import NETWORK
+from tests.support.unit_pair import UnitPair, main
 
 SLOW_STOP = (
     "ExecStop=/bin/sh -c 'touch /srv/%N.stopping; until test -e /srv/may-stop; do sleep 0.2; done; "

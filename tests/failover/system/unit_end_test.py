@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Ends units of a real systemd for sure, whatever they and systemd do.
 
     unit_end_test.py END_UNIT
@@ -15,7 +14,7 @@ import sys
 import time
 import unittest
 
-from container import Container
+from tests.support.machine_case import Container
 
 END_UNIT = pathlib.Path(sys.argv.pop(1)).resolve()
 SKIPPED = 77

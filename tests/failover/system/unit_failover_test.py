@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """Units that machines with systemd run in turns, as `active` in a service file says.
 
-    turns_test.py BIN
+    unit_failover_test.py BIN
 
 A thread watches that never two machines run the program. Needs root and the Debian packages systemd-container,
 etcd-server, etcd-client, iproute2 and redis-server.
@@ -16,11 +15,10 @@ import threading
 import time
 import unittest
 
-from machines import SOURCES, Machines, enter_own_world, until
-from scenario import run_scenarios
-
-sys.path.insert(0, str(SOURCES / "tests/net"))
-from support.safety import expect_safe  # noqa: E402
+from tests.support import SOURCES
+from tests.support.machines import Machines, enter_own_world, until
+from tests.support.safety import expect_safe
+from tests.support.scenario import run_scenarios
 
 SKIPPED = 77
 HERE = pathlib.Path(__file__).resolve().parent

@@ -5,7 +5,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/failover_town.hpp"
+#include "tests/support/unit/failover_town.hpp"
 
 namespace memberd::failover {
 namespace {

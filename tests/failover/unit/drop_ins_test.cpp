@@ -8,7 +8,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/pictures.hpp"
+#include "tests/support/unit/pictures.hpp"
 
 namespace memberd::units {
 namespace {

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "gossip/wire/codec.hpp"
-#include "tests/unit/support/core_rig.hpp"
+#include "tests/support/unit/core_rig.hpp"
 
 namespace memberd {
 namespace {

@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "membership/lease/standbys.hpp"
-#include "tests/unit/support/failover_town.hpp"
+#include "tests/support/unit/failover_town.hpp"
 
 namespace memberd::failover {
 namespace {

@@ -15,7 +15,7 @@
 
 #include "cli/failover/process/mounts.hpp"
 #include "tests/support/made_up_group.hpp"
-#include "tests/unit/support/pictures.hpp"
+#include "tests/support/unit/pictures.hpp"
 
 namespace memberd::units {
 namespace {

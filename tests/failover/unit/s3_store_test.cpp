@@ -15,7 +15,7 @@
 #include "cli/failover/store/store_client.hpp"
 #include "cli/failover/store_admin/commands.hpp"
 #include "membership/os/os_clock.hpp"
-#include "tests/unit/support/memory_storage.hpp"
+#include "tests/support/unit/memory_storage.hpp"
 
 namespace memberd::failover {
 namespace {

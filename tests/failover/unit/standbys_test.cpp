@@ -12,7 +12,7 @@
 #include <gtest/gtest.h>
 
 #include "tests/support/rounds.hpp"
-#include "tests/unit/support/failover_town.hpp"
+#include "tests/support/unit/failover_town.hpp"
 
 namespace memberd::failover {
 namespace {

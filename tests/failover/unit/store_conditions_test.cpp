@@ -7,7 +7,7 @@
 #include "cli/failover/store_admin/admin.hpp"
 #include "cli/failover/store_admin/commands.hpp"
 #include "cli/failover/store_admin/report.hpp"
-#include "tests/unit/support/made_up_store.hpp"
+#include "tests/support/unit/made_up_store.hpp"
 
 namespace memberd::store {
 namespace {

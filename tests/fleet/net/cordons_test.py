@@ -1,8 +1,7 @@
-#!/usr/bin/python3
 """`memberctl maintenance on --member`: an operator cordons an unhealthy machine from any other one. The cordon holds
 whatever that machine announces, and across restarts of any agent.
 
-orders_test.py MEMBERCTL MEMBERD
+cordons_test.py MEMBERCTL MEMBERD
 """
 
 import concurrent.futures
@@ -12,10 +11,10 @@ import sys
 import tempfile
 import time
 
-from support.agents import expect, free_ports
-from support.etcd import FakeEtcd
-from support.machine import Machine
-from support.waits import wait_until
+from tests.support.agents import expect, free_ports
+from tests.support.etcd import FakeEtcd
+from tests.support.waits import wait_until
+from tests.support.web_node import Machine
 
 NAMES = ("ash", "birch", "cedar", "oak")
 

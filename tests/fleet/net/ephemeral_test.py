@@ -1,9 +1,8 @@
-#!/usr/bin/python3
 """Machines that come and go, with real agents: ephemeral members, clones, scaling in, and joining with an export.
 
     ephemeral_test.py MEMBERD MEMBERCTL [TEST]...
 
-system/fleet_test.py has what needs systemd.
+fleet/system/fleet_test.py has what needs systemd.
 """
 
 import json
@@ -14,8 +13,8 @@ import subprocess
 import sys
 import time
 
-from support.agents import Node
-from support.town import Machine, run_tests, until
+from tests.support.agents import Node
+from tests.support.town import Machine, run_tests, until
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """`memberctl maintenance` on real machines: three agents, each with a web server and a standby of the same job.
 
 maintenance_test.py MEMBERCTL MEMBERD
@@ -14,10 +13,10 @@ import tempfile
 import threading
 import time
 
-from support.agents import expect, free_ports
-from support.etcd import FakeEtcd
-from support.machine import Machine
-from support.waits import wait_until
+from tests.support.agents import expect, free_ports
+from tests.support.etcd import FakeEtcd
+from tests.support.waits import wait_until
+from tests.support.web_node import Machine
 
 
 def check_drains_and_moves(ash, birch, job):

@@ -12,7 +12,7 @@ import signal
 import subprocess
 import uuid
 
-from support.waits import wait_until
+from tests.support.waits import wait_until
 
 NETWORK = "10.89.0"
 DNS_PORT, HTTP_PORT = 7753, 7780

@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """A sick machine is taken out from another one, also when its agent is frozen, and stays out when it boots again.
 
-    take_out_test.py BIN_DIR
+    cordons_test.py BIN_DIR
 
 Makes machines with systemd. Needs root, systemd-container and iproute2; exit code 77 without root.
 """
@@ -11,7 +10,7 @@ import os
 import sys
 import time
 
-from machines import Machines, enter_own_world, until
+from tests.support.machines import Machines, enter_own_world, until
 
 KEYS = [str(number) for number in range(50)]
 

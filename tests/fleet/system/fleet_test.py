@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Runs the recipes of FLEET.md as written, with the package of this build, and with Debian's cloud-init and Ansible.
 Scales in behind HAProxy, while MONITORING.md's recipe watches the service. Then clones a store machine.
 
@@ -17,10 +16,10 @@ import sys
 import tempfile
 import unittest
 
-from machines import Machines, enter_own_world, must, until
-from packages import download, pack
-from page_steps import blocks
-from scenario import run_scenarios
+from tests.support.machines import Machines, enter_own_world, must, until
+from tests.support.packages import download, pack
+from tests.support.page_steps import blocks
+from tests.support.scenario import run_scenarios
 
 PATIENCE_S = 150
 EXPORT, IMAGE, WEB_IMAGE, CLEAN = blocks("FLEET.md", "sh")

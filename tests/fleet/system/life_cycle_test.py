@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """A fleet goes through a random life cycle, while a client asks DNS and the status on every machine, and compares them
 with the truth.
 
@@ -21,7 +20,6 @@ import contextlib
 import http.client
 import json
 import os
-import pathlib
 import random
 import shutil
 import signal
@@ -30,11 +28,10 @@ import sys
 import tempfile
 import time
 
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "net")]
-from fleet import DNS_PORT, HTTP_PORT, NETWORK, Machine, Site  # noqa: E402
-from support.queries import NO_ERROR, NXDOMAIN, ask_http, read_dns, send_dns  # noqa: E402
-from support.safety import expect_safe  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.fleet.system.cloned_machines import DNS_PORT, HTTP_PORT, NETWORK, Machine, Site
+from tests.support.queries import NO_ERROR, NXDOMAIN, ask_http, read_dns, send_dns
+from tests.support.safety import expect_safe
+from tests.support.waits import wait_until
 
 # The longest detection time under load (detector/README.md), and the grace of docs/MONITORING.md.
 DETECTION_S, GRACE_S = 20, 10

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """A partition lasts longer than the set time of a fleet's ephemeral members, so each side forgets those of the other.
 
     long_partition_test.py MEMBERD MEMBERCTL
@@ -8,18 +7,16 @@ The smaller side has the only permanent member. Needs root and iproute2.
 
 import json
 import os
-import pathlib
 import random
 import subprocess
 import sys
 import tempfile
 
-sys.path[:0] = [str(pathlib.Path(__file__).resolve().parents[1] / "net")]
-from fleet import Site, run  # noqa: E402
-from life_cycle_test import Fleet  # noqa: E402
-from machines import enter_own_world  # noqa: E402
-from support.safety import expect_safe  # noqa: E402
-from support.town import until  # noqa: E402
+from tests.fleet.system.cloned_machines import Site, run
+from tests.fleet.system.life_cycle_test import Fleet
+from tests.support.machines import enter_own_world
+from tests.support.safety import expect_safe
+from tests.support.town import until
 
 
 def ctl(machine, *words):

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Three machines are rebooted one after the other, with `memberctl maintenance` alone, while HAProxy sends them
 requests. None may fail.
 
@@ -19,10 +18,9 @@ import tempfile
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import expect, free_ports  # noqa: E402
-from support.machine import Machine  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support.agents import expect, free_ports
+from tests.support.waits import wait_until
+from tests.support.web_node import Machine
 
 MEMBERCTL, MEMBERD, EXAMPLE = sys.argv[1:4]
 CONFIG = """

@@ -10,8 +10,8 @@
 #include <gtest/gtest.h>
 
 #include "gossip/wire/codec.hpp"
-#include "tests/net/support/peer_process.hpp"
-#include "tests/net/support/transport_node.hpp"
+#include "tests/support/net/peer_process.hpp"
+#include "tests/support/net/transport_node.hpp"
 
 namespace memberd::test {
 namespace {

@@ -11,8 +11,8 @@
 #include <gtest/gtest.h>
 
 #include "gossip/zmq/cppzmq.hpp"
-#include "tests/net/support/peer_process.hpp"
-#include "tests/net/support/transport_node.hpp"
+#include "tests/support/net/peer_process.hpp"
+#include "tests/support/net/transport_node.hpp"
 
 namespace memberd::test {
 namespace {

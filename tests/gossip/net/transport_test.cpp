@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/net/support/transport_node.hpp"
+#include "tests/support/net/transport_node.hpp"
 
 namespace memberd::test {
 namespace {

@@ -1,7 +1,7 @@
 // Members that people have taken out of service, in a cluster where much else happens.
 #include <gtest/gtest.h>
 
-#include "tests/sim/support/cluster_case.hpp"
+#include "tests/support/sim/cluster_case.hpp"
 
 namespace memberd::sim {
 namespace {

@@ -1,7 +1,7 @@
 // What a cluster remembers of members that are gone, and how it finds those that return.
 #include <gtest/gtest.h>
 
-#include "tests/sim/support/cluster_case.hpp"
+#include "tests/support/sim/cluster_case.hpp"
 
 namespace memberd::sim {
 namespace {

@@ -6,7 +6,7 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/sim/support/cluster_case.hpp"
+#include "tests/support/sim/cluster_case.hpp"
 
 namespace memberd::sim {
 namespace {

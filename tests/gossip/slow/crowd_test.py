@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Starts 400 agents at once on this machine, and prints how soon the first and the last see all, and the CPU time of
 each.
 
-    tests/system/crowd_test.py BIN_DIR [AGENTS]
+    crowd_test.py BIN_DIR [AGENTS]
 
 Then it keeps both cores busy for a while: nobody may die of that. At the end it kills half of the agents at once, and
 prints when the others know. Needs root, for a network of its own; exit code 77 without.
@@ -17,9 +16,8 @@ import sys
 import tempfile
 import time
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import spawn_agent  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support.agents import spawn_agent
+from tests.support.waits import wait_until
 
 LIMIT_DEATHS_S = 30
 # Three times what it takes on an idle machine with two cores. Before rings waited, it took 68 s and 370 ms.

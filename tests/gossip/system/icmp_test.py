@@ -13,7 +13,7 @@ import sys
 import tempfile
 import time
 
-from support.agents import spawn_agent
+from tests.support.agents import spawn_agent
 
 HERE, THERE = "10.9.0.1", "10.9.0.2"
 ANSWERS = 3

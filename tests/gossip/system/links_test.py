@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Links that fail between healthy machines: what programs and people on each machine see, and where requests go.
 
     links_test.py MEMBERD MEMBERCTL [partial]
@@ -9,18 +8,16 @@ Needs root, iproute2 and nftables; exits with 77 without them.
 
 import json
 import os
-import pathlib
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
 
-HERE = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(HERE / "net"), str(HERE.parent / "membership/python")]
-import memberd  # noqa: E402
-from support.agents import expect, spawn_agent  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support.agents import expect, spawn_agent
+from tests.support.waits import wait_until
+
+import memberd
 
 NAMES = ("ash", "birch", "cedar", "elm")
 KEYS = [f"key-{i}" for i in range(300)]

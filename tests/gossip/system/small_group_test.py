@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Three real agents are cut off from 60 played members: rule 5 of docs/GUARANTEES.md.
 
 The simulator checks the times of that rule, since this machine may be busy.
@@ -11,8 +10,9 @@ import pathlib
 import sys
 import unittest
 
+from tests.support import SOURCES
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "chaos/size"))
+sys.path.append(str(SOURCES / "chaos/size"))
 from large_cluster import LargeCluster, enter_namespaces, wait_for  # noqa: E402
 
 PLAYED = 60

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Machines lose their network one after the other, as when switches are updated. Only the partitioned member may be
 declared dead.
 
@@ -12,10 +11,8 @@ import pathlib
 import subprocess
 import sys
 
-from machines import until
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "chaos" / "live"))
-import cluster  # noqa: E402
+from chaos.live import cluster
+from tests.support.machines import until
 
 PATIENCE_S = 60
 

@@ -3,8 +3,8 @@
 #include <gtest/gtest.h>
 
 #include "membership/member/core/own_profile.hpp"
-#include "tests/unit/support/core_rig.hpp"
-#include "tests/unit/support/engine_rig.hpp"
+#include "tests/support/unit/core_rig.hpp"
+#include "tests/support/unit/engine_rig.hpp"
 
 namespace memberd {
 namespace {

@@ -10,9 +10,9 @@
 
 #include "chaos/sim/reencode.hpp"
 #include "gossip/wire/codec.hpp"
+#include "tests/support/unit/allocation_count.hpp"
+#include "tests/support/unit/wire_samples.hpp"
 #include "tests/support/value_count.hpp"
-#include "tests/unit/support/allocation_count.hpp"
-#include "tests/unit/support/wire_samples.hpp"
 
 namespace memberd {
 namespace {

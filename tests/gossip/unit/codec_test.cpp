@@ -9,8 +9,8 @@
 
 #include "chaos/sim/reencode.hpp"
 #include "gossip/table/profile_pool.hpp"
-#include "tests/unit/support/allocation_count.hpp"
-#include "tests/unit/support/wire_samples.hpp"
+#include "tests/support/unit/allocation_count.hpp"
+#include "tests/support/unit/wire_samples.hpp"
 
 namespace memberd {
 namespace {

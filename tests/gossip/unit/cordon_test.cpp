@@ -8,8 +8,8 @@
 #include "gossip/wire/profile.hpp"
 #include "membership/member/cluster_member.hpp"
 #include "membership/member/core/cordoned_view.hpp"
-#include "tests/unit/support/core_rig.hpp"
-#include "tests/unit/support/wire_samples.hpp"
+#include "tests/support/unit/core_rig.hpp"
+#include "tests/support/unit/wire_samples.hpp"
 
 namespace memberd {
 namespace {

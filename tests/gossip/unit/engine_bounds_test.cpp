@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "gossip/engine_impl.hpp"
-#include "tests/unit/support/engine_rig.hpp"
+#include "tests/support/unit/engine_rig.hpp"
 
 namespace memberd::tests {
 namespace {

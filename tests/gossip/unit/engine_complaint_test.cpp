@@ -1,7 +1,7 @@
 // Complaints between members: the engine passes them on, and remembers who complained.
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/engine_rig.hpp"
+#include "tests/support/unit/engine_rig.hpp"
 
 namespace memberd::tests {
 namespace {

@@ -1,7 +1,7 @@
 // A new encryption key that members give each other: the engine passes it on.
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/engine_rig.hpp"
+#include "tests/support/unit/engine_rig.hpp"
 
 namespace memberd::tests {
 namespace {

@@ -1,7 +1,7 @@
 // A link that works one way only: said, and kept as evidence.
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/engine_rig.hpp"
+#include "tests/support/unit/engine_rig.hpp"
 
 namespace memberd::tests {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "detector/base/random.hpp"
 #include "gossip/table/record_hash.hpp"
-#include "tests/unit/support/engine_rig.hpp"
+#include "tests/support/unit/engine_rig.hpp"
 
 namespace memberd {
 namespace {

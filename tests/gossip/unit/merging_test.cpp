@@ -8,8 +8,8 @@
 #include <gtest/gtest.h>
 
 #include "gossip/engine.hpp"
-#include "tests/unit/support/engine_rig.hpp"
-#include "tests/unit/support/wire_samples.hpp"
+#include "tests/support/unit/engine_rig.hpp"
+#include "tests/support/unit/wire_samples.hpp"
 
 namespace memberd::tests {
 namespace {

@@ -10,8 +10,8 @@
 #include "detector/base/random.hpp"
 #include "gossip/members/ring_digest.hpp"
 #include "gossip/wire/messages.hpp"
-#include "tests/unit/support/allocation_count.hpp"
-#include "tests/unit/support/wire_samples.hpp"
+#include "tests/support/unit/allocation_count.hpp"
+#include "tests/support/unit/wire_samples.hpp"
 
 namespace memberd {
 namespace {

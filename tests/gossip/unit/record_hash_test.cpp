@@ -11,7 +11,7 @@ constexpr std::uint64_t kKey = 0x0123456789abcdef;
 constexpr std::uint64_t kContent = 0xfedcba9876543210;
 
 // These values are fixed, because all members of a cluster must compute the same.
-// tests/unit/wire_vectors_check.py computes them from PROTOCOL.md alone.
+// tests/gossip/unit/wire_vectors_check.py computes them from PROTOCOL.md alone.
 TEST(RecordHash, IsWhatTheProtocolSays) {
     EXPECT_EQ(record_hash(kKey, kContent, {7, 1'700'000'000, 5, MemberState::Alive}),
               0x53024ee205cb6897);

@@ -5,7 +5,7 @@
 
 #include "gossip/wire/codec.hpp"
 #include "gossip/wire/service.hpp"
-#include "tests/unit/support/engine_rig.hpp"
+#include "tests/support/unit/engine_rig.hpp"
 
 namespace memberd::tests {
 namespace {

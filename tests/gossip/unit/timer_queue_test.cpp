@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "detector/base/random.hpp"
-#include "tests/unit/support/engine_rig.hpp"
+#include "tests/support/unit/engine_rig.hpp"
 
 namespace memberd {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/engine_rig.hpp"
+#include "tests/support/unit/engine_rig.hpp"
 
 namespace memberd {
 namespace {

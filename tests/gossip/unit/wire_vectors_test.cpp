@@ -9,7 +9,7 @@
 #include "chaos/sim/reencode.hpp"
 #include "gossip/wire/codec.hpp"
 #include "tests/support/paths.hpp"
-#include "tests/unit/support/wire_samples.hpp"
+#include "tests/support/unit/wire_samples.hpp"
 
 namespace memberd {
 namespace {
@@ -19,7 +19,7 @@ using tests::profile_samples;
 using tests::to_hex;
 
 std::map<std::string, std::string> stored_vectors() {
-    std::ifstream file(test::source_path("tests/unit/data/wire_vectors.txt"));
+    std::ifstream file(test::source_path("tests/gossip/data/wire_vectors.txt"));
     std::map<std::string, std::string> vectors;
     std::string name;
     std::string hex;

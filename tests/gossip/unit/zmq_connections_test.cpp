@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "gossip/zmq/connections.hpp"
-#include "tests/unit/support/start.hpp"
+#include "tests/support/unit/start.hpp"
 
 namespace memberd {
 namespace {

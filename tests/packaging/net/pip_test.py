@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Installs the Python library with pip from a git repository, as a project that uses it would.
 
     pip_test.py VERSION               takes the libraries that it needs from Debian's packages
@@ -13,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 
-from support.repository import commit, make_repository, must
+from tests.support.repository import commit, make_repository, must
 
 VERSION = sys.argv[1]
 ONLINE = "--online" in sys.argv

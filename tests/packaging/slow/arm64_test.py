@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Builds the packages for arm64 on another machine, and runs them with qemu-user: the unit tests that depend on the
 CPU, and a cluster of three agents.
 
@@ -16,8 +15,7 @@ import subprocess
 import sys
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.repository import make_repository, must  # noqa: E402
+from tests.support.repository import make_repository, must
 
 DEBIAN = pathlib.Path(sys.argv[1]).resolve() / "system/cross"
 SOURCES = DEBIAN / "memberd"

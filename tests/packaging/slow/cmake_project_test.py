@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Other projects build the client library as a part of themselves, with FetchContent or add_subdirectory. So do
 programs that are members.
 
@@ -12,7 +11,8 @@ import subprocess
 import sys
 import tempfile
 
-from support.repository import SOURCES, make_repository, must
+from tests.support import SOURCES
+from tests.support.repository import make_repository, must
 
 CMAKE, COMPILER = sys.argv[1:]
 # The client library must not need what only the agent and the tests need.
@@ -27,7 +27,7 @@ def expect(condition, sentence):
 def configure(folder, way, repository):
     """In a folder that has nothing but the two files of the project."""
     project = folder / way
-    shutil.copytree(SOURCES / "tests/net/support/parent_project", project)
+    shutil.copytree(SOURCES / "tests/packaging/programs/parent_project", project)
     must(
         CMAKE,
         "-G",

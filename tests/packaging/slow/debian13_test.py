@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The packages of Debian 12 work on a clean Debian 13. So do the quickstart, and applications that use the installed
 library.
 
@@ -14,14 +13,12 @@ import shutil
 import sys
 import tempfile
 
-from machines import until
-from packages import clean_debian, inside, must, pack
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import Node, free_ports  # noqa: E402
+from tests.support import SOURCES
+from tests.support.agents import Node, free_ports
+from tests.support.machines import until
+from tests.support.packages import clean_debian, inside, must, pack
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
 SKIPPED = 77
 NAMES = ["ash", "birch", "cedar"]
 
@@ -88,7 +85,7 @@ def main():
 
         must("git", "clone", "--quiet", SOURCES, root / "root/memberd")
         # An application that uses the installed library.
-        shutil.copytree(SOURCES / "tests/net/support/find_package_example", root / "root/example")
+        shutil.copytree(SOURCES / "tests/compat/programs/find_package_example", root / "root/example")
         for command in (
             "memberd/cli/quickstart",
             "cmake -G Ninja -S example -B built "

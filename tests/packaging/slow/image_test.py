@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Five containers of the image are a cluster, as cli/packaging/image/compose.yaml starts them. The image of the chat
 example makes encryption keys, and serves a room as a member. The manifests for Kubernetes follow their schema.
 
@@ -16,11 +15,11 @@ import sys
 import tempfile
 import urllib.request
 
-from machines import until
-from packages import clean_debian, expect, must, pack, run
+from tests.support import SOURCES
+from tests.support.machines import until
+from tests.support.packages import clean_debian, expect, must, pack, run
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
 IMAGE = SOURCES / "cli/packaging/image"
 SKIPPED = 77
 STORAGE = """[storage]

@@ -27,7 +27,7 @@ import tempfile
 import time
 import urllib.request
 
-from machines import must, run, until
+from tests.support.machines import must, run, until
 
 ADDRESS = "10.77.50.1"
 API = f"https://{ADDRESS}:6443"

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../../python" "$0" "$@"'
 """Applies the three manifests to a real Kubernetes, and changes their pods under load. No acknowledged write may be
 lost.
 
@@ -28,8 +28,9 @@ import sysconfig
 import threading
 import time
 
-from kubernetes_node import Node, enter_node, is_ready
-from machines import SOURCES, must, run
+from tests.packaging.slow.kubernetes_node import Node, enter_node, is_ready
+from tests.support import SOURCES
+from tests.support.machines import must, run
 
 PROGRAMS, TOOLS = (pathlib.Path(path).resolve() for path in sys.argv[1:3])
 IMAGE = "cli/packaging/image"

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Does what the README says, in its order, and compares what is printed: first in a clean Debian, then on two machines
 of a new cluster.
 
@@ -17,13 +16,13 @@ import sys
 import tempfile
 import time
 
-import inside_debian13 as cache
-import package_test as machines
-from packages import expect, inside, make_debian, must, run
-from page_steps import blocks
+from tests.packaging.system import package_test as machines
+from tests.support import SOURCES
+from tests.support import inside_debian13 as cache
+from tests.support.packages import expect, inside, make_debian, must, run
+from tests.support.page_steps import blocks
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
 README = (SOURCES / "README.md").read_text()
 CLONES = BUILD / "readme"  # where the commands run
 DEBIAN = BUILD / "readme-debian"

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Follows FIRST_CLUSTER.md on three machines, with the package of this build. Then runs the recipes of SERVICES.md and
 DNS.md there.
 
@@ -15,10 +14,10 @@ import sys
 import tempfile
 import unittest
 
-from machines import NETWORK, Machines, enter_own_world, until
-from packages import download, pack
-from page_steps import blocks, steps
-from scenario import run_scenarios
+from tests.support.machines import NETWORK, Machines, enter_own_world, until
+from tests.support.packages import download, pack
+from tests.support.page_steps import blocks, steps
+from tests.support.scenario import run_scenarios
 
 PATIENCE_S = 150
 OWN_VALUES = {"10.0.0.9": f"{NETWORK}.9", "eth0": "host0"}

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The programs in the package have Debian's hardening: PIE, a stack protector, fortified functions and full RELRO.
 
     hardening_test.py BUILD_DIR      a release build
@@ -10,7 +9,7 @@ import pathlib
 import sys
 import tempfile
 
-from packages import must, pack
+from tests.support.packages import must, pack
 
 with tempfile.TemporaryDirectory(prefix="memberd-test-") as folder:
     package = next(

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The wheel in a root that has only what RHEL 9 and Amazon Linux 2023 have: glibc 2.34, the libraries of GCC 11, and
 Python 3.9.
 
@@ -12,11 +11,10 @@ import shutil
 import sys
 import tempfile
 
-from machines import SOURCES, enter_own_world
-from packages import expect, must, run
-
-sys.path.insert(0, str(SOURCES / "tests/net"))
-from support.postgres import Postgres  # noqa: E402
+from tests.support import SOURCES
+from tests.support.machines import enter_own_world
+from tests.support.packages import expect, must, run
+from tests.support.postgres import Postgres
 
 MAKE_WHEEL = SOURCES / "cli/packaging/wheel"
 APPLICATION = """

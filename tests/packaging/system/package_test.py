@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Does what a new user does: installs the packages on three clean machines and makes a cluster of them.
 
     package_test.py BUILD_DIR
@@ -18,8 +17,8 @@ import sys
 import tempfile
 import time
 
-from machines import Container, hide_other_containers, until
-from packages import clean_debian, expect, must, pack, run
+from tests.support.machines import Container, hide_other_containers, until
+from tests.support.packages import clean_debian, expect, must, pack, run
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
 DEBIAN = BUILD / "system/bookworm"

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Agents and programs in imitated pods: network and process namespaces. The agents get what
 cli/packaging/image/kubernetes.yaml says.
 
@@ -16,8 +15,10 @@ import time
 import unittest
 
 import yaml
-from machines import SOURCES, enter_own_world, must, until
-from pods import PATIENCE_S, Network, Node, Pods, add_address, with_port
+
+from tests.support import SOURCES
+from tests.support.machines import enter_own_world, must, until
+from tests.support.pods import PATIENCE_S, Network, Node, Pods, add_address, with_port
 
 enter_own_world()
 

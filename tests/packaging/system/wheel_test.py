@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The wheel, in a virtual environment, for a user without rights: the manual's examples, forking servers, and process 1
 of a container.
 
@@ -19,11 +18,9 @@ import sys
 import tempfile
 import unittest
 
-from packages import APART, expect, inside, make_debian, must
-
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(SOURCES / "tests/net"), str(SOURCES / "membership/python")]
-from support.joined import LIMIT_S, JoinCase  # noqa: E402
+from tests.support import SOURCES
+from tests.support.joined import LIMIT_S, JoinCase
+from tests.support.packages import APART, expect, inside, make_debian, must
 
 PROGRAMS = pathlib.Path(sys.argv[1]).resolve()
 NOBODY = 65534

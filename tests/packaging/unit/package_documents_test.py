@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The Debian changelog follows CHANGELOG.md, and each package has the notices of the third-party code in it.
 
 package_documents_test.py VERSION
@@ -9,7 +8,8 @@ import re
 import sys
 import unittest
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
+from tests.support import SOURCES
+
 VERSION = sys.argv.pop(1)
 sys.path.insert(0, str(SOURCES / "cli/packaging"))
 

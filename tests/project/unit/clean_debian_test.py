@@ -1,15 +1,12 @@
-#!/usr/bin/python3
 """A clean Debian of an earlier run is used again only if it is complete, fresh and the same. Nothing is downloaded
 here."""
 
 import os
 import pathlib
-import sys
 import tempfile
 import unittest
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "system"))
-import packages  # noqa: E402
+from tests.support import packages
 
 
 class CleanDebian(unittest.TestCase):

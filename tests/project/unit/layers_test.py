@@ -1,12 +1,11 @@
-#!/usr/bin/env python3
 """tests/layers.py finds no violation in a clean tree, and in each broken one exactly the rule that it breaks."""
 
 import pathlib
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-from layers import LINES_MAX, PYTHON_PACKAGE as PY, violations  # noqa: E402
+from tests.layers import LINES_MAX, violations
+from tests.layers import PYTHON_PACKAGE as PY
 
 # A tree without violations.
 CLEAN = {

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Each link in a page leads to a page and a heading that exist: in the sources, and in the folder that the package
 installs.
 
@@ -14,7 +13,8 @@ import subprocess
 import sys
 import unittest
 
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
+from tests.support import SOURCES
+
 INSTALLED = pathlib.Path(sys.argv.pop(1))
 # In these pages every table promises behaviour, unless its first column has one of these titles: an index, a list of
 # messages or of terms, and what a program's own functions must do.
@@ -69,7 +69,7 @@ def end_to_end_tests():
     """The source text of each ctest entry with the label `net` or `system`. `member` stands for all groups, such as
     member:1-of-2."""
     tests = SOURCES / "tests"
-    cmake = (tests / "CMakeLists.txt").read_text() + (tests / "system/tests.cmake").read_text()
+    cmake = (tests / "CMakeLists.txt").read_text() + (tests / "support/tests.cmake").read_text()
     scripts = re.findall(r"(?m)^ *memberd_add_(?:script\((net) |(system)_test\()(\S+) .*?(\w+/\w+\.py)", cmake)
     sources = {f"{net or system}:{name}": (tests / script).read_text() for net, system, name, script in scripts}
     return sources | {
@@ -111,7 +111,7 @@ class Pages(unittest.TestCase):
     def test_links_of_releases_still_lead_somewhere(self):
         """A section that moves leaves an <a id="..."> beside the link to its new place."""
         pages = {page.name: anchors(page) | {""} for page in files("docs/*.md")}
-        links = (SOURCES / "tests/unit/data/released_links.txt").read_text().split()
+        links = (SOURCES / "tests/compat/data/released_links.txt").read_text().split()
         self.assertEqual(
             [link for link in links if link.partition("#")[2] not in pages.get(link.partition("#")[0], ())], []
         )

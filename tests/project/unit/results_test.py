@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """tests/results.sh judges the real ctest on a project with one test, which is a shell script."""
 
 import json
@@ -9,7 +8,9 @@ import sys
 import tempfile
 import unittest
 
-RESULTS = pathlib.Path(__file__).resolve().parents[1] / "results.sh"
+from tests.support import SOURCES
+
+RESULTS = SOURCES / "tests/results.sh"
 PRESETS = {
     "version": 3,
     "configurePresets": [{"name": "toy", "binaryDir": "build/toy"}],
@@ -52,8 +53,8 @@ class Results(unittest.TestCase):
 
     def python(self, code):
         """A command that runs the code from a file, so that tracebacks quote it."""
-        (self.build / "check.py").write_text(f"from support.safety import expect_safe\n{code}\n")
-        return shlex.join(["env", f"PYTHONPATH={RESULTS.parent / 'net'}", sys.executable, "-B", "check.py"])
+        (self.build / "check.py").write_text(f"from tests.support.safety import expect_safe\n{code}\n")
+        return shlex.join(["env", f"PYTHONPATH={SOURCES}", sys.executable, "-B", "check.py"])
 
     def test_a_test_may_fail_once_and_is_then_named(self):
         self.assertEqual(self.judge("false")[0], 1)

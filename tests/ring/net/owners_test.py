@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The rules of GUARANTEES.md about members that stop and return, on real agents.
 
 owners_test.py MEMBERD MEMBERCTL [TEST]...
@@ -8,7 +7,7 @@ import json
 import signal
 import sys
 
-from support.town import run_tests, until
+from tests.support.town import run_tests, until
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Four Prometheus servers share 240 targets: each target belongs to exactly one, also when one of the four dies.
 
 share_test.py MEMBERD MEMBERCTL
@@ -14,8 +13,8 @@ import time
 import urllib.error
 import urllib.request
 
-from support.agents import expect, free_ports, start_agent
-from support.waits import wait_until
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 NAMES = ("a", "b", "c", "d")

@@ -1,4 +1,4 @@
-// Prints who owns keys, for system/same_owners_test.py: `print_owners SERVICE`.
+// Prints who owns keys, for ring/system/same_owners_test.py: `print_owners SERVICE`.
 //
 // Each line of input has keys. The line of output has two words for each key, one for the ring of
 // the members and one for that of the service: "OWNER:REPLICA,REPLICA,REPLICA,".

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The C++, Python and Go libraries name the same owners and replicas as their agent, on the ring of the members and on
 that of a service, after each of many random changes.
 
@@ -14,16 +13,13 @@ import pathlib
 import random
 import signal
 import subprocess
-import sys
 import tempfile
 
-from go_toolchain import Go
-from machines import SOURCES
+from tests.support.agents import Node, agent_command, free_ports
+from tests.support.go_toolchain import Go
+from tests.support.waits import wait_until
 
-sys.path += [str(SOURCES / "tests/net"), str(SOURCES / "membership/python")]
-import memberd  # noqa: E402
-from support.agents import Node, agent_command, free_ports  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+import memberd
 
 NAMES = "ash", "birch", "cedar", "elm", "fir"
 ZONES = "", "east", "west"

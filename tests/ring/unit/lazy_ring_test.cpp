@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/unit/support/ring_samples.hpp"
+#include "tests/support/unit/ring_samples.hpp"
 
 namespace memberd {
 namespace {

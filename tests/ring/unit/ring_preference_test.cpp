@@ -6,7 +6,7 @@
 #include <gtest/gtest.h>
 
 #include "membership/ring/ring.hpp"
-#include "tests/unit/support/ring_samples.hpp"
+#include "tests/support/unit/ring_samples.hpp"
 
 namespace memberd {
 namespace {

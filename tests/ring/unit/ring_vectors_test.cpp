@@ -12,7 +12,7 @@
 #include "membership/ring/ring.hpp"
 #include "membership/ring/weight.hpp"
 #include "tests/support/paths.hpp"
-#include "tests/unit/support/ring_samples.hpp"
+#include "tests/support/unit/ring_samples.hpp"
 
 namespace memberd {
 namespace {
@@ -26,7 +26,7 @@ std::string hex(std::uint64_t value) {
 }
 
 json vectors() {
-    std::ifstream file(test::source_path("tests/unit/data/ring_vectors.json"));
+    std::ifstream file(test::source_path("tests/ring/data/ring_vectors.json"));
     return json::parse(file);
 }
 

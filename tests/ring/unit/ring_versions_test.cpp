@@ -14,7 +14,7 @@
 #include "membership/ring/evenness.hpp"
 #include "membership/ring/table.hpp"
 #include "membership/ring/weight.hpp"
-#include "tests/unit/support/ring_samples.hpp"
+#include "tests/support/unit/ring_samples.hpp"
 
 namespace memberd {
 namespace {

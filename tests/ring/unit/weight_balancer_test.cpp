@@ -8,7 +8,7 @@
 
 #include "membership/member/core/own_profile.hpp"
 #include "membership/service_ring.hpp"
-#include "tests/unit/support/core_rig.hpp"
+#include "tests/support/unit/core_rig.hpp"
 
 namespace memberd {
 namespace {

@@ -11,8 +11,8 @@
 #include "membership/keyring/key_files.hpp"
 #include "membership/keyring/rotation_files.hpp"
 #include "membership/member/keyring/rotation_rules.hpp"
-#include "tests/net/support/agent_process.hpp"
-#include "tests/net/support/program.hpp"
+#include "tests/support/net/agent_process.hpp"
+#include "tests/support/net/program.hpp"
 
 namespace memberd::test {
 namespace {
@@ -245,7 +245,7 @@ TEST_F(KeyRotationTest, AMemberDropsALeakedKeyThatAnotherHasRetiredInTheirCommon
 
 // The folder is one that 0.4.0 has saved while birch was missing.
 TEST_F(KeyRotationTest, ARotationOf040GoesOnAndEndsWithItsGracePeriod) {
-    const std::string saved = source_path("tests/unit/data/released/0.4.0/keys");
+    const std::string saved = source_path("tests/compat/data/released/0.4.0/keys");
     ASSERT_TRUE(write_key_folder(folder(0), *read_key_folder(saved)));
     NextKey next = *read_next_key(saved).value();
     ASSERT_TRUE(write_key_file(folder(0) + "/next", *read_key_file(saved + "/next", 4096)));

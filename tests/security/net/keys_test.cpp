@@ -16,7 +16,7 @@
 #include "gossip/zmq/frame_limit.hpp"
 #include "gossip/zmq/socket_address.hpp"
 #include "membership/keyring/key_files.hpp"
-#include "tests/net/support/agent_process.hpp"
+#include "tests/support/net/agent_process.hpp"
 
 namespace memberd::test {
 namespace {

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """A password in a private service file reaches neither other users of its machine nor other machines.
 
     secrets_test.py MEMBERD MEMBERCTL
@@ -17,8 +16,8 @@ import tempfile
 import threading
 import urllib.request
 
-from support.agents import expect, free_ports, start_agent
-from support.waits import wait_until
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:]
 SECRET = f"tulip{os.getpid()}"

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """A cluster is made with one command for each machine, as the README says. And what people do with invitations: they
 use them twice, too late, in part, on a machine of another cluster, on the one that invites, or lose them.
 
@@ -12,7 +11,7 @@ import os
 import pty
 import sys
 
-from machines import Machines, enter_own_world, until
+from tests.support.machines import Machines, enter_own_world, until
 
 
 def sees(machine, *names):

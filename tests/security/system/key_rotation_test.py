@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """`memberctl keys rotate` on machines with systemd, where the agent is a user with few rights. One machine is off
 meanwhile.
 
@@ -12,7 +11,7 @@ import os
 import subprocess
 import sys
 
-from machines import Machines, enter_own_world, until
+from tests.support.machines import Machines, enter_own_world, until
 
 
 def keys_of(machine):

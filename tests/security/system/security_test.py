@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """What docs/SECURITY.md says that strangers and local users can't do, as far as no other test shows it.
 
 security_test.py PROGRAMS
@@ -15,11 +14,10 @@ import sys
 import time
 import unittest
 
-from lone_agent import GROUP, LoneAgent, connect, request, say
-from machines import SOURCES, enter_own_world, must, run, until
+from tests.support.lone_agent import GROUP, LoneAgent, connect, request, say
+from tests.support.machines import enter_own_world, must, run, until
 
-sys.path.insert(0, str(SOURCES / "membership/python"))
-from memberd.balancer.machine import MachineRequests  # noqa: E402
+from memberd.balancer.machine import MachineRequests
 
 OTHER_USER, GROUP_USER = (61001, []), (61002, [GROUP])
 FOR_ROOT = (

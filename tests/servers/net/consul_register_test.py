@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Registers services and checks through Consul's API, and looks at what agents say of them.
 
 consul_register_test.py MEMBERD
@@ -20,8 +19,8 @@ import urllib.error
 import urllib.request
 from typing import Any
 
-from support.agents import expect, free_ports, start_agent
-from support.waits import wait_until
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.waits import wait_until
 
 PATIENCE_S = 30
 LONG_TAGS = sorted(

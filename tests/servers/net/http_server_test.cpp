@@ -18,7 +18,7 @@
 
 #include "membership/os/bound_socket.hpp"
 #include "membership/os/os_clock.hpp"
-#include "tests/net/support/agent_process.hpp"
+#include "tests/support/net/agent_process.hpp"
 
 namespace memberd::test {
 namespace {

@@ -12,8 +12,8 @@
 #include "membership/os/bound_socket.hpp"
 #include "membership/servers/dns/dns_message.hpp"
 #include "membership/servers/http/http_message.hpp"
-#include "tests/net/support/agent_process.hpp"
-#include "tests/net/support/transport_node.hpp"
+#include "tests/support/net/agent_process.hpp"
+#include "tests/support/net/transport_node.hpp"
 
 namespace memberd::test {
 namespace {

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Runs the own tests of Consul's official Go client against memberd, and prints how many passed.
 
     consul_api_test.py MEMBERD FOLDER [TEST...]
@@ -19,7 +18,7 @@ import subprocess
 import sys
 import tempfile
 
-from machines import enter_own_world, must
+from tests.support.machines import enter_own_world, must
 
 MODULE = "github.com/hashicorp/consul/api@v1.34.5"
 SHIM = pathlib.Path(__file__).resolve().parent / "consul_clients"

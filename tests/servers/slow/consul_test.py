@@ -2,7 +2,7 @@
 """Lets clients that were made for Consul follow a service of memberd, kills an instance, and prints how soon each one
 knew.
 
-    tests/system/consul_test.py MEMBERD
+    tests/servers/slow/consul_test.py MEMBERD
 
 Gets the clients from the registries of their languages. Exit code 77 if a program is missing.
 """

@@ -1,5 +1,5 @@
 # Unit tests of cli/packaging/alerts.yml, for `promtool test rules`.
-rule_files: [../../cli/packaging/alerts.yml]
+rule_files: [../../../cli/packaging/alerts.yml]
 evaluation_interval: 15s
 tests:
   - name: a dead member is a ticket, although a partitioned agent and one of 0.4.0 see no fault

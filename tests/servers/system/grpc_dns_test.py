@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """The gRPC client of DNS.md sends requests to all instances of a service.
 
 grpc_dns_test.py MEMBERD
@@ -14,10 +13,11 @@ import sys
 import tempfile
 
 import grpc
-from machines import enter_own_world  # It also makes `support` importable.
-from page_steps import blocks
-from support.agents import Node
-from support.waits import wait_until
+
+from tests.support.agents import Node
+from tests.support.machines import enter_own_world  # It also makes `support` importable.
+from tests.support.page_steps import blocks
+from tests.support.waits import wait_until
 
 HOSTS = [f"192.0.2.{number}" for number in range(1, 5)]
 

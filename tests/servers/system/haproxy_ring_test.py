@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """With the configuration and the command of SERVICES.md, HAProxy sends each key to the owner that memberctl names.
 
     haproxy_ring_test.py MEMBERD MEMBERCTL
@@ -17,13 +16,11 @@ import time
 import unittest
 import urllib.parse
 
-from page_steps import blocks
-
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(SOURCES / "tests/net"))
-from support.agents import Node, agent_command, free_ports  # noqa: E402
-from support.instances import owners, serve, start  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support import LIBRARY, SOURCES
+from tests.support.agents import Node, agent_command, free_ports
+from tests.support.instances import owners, serve, start
+from tests.support.page_steps import blocks
+from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv.pop(1), sys.argv.pop(1)
 KEYS = [*(f"user:{number}" for number in range(150)), "schlüssel", "a b&c=d/e+f", "k" * 300]
@@ -51,7 +48,7 @@ class Proxy:
 
     def start_follower(self, change=str):
         command = next(block for block in blocks("SERVICES.md", "sh") if "haproxy-ring" in block)
-        environment = {"MEMBERD_RUNTIME_DIR": self.node.runtime_dir, "PYTHONPATH": str(SOURCES / "membership/python")}
+        environment = {"MEMBERD_RUNTIME_DIR": self.node.runtime_dir, "PYTHONPATH": str(LIBRARY)}
         with self.log.open("a") as log:
             words = change(self.localized(command)).split()
             self.follower = start(self.stack, *words, env={**os.environ, **environment}, stderr=log)

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """HAProxy follows the ready instances of a service: through `memberctl watch` and the example that is installed with
 it, and by DNS.
 
@@ -10,7 +9,6 @@ exits with 77 without it.
 
 import contextlib
 import http.client
-import pathlib
 import shutil
 import signal
 import socket
@@ -19,10 +17,9 @@ import sys
 import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import Node  # noqa: E402
-from support.ports import free_ports  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support.agents import Node
+from tests.support.ports import free_ports
+from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL, EXAMPLE = sys.argv[1:4]
 CONFIG = """

@@ -1,5 +1,5 @@
 # Unit tests of the alerts about jobs in cli/packaging/alerts.yml. They span days, so they evaluate the rules less often than alerts_test.yml.
-rule_files: [../../cli/packaging/alerts.yml]
+rule_files: [../../../cli/packaging/alerts.yml]
 evaluation_interval: 5m
 tests:
   - name: last night's job didn't run on any machine

@@ -1,7 +1,7 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../../python" "$0" "$@"'
 """Serves the agent's web page with documents of a made-up cluster, to look at states that are hard to cause.
 
-    tests/system/page_mock.py PORT STATE      then open http://127.0.0.1:PORT/
+    tests/servers/system/page_mock.py PORT STATE      then open http://127.0.0.1:PORT/
 
 STATE is well, incident, large (500 members), large-well, huge (1,000), alone, empty, minority, removed, doubt, twelve,
 twenty, deploy, cloud or hostile (names that try to be HTML).
@@ -12,11 +12,12 @@ import datetime
 import http.server
 import itertools
 import json
-import pathlib
 import sys
 import time
 
-PAGE = pathlib.Path(__file__).resolve().parents[2] / "membership/servers/http/page.html"
+from tests.support import SOURCES
+
+PAGE = SOURCES / "membership/servers/http/page.html"
 START = time.time()
 DAY = 86400
 

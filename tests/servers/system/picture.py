@@ -1,8 +1,8 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../../python" "$0" "$@"'
 """Makes the pictures of the README: the agent's page after a member has died, light and dark. Prints what
 `memberctl why` says about it.
 
-    tests/system/picture.py build/release/bin
+    tests/servers/system/picture.py build/release/bin
 
 The cluster is real, in a network namespace of this script. Needs root, iproute2 and chromium.
 """
@@ -16,12 +16,9 @@ import sys
 import tempfile
 import time
 
-import browser
+from tests.support import SOURCES, browser
+from tests.support.agents import launch_agent
 
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import launch_agent  # noqa: E402
-
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
 PICTURES = SOURCES / "docs/images"
 SERVICES = {
     "ash": ("cache", 7000),

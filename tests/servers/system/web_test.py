@@ -1,7 +1,6 @@
-#!/usr/bin/env python3
 """Tests what people and other programs see of real agents: the web page in Chromium, alerts in Prometheus, and DNS.
 
-    tests/system/web_test.py MEMBERD [TEST]...      such as: Page.test_shows_a_killed_member
+    web_test.py MEMBERD [TEST]...      such as: Page.test_shows_a_killed_member
 
 Needs the Debian packages chromium, prometheus, bind9-dnsutils and unbound; exits with 77 without them.
 """
@@ -20,13 +19,11 @@ import threading
 import unittest
 import urllib.request
 
-import browser
-import page_mock
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import Node  # noqa: E402
-from support.ports import free_port  # noqa: E402
-from support.waits import poll  # noqa: E402
+from tests.servers.system import page_mock
+from tests.support import browser
+from tests.support.agents import Node
+from tests.support.ports import free_port
+from tests.support.waits import poll
 
 MEMBERD = ""
 HERE = pathlib.Path(__file__).resolve().parent

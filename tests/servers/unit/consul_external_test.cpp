@@ -9,7 +9,7 @@
 #include "membership/servers/consul/consul_checks.hpp"
 #include "membership/servers/consul/consul_documents.hpp"
 #include "membership/servers/consul/consul_service_file.hpp"
-#include "tests/unit/support/service_samples.hpp"
+#include "tests/support/unit/service_samples.hpp"
 
 namespace memberd::consul {
 namespace {

@@ -5,7 +5,7 @@
 #include "membership/os/os_clock.hpp"
 #include "membership/servers/consul/consul_api.hpp"
 #include "membership/servers/consul/consul_documents.hpp"
-#include "tests/unit/support/service_samples.hpp"
+#include "tests/support/unit/service_samples.hpp"
 
 namespace memberd::consul {
 namespace {

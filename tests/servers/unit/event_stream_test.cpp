@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>
 
-#include "tests/unit/support/service_samples.hpp"
+#include "tests/support/unit/service_samples.hpp"
 
 namespace memberd {
 namespace {

@@ -15,7 +15,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
-#include "tests/net/support/agent_process.hpp"
+#include "tests/support/net/agent_process.hpp"
 
 namespace memberd::test {
 namespace {

@@ -13,7 +13,7 @@
 
 #include "membership/os/bound_socket.hpp"
 #include "membership/os/os_clock.hpp"
-#include "tests/net/support/ports.hpp"
+#include "tests/support/net/ports.hpp"
 
 namespace {
 

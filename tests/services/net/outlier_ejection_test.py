@@ -1,23 +1,21 @@
-#!/usr/bin/python3
 """What fails for one program is avoided by all programs of its machine, and by what they find over HTTP and DNS. What
 is busy for one program is busy for all.
 
-    answers_test.py MEMBERD
+    outlier_ejection_test.py MEMBERD
 """
 
 import json
 import os
-import pathlib
 import signal
 import sys
 import tempfile
 import time
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "membership/python"))
-import memberd  # noqa: E402
-from support.agents import expect, free_ports, start_agent  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.waits import wait_until
+
+import memberd
 
 SERVED = (8001, 8002, 8003, 8004)
 

@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """An instance that fails for two machines, but not for the third, is sick for all: its own agent says so.
 
-complaints_test.py MEMBERD MEMBERCTL
+outlier_votes_test.py MEMBERD MEMBERCTL
 """
 
 import pathlib
@@ -9,10 +8,10 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "membership/python"))
-import memberd  # noqa: E402
-from support.agents import expect, free_ports, start_agent  # noqa: E402
-from support.waits import wait_until  # noqa: E402
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.waits import wait_until
+
+import memberd
 
 NAMES = "abcd"
 

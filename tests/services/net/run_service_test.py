@@ -1,7 +1,6 @@
-#!/usr/bin/python3
 """What the cluster sees of programs under `memberctl run`.
 
-    services_test.py MEMBERD MEMBERCTL [--addresses]
+    run_service_test.py MEMBERD MEMBERCTL [--addresses]
 
 With --addresses, the machine has addresses that are not on localhost. They belong to a network namespace of this test,
 which needs root.
@@ -16,7 +15,7 @@ import sys
 import tempfile
 import time
 
-from support.agents import Node, agent_command, expect, free_ports
+from tests.support.agents import Node, agent_command, expect, free_ports
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 WAIT = "import time; time.sleep(600)"

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """What the cluster sees of programs that don't know memberd, and that others start.
 
 service_files_test.py MEMBERD MEMBERCTL
@@ -15,8 +14,8 @@ import tempfile
 import threading
 import time
 
-from support.agents import Node, expect, free_ports
-from support.waits import wait_until
+from tests.support.agents import Node, expect, free_ports
+from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 LISTEN = "import socket, sys, time; s = socket.create_server(('127.0.0.1', int(sys.argv[1]))); time.sleep(600)"

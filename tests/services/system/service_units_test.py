@@ -1,8 +1,7 @@
-#!/usr/bin/python3
 """Shows Debian's PostgreSQL, Redis and nginx to the cluster, with the service files of memberd.services(5). They run
 under their own units, and know nothing of memberd.
 
-    units_test.py BIN
+    service_units_test.py BIN
 
 Needs root and the Debian packages systemd-container, iproute2, postgresql, redis-server, nginx and python3-grpcio.
 """
@@ -17,8 +16,9 @@ import subprocess
 import sys
 import time
 
-from container import SOURCES, Container
-from scenario import run_scenarios
+from tests.support import SOURCES
+from tests.support.machine_case import Container
+from tests.support.scenario import run_scenarios
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 SKIPPED = 77
@@ -39,7 +39,7 @@ MANUAL = (SOURCES / "cli/packaging/man/memberd.services.5").read_text().replace(
 
 
 def examples():
-    """The service files in the manual, by name. turns_test.py has units that machines run in turns."""
+    """The service files in the manual, by name. unit_failover_test.py has units that machines run in turns."""
     found = dict(re.findall(r'^\.\\" example (\w+)\n\.nf\n(.*?)\.fi', MANUAL, re.DOTALL | re.MULTILINE))
     return {name: text for name, text in found.items() if name != "turns"}
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """What the cluster sees of a program is what systemd says of its unit, by any of its names, even if systemd is silent
 for a while.
 
@@ -15,8 +14,8 @@ import signal
 import sys
 import time
 
-from container import Container
-from scenario import run_scenarios
+from tests.support.machine_case import Container
+from tests.support.scenario import run_scenarios
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 SKIPPED = 77

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "membership/member/services/instance_status.hpp"
-#include "tests/unit/support/service_samples.hpp"
+#include "tests/support/unit/service_samples.hpp"
 
 namespace memberd {
 namespace {

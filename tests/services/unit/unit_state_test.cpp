@@ -9,7 +9,7 @@
 #include <gtest/gtest.h>
 
 #include "cli/systemd/crashes.hpp"
-#include "tests/unit/support/pictures.hpp"
+#include "tests/support/unit/pictures.hpp"
 
 namespace memberd::units {
 namespace {

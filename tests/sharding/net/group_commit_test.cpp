@@ -14,8 +14,8 @@
 #include <gtest/gtest.h>
 
 #include "membership/shard.hpp"
-#include "tests/member/chat_database.hpp"
-#include "tests/net/support/agent_process.hpp"
+#include "tests/sharding/net/chat_database.hpp"
+#include "tests/support/net/agent_process.hpp"
 
 namespace memberd::test {
 namespace {

@@ -8,7 +8,7 @@
 #include <gtest/gtest.h>
 
 #include "membership/cluster.hpp"
-#include "tests/net/support/agent_process.hpp"
+#include "tests/support/net/agent_process.hpp"
 
 namespace memberd::test {
 namespace {

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """keep() hands off however its program ends, and only when a callback has finished. It refuses wrong arguments, and
 works in containers.
 
@@ -21,18 +20,18 @@ import time
 import unittest
 import unittest.mock
 
-from support.agents import free_ports, start_agent
-from support.waits import wait_until
+from tests.support import LIBRARY, SOURCES
+from tests.support.agents import free_ports, start_agent
+from tests.support.waits import wait_until
 
-HERE = pathlib.Path(__file__).resolve().parent
-os.environ["PYTHONPATH"] = str(HERE.parents[1] / "membership/python")
+import memberd
+import memberd.aio
+
+os.environ["PYTHONPATH"] = str(LIBRARY)
 # exit() destroys no local Cluster, so nothing joins its threads.
 os.environ["TSAN_OPTIONS"] = os.environ.get("TSAN_OPTIONS", "") + ":report_thread_leaks=0"
-sys.path.insert(0, os.environ["PYTHONPATH"])
-import memberd  # noqa: E402
-import memberd.aio  # noqa: E402
 
-MEMBERD, CPP, PYTHON = sys.argv[1], [sys.argv[2]], [sys.executable, HERE / "programs/keep_endings.py"]
+MEMBERD, CPP, PYTHON = sys.argv[1], [sys.argv[2]], [sys.executable, SOURCES / "tests/sharding/programs/keep_endings.py"]
 AS_PROCESS_1 = ["unshare", *([] if os.geteuid() == 0 else ["--map-root-user"]), "--pid", "--kill-child", "--mount-proc"]
 LIMIT_S = 30
 
@@ -167,7 +166,7 @@ class FromInside(Case):
 
 
 class Hosts(Case):
-    """system/servers_test.py has the real servers."""
+    """sharding/system/keep_under_servers_test.py has the real servers."""
 
     def setUp(self):
         self.cluster = self.enterContext(memberd.connect())

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Faults during and between handoffs, with real agents and processes: what HANDOFF.md says isn't lost, isn't.
 
 keep_faults_test.py MEMBERD MEMBERCTL [TEST...]
@@ -15,9 +14,10 @@ import tempfile
 import time
 import unittest
 
-from support.agents import free_ports, start_agent
-from support.keep_client import KEYS, PROGRAM, call, settle, status, step_all, until
-from support.waits import wait_until
+from tests.support import LIBRARY
+from tests.support.agents import free_ports, start_agent
+from tests.support.keep_client import KEYS, PROGRAM, call, settle, status, step_all, until
+from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 SERVICES = "game", "second", "third"  # Several services share a test's agents and its fault, which saves time.
@@ -74,6 +74,7 @@ class KeepFaults(unittest.TestCase):
                     json.dumps(options),
                 ],
                 stderr=log,
+                env={**os.environ, "PYTHONPATH": str(LIBRARY)},
             )
         program.address = "127.0.0.1", port
         self.addCleanup(end, program)

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Programs that keep state by key lose nothing: if requests are slow, if an event loop ends, and if their agents are
 stopped.
 
@@ -6,19 +5,17 @@ keep_test.py MEMBERD
 """
 
 import asyncio
-import pathlib
 import socket
 import sys
 import tempfile
 import threading
 import time
 
-from support.agents import expect, free_ports, start_agent
-from support.waits import wait_until
+from tests.support.agents import expect, free_ports, start_agent
+from tests.support.waits import wait_until
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "membership/python"))
-import memberd  # noqa: E402
-import memberd.aio  # noqa: E402
+import memberd
+import memberd.aio
 
 PLAYERS = [f"player-{i}" for i in range(100)]
 

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """What docs/reference/SHARD.md promises of a shard's errors, reads, callbacks and metrics, beside real agents.
 
 shard_requests_test.py MEMBERD [TEST]...
@@ -19,8 +18,10 @@ import unittest
 import unittest.mock
 
 import prometheus_client
-from support.safety import expect_safe
-from support.shards import AGENTS, KEYS, ROOT, SOURCES, Case, fail, memberd, say, setUpModule, until  # noqa: F401
+
+from tests.support import SOURCES
+from tests.support.safety import expect_safe
+from tests.support.shards import AGENTS, KEYS, ROOT, Case, fail, memberd, say, setUpModule, until  # noqa: F401
 
 PAGE = (SOURCES / "docs/reference/SHARD.md").read_text()
 

@@ -1,5 +1,5 @@
-// Cluster::shard(), in a simulated cluster and beside a real agent. tests/net/shard_test.py has the
-// same in Python.
+// Cluster::shard(), in a simulated cluster and beside a real agent.
+// tests/sharding/net/shard_test.py has the same in Python.
 #include "membership/shard.hpp"
 
 #include <cstdint>
@@ -14,8 +14,8 @@
 
 #include "membership/client/shard_entries.hpp"
 #include "membership/world.hpp"
-#include "tests/member/chat_database.hpp"
-#include "tests/net/support/agent_process.hpp"
+#include "tests/sharding/net/chat_database.hpp"
+#include "tests/support/net/agent_process.hpp"
 
 namespace memberd::test {
 namespace {

@@ -1,6 +1,5 @@
-#!/usr/bin/python3
-"""Cluster.shard() in Python, with threads and with asyncio, beside real agents. tests/member/shard_test.cpp has the
-same in C++.
+"""Cluster.shard() in Python, with threads and with asyncio, beside real agents. tests/sharding/net/shard_test.cpp has
+the same in C++.
 
 shard_test.py MEMBERD [TEST]...
 """
@@ -17,8 +16,9 @@ import time
 import unittest
 import unittest.mock
 
-from support.safety import expect_safe
-from support.shards import AGENTS, KEYS, ROOT, SOURCES, Case, fail, memberd, say, setUpModule, until  # noqa: F401
+from tests.support import SOURCES
+from tests.support.safety import expect_safe
+from tests.support.shards import AGENTS, KEYS, ROOT, Case, fail, memberd, say, setUpModule, until  # noqa: F401
 
 
 class WriteThrough(Case):

@@ -1,5 +1,6 @@
-// A server of tests/system/history_test.py, with its own load and save on the table of Python's
-// `database=`. tests/system/history_appender.py describes the input and the output.
+// A server of tests/sharding/system/shard_history_test.py, with its own load and save on the table
+// of Python's `database=`. tests/sharding/system/history_appender.py describes the input and the
+// output.
 //
 //     history_appender DATABASE checked|unchecked
 #include <chrono>

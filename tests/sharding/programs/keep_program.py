@@ -15,8 +15,7 @@ import socketserver
 import sys
 import threading
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "membership/python"))
-import memberd  # noqa: E402
+import memberd
 
 options, values = json.loads(sys.argv[4]), {}
 database = options.get("database") and pathlib.Path(options["database"])

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """The handoff rules in Python give the same results as those in C++, for the calls that the model checker makes.
 
 handoff_traces_test.py HANDOFF_MODEL
@@ -7,17 +6,17 @@ handoff_traces_test.py HANDOFF_MODEL
 import collections
 import functools
 import json
-import pathlib
 import subprocess
 import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "membership/python"))
-from memberd import Instance, key_hash  # noqa: E402
-from memberd.handoff.protocol import Handoff  # noqa: E402
-from memberd.handoff.ranges import RingEpoch, fingerprint_of  # noqa: E402
-from memberd.handoff.state import Report, WireState, WriteOrder  # noqa: E402
-from memberd.handoff.types import AgentLink, Config, Contact, Kind, Notice, ServiceView, Stuck  # noqa: E402
-from memberd.ring import Ring  # noqa: E402
+import tests.support  # noqa: F401 (it makes memberd importable)
+
+from memberd import Instance, key_hash
+from memberd.handoff.protocol import Handoff
+from memberd.handoff.ranges import RingEpoch, fingerprint_of
+from memberd.handoff.state import Report, WireState, WriteOrder
+from memberd.handoff.types import AgentLink, Config, Contact, Kind, Notice, ServiceView, Stuck
+from memberd.ring import Ring
 
 ADVANCE, WORK_DONE, WORK_OVERDUE, TICK = range(4)
 TICK_S = 2

@@ -9,10 +9,10 @@ import sys
 import unittest.mock
 from datetime import datetime, timedelta, timezone
 
-import database_test
-from database_case import ROOT, Asyncio, Threads
-from machines import until
-from support import releases
+from tests.sharding.system import database_test
+from tests.sharding.system.database_case import ROOT, Asyncio, Threads
+from tests.support import releases
+from tests.support.machines import until
 
 NUMBERS = itertools.count()
 # An instance of a release. It appends to the key on each line of its input, and tells whether it could.

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Runs the test that ALARMS.md shows, as written. It installs time-machine from PyPI, which Debian 12 lacks.
 
 alarm_guide_test.py MEMBERD
@@ -10,8 +9,8 @@ import subprocess
 import sys
 import tempfile
 
-from machines import SOURCES
-from page_steps import blocks
+from tests.support import LIBRARY
+from tests.support.page_steps import blocks
 
 TIME_MACHINE = "time-machine==3.6.0"
 # The imports of the guide's first program, the handler, and its test.
@@ -26,7 +25,7 @@ with tempfile.TemporaryDirectory(prefix="memberd-alarm-guide-") as folder:
     pathlib.Path(folder, "test_it.py").write_text(HEAD + "".join(texts))
     environment = os.environ | {
         "PATH": f"{pathlib.Path(sys.argv[1]).resolve().parent}:{os.environ['PATH']}",
-        "PYTHONPATH": f"{SOURCES / 'membership/python'}:{folder}",
+        "PYTHONPATH": f"{LIBRARY}:{folder}",
         "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
     }
     command = [sys.executable, "-m", "pytest", "-p", "pytest_memberd", "test_it.py"]

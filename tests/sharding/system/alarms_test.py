@@ -1,6 +1,5 @@
-#!/usr/bin/python3
-"""shard(on_alarm=..., type=...) with PostgreSQL and threads, and with SQLite and asyncio. history_test.py has the other
-pairs. Needs root.
+"""shard(on_alarm=..., type=...) with PostgreSQL and threads, and with SQLite and asyncio. shard_history_test.py has the
+other pairs. Needs root.
 
 alarms_test.py MEMBERD [TEST]...
 """
@@ -22,15 +21,15 @@ from datetime import date, datetime, timedelta, timezone
 
 import pydantic
 
-import database_test
-from alarm_case import OwnTable, WithPostgresThreads, WithSqliteAsyncio, after, ring, wait
-from database_case import ROOT, memberd
-from database_test import MANUAL, setUpModule  # noqa: F401
-from machines import SOURCES
-from page_steps import blocks
-from support.safety import expect_safe
+from tests.sharding.system import database_test
+from tests.sharding.system.alarm_case import OwnTable, WithPostgresThreads, WithSqliteAsyncio, after, ring, wait
+from tests.sharding.system.database_case import ROOT, memberd
+from tests.sharding.system.database_test import MANUAL, setUpModule  # noqa: F401
+from tests.support import LIBRARY, SOURCES
+from tests.support.page_steps import blocks
+from tests.support.safety import expect_safe
 
-RELEASED = SOURCES / "tests/unit/data/released/0.6.0"
+RELEASED = SOURCES / "tests/compat/data/released/0.6.0"
 
 
 @dataclasses.dataclass
@@ -408,7 +407,7 @@ class AnyDatabase(OwnTable):
             self.enterContext(
                 subprocess.Popen(
                     [sys.executable, "-c", program, self.url],
-                    cwd=SOURCES / "membership/python",
+                    cwd=LIBRARY,
                     stdin=subprocess.PIPE,
                     stdout=subprocess.PIPE,
                     bufsize=0,

@@ -1,7 +1,7 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../../python" "$0" "$@"'
 """memberd.asgi.Forward under each common ASGI server, with FastAPI and with Django Channels.
 
-    conformance_test.py MEMBERD VENV [TEST...]
+    asgi_conformance_test.py MEMBERD VENV [TEST...]
 
 It installs the servers of asgi_servers.txt in the folder VENV. With $DEFAULT_TIMEOUTS, the application keeps the
 default `limit` and `wait`, which need a machine that isn't overloaded. Without it, the load also pauses while a new
@@ -23,10 +23,11 @@ import unittest
 
 import aiohttp
 
-from asgi_servers import HERE, LIMIT_S, Lab, Program, command
+from tests.sharding.system.asgi_servers import HERE, LIMIT_S, Lab, Program, command
+from tests.support.releases import extract
+from tests.support.safety import expect_safe
+
 from memberd.keep.ports import local_port
-from support.releases import extract
-from support.safety import expect_safe
 
 FRAMEWORKS = "fastapi", "channels"
 CLIENT = "127.0.0.9"

@@ -1,8 +1,7 @@
-#!/usr/bin/python3
 """The ways to start and to end a program under the current releases of its hosts: which instance serves, and which exit
 is a crash.
 
-    hosts_test.py MEMBERD MEMBERCTL VENV [TEST...]
+    asgi_hosts_test.py MEMBERD MEMBERCTL VENV [TEST...]
 
 It installs the servers of asgi_servers.txt in the folder VENV.
 """
@@ -17,8 +16,9 @@ import unittest
 import urllib.error
 import urllib.request
 
-from asgi_servers import HERE, LIMIT_S, Lab, Program, command
-from support.waits import poll
+from tests.sharding.system.asgi_servers import LIMIT_S, Lab, Program, command
+from tests.support import SOURCES
+from tests.support.waits import poll
 
 MEMBERD, MEMBERCTL, VENV = sys.argv[1:4]
 HEAD = (
@@ -120,7 +120,7 @@ class Starts(unittest.TestCase):
     """These run the programs of SHARDING.md, with the test's agent."""
 
     def write(self, word, more=""):
-        page = (HERE.parents[1] / "docs/SHARDING.md").read_text()
+        page = (SOURCES / "docs/SHARDING.md").read_text()
         text = next(block for block in re.findall(r"(?s)```python\n(.*?)```", page) if word in block)
         (LAB.root / "chat.py").write_text(re.sub(r"join\(.*\)", "connect()", text) + more)
 

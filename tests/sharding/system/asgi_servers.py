@@ -11,13 +11,14 @@ import sys
 import tempfile
 import unittest
 
+from tests.support import LIBRARY
+from tests.support.agents import start_agent
+from tests.support.ports import free_port
+from tests.support.waits import wait_until
+
+import memberd
+
 HERE = pathlib.Path(__file__).resolve().parent
-LIBRARY = HERE.parents[1] / "membership/python"
-sys.path[:0] = [str(HERE.parent / "net"), str(LIBRARY)]
-import memberd  # noqa: E402
-from support.agents import start_agent  # noqa: E402
-from support.ports import free_port  # noqa: E402
-from support.waits import wait_until  # noqa: E402
 
 LIMIT_S = 90
 COMMANDS = {

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Runs a chat application as three processes under uvicorn, under load, through a rolling update, kill -9, a freeze, a
 crash of PostgreSQL and a partition.
 
@@ -45,14 +44,15 @@ import threading
 import time
 
 import aiohttp
-from machines import SOURCES, enter_own_world, must, until
 
-sys.path[:0] = [str(SOURCES / "membership/python"), str(SOURCES / "tests/net")]
-import memberd  # noqa: E402
-from support.agents import spawn_agent  # noqa: E402
-from support.keep_client import KEYS, PROGRAM, call, settle, step_all  # noqa: E402
-from support.postgres import Postgres  # noqa: E402
-from support.safety import expect_safe  # noqa: E402
+from tests.support import LIBRARY, SOURCES
+from tests.support.agents import spawn_agent
+from tests.support.keep_client import KEYS, PROGRAM, call, settle, step_all
+from tests.support.machines import enter_own_world, must, until
+from tests.support.postgres import Postgres
+from tests.support.safety import expect_safe
+
+import memberd
 
 PORT = 8000
 ROOM_COUNT = 6  # two of each process
@@ -139,7 +139,7 @@ class Host:
             "DATABASE": f"postgresql://postgres@{DATABASE_HOST}:{DATABASE_PORT}/postgres",
             "PYTHONDONTWRITEBYTECODE": "1",
             "MEMBERD_RUNTIME_DIR": str(self.folder / self.name),
-            "PYTHONPATH": str(SOURCES / "membership/python"),
+            "PYTHONPATH": str(LIBRARY),
         }
         with open(self.folder / f"{self.name}-{log}.log", "a") as output:
             return subprocess.Popen([*self.inside, *command], env=environment, stdout=output, stderr=output)

@@ -1,5 +1,5 @@
-"""The application of conformance_test.py: the same routes in FastAPI, below /fastapi, and in Django Channels, below
-/channels."""
+"""The application of asgi_conformance_test.py: the same routes in FastAPI, below /fastapi, and in Django Channels,
+below /channels."""
 
 import asyncio
 import hashlib

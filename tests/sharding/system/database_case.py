@@ -15,14 +15,14 @@ import tempfile
 import threading
 import unittest
 
-from machines import SOURCES, enter_own_world, must, until
+from tests.support.agents import start_agent
+from tests.support.machines import enter_own_world, must, until
+
+import memberd
+import memberd.aio
+import memberd.database.threaded
 
 enter_own_world()
-sys.path[:0] = [str(SOURCES / "membership/python"), str(SOURCES / "tests/net")]
-import memberd  # noqa: E402
-import memberd.aio  # noqa: E402
-import memberd.database.threaded  # noqa: E402
-from support.agents import start_agent  # noqa: E402
 
 MEMBERD = os.path.abspath(sys.argv.pop(1))
 ROOT = unittest.enterModuleContext(tempfile.TemporaryDirectory(prefix="memberd-database-"))

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """shard(database=...) when PostgreSQL fails over, or waits for a standby. Each test starts its own servers. Needs root.
 
 database_failover_test.py MEMBERD [TEST]...
@@ -6,9 +5,9 @@ database_failover_test.py MEMBERD [TEST]...
 
 import unittest
 
-from database_case import NUMBERS, Relay, Rooms, Threads, memberd, start_module_agent
-from machines import until
-from support.postgres import Postgres
+from tests.sharding.system.database_case import NUMBERS, Relay, Rooms, Threads, memberd, start_module_agent
+from tests.support.machines import until
+from tests.support.postgres import Postgres
 
 
 def setUpModule():

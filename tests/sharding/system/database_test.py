@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """shard(database=...) with a real PostgreSQL and with SQLite, with threads and with asyncio. Needs root.
 
 database_test.py MEMBERD [TEST]...
@@ -21,11 +20,13 @@ import traceback
 import unittest
 import unittest.mock
 
-from database_case import ROOT, Asyncio, Relay, Rooms, Threads, memberd, start_module_agent
-from machines import SOURCES, must, until
+from tests.sharding.system.database_case import ROOT, Asyncio, Relay, Rooms, Threads, memberd, start_module_agent
+from tests.support import LIBRARY, SOURCES
+from tests.support.machines import must, until
+from tests.support.postgres import Postgres
+from tests.support.safety import expect_safe
+
 from memberd.handoff.state import INSTANCE_TAGS_MAX
-from support.postgres import Postgres
-from support.safety import expect_safe
 
 MANUAL = (SOURCES / "docs/reference/SHARD.md").read_text()
 # With gevent, a child inherits threads that are in the middle of a save.
@@ -449,7 +450,7 @@ class PostgresThreads(WithPostgres, Threads, unittest.TestCase):
         self.addCleanup(self.sql, "DROP TRIGGER tick ON memberd_shards")
         must(
             "env",
-            f"PYTHONPATH={SOURCES}/membership/python",
+            f"PYTHONPATH={LIBRARY}",
             sys.executable,
             "-c",
             FORKS_WITH_GEVENT,

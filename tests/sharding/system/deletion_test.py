@@ -1,6 +1,5 @@
-#!/usr/bin/python3
-"""Entry.delete() with PostgreSQL and threads, and with SQLite and asyncio. history_test.py has the other pairs, with
-faults. Needs root.
+"""Entry.delete() with PostgreSQL and threads, and with SQLite and asyncio. shard_history_test.py has the other pairs,
+with faults. Needs root.
 
 deletion_test.py MEMBERD [TEST]...
 """
@@ -10,10 +9,10 @@ import threading
 import unittest
 import unittest.mock
 
-from alarm_case import OwnTable, WithPostgresThreads, WithSqliteAsyncio, after, wait
-from database_case import memberd
-from database_test import MANUAL, setUpModule  # noqa: F401
-from support.safety import expect_safe
+from tests.sharding.system.alarm_case import OwnTable, WithPostgresThreads, WithSqliteAsyncio, after, wait
+from tests.sharding.system.database_case import memberd
+from tests.sharding.system.database_test import MANUAL, setUpModule  # noqa: F401
+from tests.support.safety import expect_safe
 
 
 class AnyDatabase(OwnTable):

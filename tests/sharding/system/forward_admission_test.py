@@ -1,31 +1,29 @@
-#!/usr/bin/python3
 """How memberd.asgi.Forward admits a request on the owner of its key, and what it logs. The test itself calls the
 application.
 
-admission_test.py MEMBERD [TEST...]
+forward_admission_test.py MEMBERD [TEST...]
 """
 
 import asyncio
 import concurrent.futures
 import contextvars
 import logging
-import pathlib
 import socket
 import ssl
 import subprocess
-import sys
 import threading
 import time
 import unittest
 from unittest import mock
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "net"))
-from support.agents import start_agent  # noqa: E402
-from support.ports import free_port  # noqa: E402
-from support.safety import expect_safe  # noqa: E402
-from support.shards import KEYS, MEMBERD, ROOT, Case, memberd, say, setUpModule, until  # noqa: E402, F401
-import memberd.asgi  # noqa: E402, F811
-from memberd.asgi import failures as asgi_failures, lanes as asgi_lanes  # noqa: E402
+from tests.support.agents import start_agent
+from tests.support.ports import free_port
+from tests.support.safety import expect_safe
+from tests.support.shards import KEYS, MEMBERD, ROOT, Case, memberd, say, setUpModule, until  # noqa: F401
+
+import memberd.asgi
+from memberd.asgi import failures as asgi_failures
+from memberd.asgi import lanes as asgi_lanes
 
 LIMIT_S = 60
 THREADS = 40  # as in FastAPI

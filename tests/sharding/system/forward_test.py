@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """memberd.asgi.Forward between real servers: FastAPI under uvicorn, Starlette under hypercorn, and Django under
 gunicorn share one shard.
 
@@ -27,13 +26,15 @@ import unittest
 
 import aiohttp
 
+from tests.support import LIBRARY
+from tests.support.agents import free_ports, start_agent
+from tests.support.safety import expect_safe
+from tests.support.waits import wait_until
+
+import memberd.asgi
+from memberd.asgi.envelope import TAG, seal
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / "net"), str(HERE.parents[1] / "membership/python")]
-import memberd.asgi  # noqa: E402
-from memberd.asgi.envelope import TAG, seal  # noqa: E402
-from support.agents import free_ports, start_agent  # noqa: E402
-from support.safety import expect_safe  # noqa: E402
-from support.waits import wait_until  # noqa: E402
 
 MEMBERD = sys.argv.pop(1)
 LIMIT_S = 60
@@ -77,7 +78,7 @@ class Server:
         variables = {
             "PORT": str(self.port),
             "FRAMEWORK": self.framework,
-            "PYTHONPATH": ":".join(sys.path[1:3]),
+            "PYTHONPATH": f"{LIBRARY}:{HERE}",
             "PYTHONDONTWRITEBYTECODE": "1",
             "MEMBERD_RUNTIME_DIR": str(ROOT / "ash"),
             "HOME": str(ROOT),

@@ -1,5 +1,5 @@
-"""A server of history_test.py, with threads or with asyncio. tests/net/programs/history_appender.cpp is the same in
-C++.
+"""A server of shard_history_test.py, with threads or with asyncio. tests/sharding/programs/history_appender.cpp is the
+same in C++.
 
     history_appender.py threads|typed|asyncio DATABASE checked|unchecked|alarms|separate-commit|unsaved-effects
 

@@ -1,4 +1,4 @@
-"""What history_test.py has recorded, and the rules that it must keep.
+"""What shard_history_test.py has recorded, and the rules that it must keep.
 
 A key's list lives from its first item to its deletion. Items are unique, so the first item names the list. A trigger
 copies each deleted row to the table `archive`.

@@ -1,8 +1,7 @@
-#!/usr/bin/python3
 """keep() under the real uvicorn, hypercorn and gunicorn: SIGTERM hands off without added code, or the program is told
 at start-up.
 
-    servers_test.py MEMBERD MEMBERCTL [TEST...]
+    keep_under_servers_test.py MEMBERD MEMBERCTL [TEST...]
 
 The servers are those of the Python that runs this. To try other versions, run it from a virtual environment.
 """
@@ -22,11 +21,13 @@ import time
 import unittest
 from unittest import mock
 
+from tests.support import LIBRARY
+from tests.support.agents import free_ports, start_agent
+from tests.support.waits import wait_until
+
+import memberd
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / "net"), str(HERE.parents[1] / "membership/python")]
-import memberd  # noqa: E402
-from support.agents import free_ports, start_agent  # noqa: E402
-from support.waits import wait_until  # noqa: E402
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 LIMIT_S = 60
@@ -75,7 +76,7 @@ class Servers(unittest.TestCase):
             "PORT": str(self.port),
             "DATABASE": str(database),
             "KEEP_AT_IMPORT": "1" * at_import,
-            "PYTHONPATH": ":".join(sys.path[1:3]),
+            "PYTHONPATH": f"{LIBRARY}:{HERE}",
             "MEMBERD_RUNTIME_DIR": str(self.root / "ash"),
             "HOME": str(self.root),
             "XDG_RUNTIME_DIR": str(self.root),
@@ -176,7 +177,7 @@ class Servers(unittest.TestCase):
         for loop in "asyncio", "uvloop":
             self.check_fetch(
                 f"gunicorn servers_app:asgi --bind 127.0.0.1:{{}} --worker-class asgi --asgi-loop {loop}",
-                PYTHONPATH=":".join([str(self.root / "pypi"), *sys.path[1:3]]),
+                PYTHONPATH=f"{self.root}/pypi:{LIBRARY}:{HERE}",
             )
 
     def test_sigterm_to_a_server_is_an_orderly_stop_of_an_instance_of_serve(self):

@@ -1,5 +1,5 @@
-"""A program with keep() and no code for its end, for servers_test.py: `asgi` and `wsgi`. GET /KEY counts, and GET /
-gives all counts."""
+"""A program with keep() and no code for its end, for keep_under_servers_test.py: `asgi` and `wsgi`. GET /KEY counts,
+and GET / gives all counts."""
 
 import json
 import os

@@ -1,8 +1,7 @@
-#!/usr/bin/python3
 """Clients append unique items to lists in a real PostgreSQL, through three shards with group commit: threads, asyncio
 and C++.
 
-    history_test.py PROGRAMS [--without-version-check | --alarms postgresql | --alarms sqlite |
+    shard_history_test.py PROGRAMS [--without-version-check | --alarms postgresql | --alarms sqlite |
                               --alarms separate-commit | --alarms unsaved-effects]
                              [--faults COUNT] [--seed SEED] [--pause SECONDS]
 
@@ -41,14 +40,14 @@ import tempfile
 import threading
 import time
 
-from history_records import STORED, Records, Request
-from machines import SOURCES, enter_own_world, must, until
+from tests.sharding.system.history_records import STORED, Records, Request
+from tests.support import LIBRARY, SOURCES
+from tests.support.agents import spawn_agent
+from tests.support.machines import enter_own_world, must, until
+from tests.support.postgres import Postgres
+from tests.support.safety import expect_safe
 
-sys.path[:0] = [str(SOURCES / "membership/python"), str(SOURCES / "tests/net")]
-import memberd  # noqa: E402
-from support.agents import spawn_agent  # noqa: E402
-from support.postgres import Postgres  # noqa: E402
-from support.safety import expect_safe  # noqa: E402
+import memberd
 
 parser = argparse.ArgumentParser(usage=__doc__)
 parser.add_argument("programs", type=pathlib.Path)
@@ -111,7 +110,7 @@ class Host:
         program = (
             [PROGRAMS / "history_appender"]
             if kind == "cpp"
-            else [sys.executable, SOURCES / "tests/system/history_appender.py", kind]
+            else [sys.executable, SOURCES / "tests/sharding/system/history_appender.py", kind]
         )
         self.effects, self.deletions, self.readers = [], {}, []
         self.command = [*program, url, MODE]
@@ -149,7 +148,7 @@ class Host:
         environment = {
             **os.environ,
             "MEMBERD_RUNTIME_DIR": str(self.folder / self.name),
-            "PYTHONPATH": str(SOURCES / "membership/python"),
+            "PYTHONPATH": str(LIBRARY),
             "PGTARGETSESSIONATTRS": "read-write",
         }
         with open(self.folder / f"{self.name}-{log}.log", "a") as output:

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """Runs the programs and commands of FIRST_PROGRAM.md, SHARDING.md and ALARMS.md as written, on a laptop
 with a LAN address.
 
@@ -23,11 +22,11 @@ import urllib.request
 
 import aiohttp
 
-from machines import SOURCES, enter_own_world, must, until
-from page_steps import blocks, steps
+from tests.support import LIBRARY, SOURCES
+from tests.support.machines import enter_own_world, must, until
+from tests.support.page_steps import blocks, steps
 
-sys.path.insert(0, str(SOURCES / "membership/python"))
-import memberd  # noqa: E402
+import memberd
 
 LIMIT_S = 90
 PORTS = 8001, 8002, 8003
@@ -302,7 +301,7 @@ for command in (
     must("ip", *command.split())
 os.environ.update(
     PATH=f"{pathlib.Path(sys.argv.pop(1)).resolve().parent}:{os.environ['PATH']}",
-    PYTHONPATH=str(SOURCES / "membership/python"),
+    PYTHONPATH=str(LIBRARY),
     PYTHONDONTWRITEBYTECODE="1",
 )
 for name in [name for name in os.environ if name.lower().endswith("_proxy")]:

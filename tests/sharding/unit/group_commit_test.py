@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """A model checker for group commit: the invariants of memberd/shard/groups.py hold in all orders of events.
 
 So do those of deletion in rows.py, and A4 of alarm_runner.py.
@@ -28,7 +27,6 @@ import contextlib
 import functools
 import inspect
 import itertools
-import pathlib
 import sys
 import textwrap
 import threading
@@ -38,10 +36,11 @@ import unittest.mock
 
 import greenlet
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "membership/python"))
-from memberd import Elsewhere, Error, NotSaved, Stale, UnknownOutcome, key_hash  # noqa: E402
-from memberd.keep import gate, key_locks  # noqa: E402
-from memberd.shard import aio, base, entries, rows, threaded  # noqa: E402
+import tests.support  # noqa: F401 (it makes memberd importable)
+
+from memberd import Elsewhere, Error, NotSaved, Stale, UnknownOutcome, key_hash
+from memberd.keep import gate, key_locks
+from memberd.shard import aio, base, entries, rows, threaded
 
 IS_COMPLETE = "--all" in sys.argv and not sys.argv.remove("--all")
 KEY = "key"

@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """`type=` of shard(), with the installed pydantic: version 1 on Debian 12, and version 2 on Debian 13.
 
 value_types_test.py [TEST]...      MEMBERD_SEED and MEMBERD_ROUNDS choose the generated types
@@ -12,7 +11,6 @@ import functools
 import html
 import json
 import os
-import pathlib
 import random
 import sys
 import threading
@@ -23,9 +21,10 @@ import uuid
 
 import pydantic
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "membership/python"))
-import memberd  # noqa: E402
-from memberd.database.value_types import codec_of  # noqa: E402
+import tests.support  # noqa: F401 (it makes memberd importable)
+
+import memberd
+from memberd.database.value_types import codec_of
 
 NOON = datetime.datetime(2030, 1, 2, 12, 0, 0, 123456, datetime.timezone.utc)
 

@@ -1,10 +1,9 @@
-#!/usr/bin/python3
 """The status compares what service files declare with what runs: situations that need real agents, but no systemd.
 
-    declared_test.py MEMBERD MEMBERCTL SERVICE_EXAMPLE KEEP_ENDINGS [TEST]...
+    declared_services_test.py MEMBERD MEMBERCTL SERVICE_EXAMPLE KEEP_ENDINGS [TEST]...
 
-The tests mostly wait, so they run side by side, each with a cluster of its own. system/declared_units_test.py has the
-other situations.
+The tests mostly wait, so they run side by side, each with a cluster of its own. status/system/declared_units_test.py
+has the other situations.
 """
 
 import contextlib
@@ -24,10 +23,10 @@ import time
 import msgpack
 import zmq
 
-from support.town import PATIENCE_S, Machine, run_tests, until
+from tests.support import LIBRARY, SOURCES
+from tests.support.town import PATIENCE_S, Machine, run_tests, until
 
 MEMBERD, MEMBERCTL, SERVICE_EXAMPLE, KEEP_ENDINGS = sys.argv[1:5]
-SOURCES = pathlib.Path(__file__).resolve().parents[2]
 
 
 def runs(service, *names):
@@ -82,7 +81,7 @@ def test_an_instance_is_missing_until_its_file_is_removed(town):
 
 
 def test_leaving_for_good_ends_the_declaration(town):
-    """memberctl also disables the unit, so system/store_test.py runs the command itself."""
+    """memberctl also disables the unit, so failover/system/store_test.py runs the command itself."""
     ash, birch, cedar = town.machines("ash", "birch", "cedar")
     birch.declare("db")
     ash.expect(0, lambda status: runs("db", "birch")(status) and status["services"][0]["declared"] == ["birch"])
@@ -244,7 +243,7 @@ def test_a_program_ends_in_order_or_crashes(town):
     environment = {
         **os.environ,
         "MEMBERD_RUNTIME_DIR": str(birch.run),
-        "PYTHONPATH": str(SOURCES / "membership/python"),
+        "PYTHONPATH": str(LIBRARY),
     }
     example = next(
         code
@@ -292,7 +291,7 @@ def test_a_program_ends_in_order_or_crashes(town):
 
 def test_an_orderly_stop_just_after_a_restart_of_the_agent_is_no_crash(town):
     (ash,) = town.machines("ash")
-    environment = {**os.environ, "MEMBERD_RUNTIME_DIR": str(ash.run), "PYTHONPATH": str(SOURCES / "membership/python")}
+    environment = {**os.environ, "MEMBERD_RUNTIME_DIR": str(ash.run), "PYTHONPATH": str(LIBRARY)}
     block = (
         "import memberd, signal, sys, time\nsignal.signal(signal.SIGUSR1, lambda *_: sys.exit())\n"
         "with memberd.connect() as cluster: cluster.serve('block', 0); time.sleep(600)"

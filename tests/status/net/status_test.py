@@ -1,4 +1,3 @@
-#!/usr/bin/python3
 """What `memberctl` alone says, and its exit code, in eight situations of one cluster: with real agents, services, turns
 and a store.
 
@@ -14,10 +13,10 @@ import sys
 import tempfile
 import unittest
 
-from support.agents import free_ports, start_agent
-from support.etcd import FakeEtcd
-from support.ports import free_port
-from support.waits import wait_until
+from tests.support.agents import free_ports, start_agent
+from tests.support.etcd import FakeEtcd
+from tests.support.ports import free_port
+from tests.support.waits import wait_until
 
 MEMBERCTL, MEMBERD = sys.argv[1:3]
 NAMES = ("ash", "birch", "cedar", "elm", "fir")

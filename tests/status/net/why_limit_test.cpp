@@ -11,7 +11,7 @@
 
 #include "gossip/zmq/cppzmq.hpp"
 #include "membership/local_protocol.hpp"
-#include "tests/net/support/agent_process.hpp"
+#include "tests/support/net/agent_process.hpp"
 
 namespace memberd::test {
 namespace {

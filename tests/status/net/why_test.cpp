@@ -10,8 +10,8 @@
 #include <gtest/gtest.h>
 
 #include "membership/os/os_clock.hpp"
-#include "tests/net/support/agent_process.hpp"
-#include "tests/net/support/program.hpp"
+#include "tests/support/net/agent_process.hpp"
+#include "tests/support/net/program.hpp"
 
 namespace memberd::test {
 namespace {

@@ -16,8 +16,8 @@
 #include "detector/base/random.hpp"
 #include "membership/agent/status/cluster_status.hpp"
 #include "membership/agent/status/status_keeper.hpp"
-#include "tests/sim/support/cluster_case.hpp"
 #include "tests/support/rounds.hpp"
+#include "tests/support/sim/cluster_case.hpp"
 
 namespace memberd::sim {
 namespace {

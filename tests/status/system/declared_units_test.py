@@ -1,6 +1,5 @@
-#!/usr/bin/python3
-"""What `memberctl` says about units on machines with systemd. net/declared_test.py has the situations that need no
-systemd.
+"""What `memberctl` says about units on machines with systemd. status/net/declared_services_test.py has the situations
+that need no systemd.
 
     declared_units_test.py PROGRAMS [-k TEST]
 
@@ -9,8 +8,8 @@ Needs root, systemd-container, etcd-server, redis-server and nftables.
 
 import json
 
-from machines import until
-from unit_pair import UnitPair, main
+from tests.support.machines import until
+from tests.support.unit_pair import UnitPair, main
 
 REDIS = """\
 ExecStartPre=/bin/sh -c 'mkdir -p /srv/redis; mountpoint /srv/redis || mount -t tmpfs -o size=1m tmpfs /srv/redis'

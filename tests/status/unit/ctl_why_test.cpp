@@ -7,7 +7,7 @@
 
 #include "cli/commands/why.hpp"
 #include "membership/view.hpp"
-#include "tests/unit/support/ctl_documents.hpp"
+#include "tests/support/unit/ctl_documents.hpp"
 
 namespace memberd::ctl {
 namespace {

@@ -1,4 +1,4 @@
-// What one agent keeps and announces. sim/status_property_test.cpp has whole clusters.
+// What one agent keeps and announces. status/sim/status_property_test.cpp has whole clusters.
 #include "membership/agent/status/status_keeper.hpp"
 
 #include <algorithm>
@@ -11,7 +11,7 @@
 
 #include "membership/config/config.hpp"
 #include "membership/config/words.hpp"
-#include "tests/unit/support/service_samples.hpp"
+#include "tests/support/unit/service_samples.hpp"
 
 namespace memberd {
 namespace {

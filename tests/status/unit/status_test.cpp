@@ -13,7 +13,7 @@
 #include "cli/commands/status.hpp"
 #include "membership/agent/state/status_tags.hpp"
 #include "membership/instance.hpp"
-#include "tests/unit/support/service_samples.hpp"
+#include "tests/support/unit/service_samples.hpp"
 
 namespace memberd {
 namespace {

@@ -1,4 +1,4 @@
-#include "tests/net/support/agent_process.hpp"
+#include "tests/support/net/agent_process.hpp"
 
 #include <algorithm>
 #include <array>

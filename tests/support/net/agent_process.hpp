@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "membership/client.hpp"
-#include "tests/net/support/transport_node.hpp"
+#include "tests/support/net/transport_node.hpp"
 #include "tests/support/paths.hpp"
 
 namespace memberd::test {

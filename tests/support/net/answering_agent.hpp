@@ -11,8 +11,8 @@
 #include <gtest/gtest.h>
 
 #include "membership/view.hpp"
-#include "tests/net/support/fake_agent.hpp"
-#include "tests/net/support/program.hpp"
+#include "tests/support/net/fake_agent.hpp"
+#include "tests/support/net/program.hpp"
 #include "tests/support/paths.hpp"
 
 namespace memberd {

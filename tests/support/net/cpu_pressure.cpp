@@ -1,4 +1,4 @@
-#include "tests/net/support/cpu_pressure.hpp"
+#include "tests/support/net/cpu_pressure.hpp"
 
 #include <algorithm>
 #include <csignal>

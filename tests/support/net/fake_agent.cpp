@@ -1,4 +1,4 @@
-#include "tests/net/support/fake_agent.hpp"
+#include "tests/support/net/fake_agent.hpp"
 
 #include <chrono>
 #include <cstdlib>

@@ -1,4 +1,4 @@
-#include "tests/net/support/link_relay.hpp"
+#include "tests/support/net/link_relay.hpp"
 
 #include <arpa/inet.h>
 #include <array>

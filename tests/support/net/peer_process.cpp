@@ -1,4 +1,4 @@
-#include "tests/net/support/peer_process.hpp"
+#include "tests/support/net/peer_process.hpp"
 
 #include <array>
 #include <csignal>

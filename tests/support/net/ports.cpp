@@ -1,4 +1,4 @@
-#include "tests/net/support/ports.hpp"
+#include "tests/support/net/ports.hpp"
 
 #include <algorithm>
 #include <cstddef>

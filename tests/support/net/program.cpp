@@ -1,4 +1,4 @@
-#include "tests/net/support/program.hpp"
+#include "tests/support/net/program.hpp"
 
 #include <array>
 #include <cerrno>

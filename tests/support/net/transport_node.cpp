@@ -1,4 +1,4 @@
-#include "tests/net/support/transport_node.hpp"
+#include "tests/support/net/transport_node.hpp"
 
 #include <algorithm>
 #include <arpa/inet.h>

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "gossip/zmq/transport.hpp"
-#include "tests/net/support/ports.hpp"
+#include "tests/support/net/ports.hpp"
 
 namespace memberd::test {
 

@@ -1,4 +1,4 @@
-#include "tests/sim/support/cluster_case.hpp"
+#include "tests/support/sim/cluster_case.hpp"
 
 #include <cerrno>  // program_invocation_short_name
 #include <cstdio>

@@ -1,4 +1,4 @@
-#include "tests/unit/support/allocation_count.hpp"
+#include "tests/support/unit/allocation_count.hpp"
 
 #include <cstdlib>
 #include <new>

@@ -1,4 +1,4 @@
-#include "tests/unit/support/ctl_documents.hpp"
+#include "tests/support/unit/ctl_documents.hpp"
 
 #include <algorithm>
 

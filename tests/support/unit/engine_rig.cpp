@@ -1,4 +1,4 @@
-#include "tests/unit/support/engine_rig.hpp"
+#include "tests/support/unit/engine_rig.hpp"
 
 #include <stdexcept>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "tests/unit/support/failover_town.hpp"
+#include "tests/support/unit/failover_town.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "tests/unit/support/made_up_store.hpp"
+#include "tests/support/unit/made_up_store.hpp"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "tests/unit/support/ring_samples.hpp"
+#include "tests/support/unit/ring_samples.hpp"
 
 #include <utility>
 

@@ -1,4 +1,4 @@
-#include "tests/unit/support/wire_samples.hpp"
+#include "tests/support/unit/wire_samples.hpp"
 
 #include <numeric>
 

@@ -1,4 +1,4 @@
-// One or more messages of every type. tests/unit/data/wire_vectors.txt has their bytes.
+// One or more messages of every type. tests/gossip/data/wire_vectors.txt has their bytes.
 #pragma once
 
 #include <cstdint>

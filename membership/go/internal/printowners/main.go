@@ -1,4 +1,4 @@
-// Printowners is the Go twin of tests/net/programs/print_owners.cpp, which describes its output.
+// Printowners is the Go twin of tests/ring/programs/print_owners.cpp, which describes its output.
 package main
 
 import (

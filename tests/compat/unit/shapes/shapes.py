@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env -S sh -c 'exec "${0%/*}/../../../python" "$0" "$@"'
 """Pins the shape of the installed headers of each release: what compiled with them must compile with today's.
 
     shapes.py check COMPILER VERSION   compiles the pins of all releases with today's headers, whose version is VERSION
@@ -18,9 +18,10 @@ import subprocess
 import sys
 import tempfile
 
+from tests.support import SOURCES
+from tests.support.releases import RELEASES, extract
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.append(str(HERE.parents[1] / "net"))
-from support.releases import RELEASES, SOURCES, extract  # noqa: E402
 
 FIRST_PINNED = "0.4.0"
 COMPAT = "membership/compat"
@@ -202,13 +203,13 @@ def check(compiler, version):
     previous = f"{major}.{minor}.{patch - 1}" if patch else f"{major}.{minor - 1}." if minor else f"{major - 1}."
     if not any(release.startswith(previous) for release in releases):
         sys.exit(
-            f"FAILED: tests/net/support/releases.py lacks the release before {version}. "
+            f"FAILED: tests/support/releases.py lacks the release before {version}. "
             "CONTRIBUTING.md has the steps after a release."
         )
     files = [HERE / "pins.hpp", HERE / "0.3.0.hpp"]
     for release in releases:
         if not (HERE / release).is_dir():
-            sys.exit(f"FAILED: {release} has no pins. Run: tests/unit/shapes/shapes.py write {release}")
+            sys.exit(f"FAILED: {release} has no pins. Run: tests/compat/unit/shapes/shapes.py write {release}")
         files += [HERE / release / f"{name}.hpp" for name in ("headers", "functions", "fields", "names")]
         if gone := set(re.findall(r"<(.*)>", (HERE / release / "headers.hpp").read_text())) - set(
             installed_headers(SOURCES)
@@ -242,4 +243,4 @@ if __name__ == "__main__":
     elif sys.argv[1:2] == ["write"] and len(sys.argv) == 3 and sys.argv[2] in RELEASES:
         write(sys.argv[2])
     else:
-        sys.exit(f"{__doc__}\nRELEASE is one of {', '.join(RELEASES)}: see tests/net/support/releases.py.")
+        sys.exit(f"{__doc__}\nRELEASE is one of {', '.join(RELEASES)}: see tests/support/releases.py.")

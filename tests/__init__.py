@@ -1,0 +1,1 @@
+"""The tests, by subject: README.md is the map."""

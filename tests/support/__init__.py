@@ -1,0 +1,13 @@
+"""What the tests in Python share. ctest and tests/python start a test with the top folder in PYTHONPATH.
+
+Importing this package makes the library of the source tree importable, so a test imports it before memberd. The library
+stays out of PYTHONPATH: a program that a test starts would inherit it, also one that should use an installed package.
+"""
+
+import pathlib
+import sys
+
+SOURCES = pathlib.Path(__file__).resolve().parents[2]
+LIBRARY = SOURCES / "membership/python"
+
+sys.path.insert(0, str(LIBRARY))
