@@ -8,6 +8,7 @@ Takes about a minute for each database. Needs root, Debian's postgresql, and psy
 
 import argparse
 import contextlib
+import functools
 import gc
 import pathlib
 import random
@@ -20,7 +21,8 @@ import unittest.mock
 from datetime import datetime, timedelta, timezone
 
 from tests.support import LIBRARY
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 from tests.support.postgres import Postgres
 from tests.support.waits import wait_until
 
@@ -37,8 +39,7 @@ shard.stop()
 """
 
 
-def wait(condition):
-    return wait_until(condition, "the benchmark goes on", 120, pause_s=0.005)
+wait = functools.partial(wait_until, what="the benchmark goes on", limit_s=120, pause_s=0.005)
 
 
 def summary(seconds):

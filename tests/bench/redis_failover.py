@@ -22,7 +22,8 @@ from typing import Any
 from tests.failover.system.redis_faults import Cluster
 from tests.failover.system.redis_lab import Client, Host, Lab, Writer, info
 from tests.failover.system.sentinel_lab import PASSWORD, VIP, SentinelLab, sentinel_lab
-from tests.support.machines import enter_own_world, must, until
+from tests.support.commands import must
+from tests.support.machines import enter_own_world, until
 
 sys.dont_write_bytecode = True
 
@@ -55,7 +56,7 @@ class Driver:
 
     def move(self, primary: Host) -> None:
         successor = next(host.name for host in self.hosts if host is not primary)
-        until(30, "the move is accepted", lambda: self.lab.memberctl("move", "redis", "--to", successor)[0] == 0)
+        until(lambda: self.lab.memberctl("move", "redis", "--to", successor)[0] == 0, "the move is accepted", 30)
 
     def kill_server(self, primary: Host) -> None:
         os.kill(int(info(primary.address)["process_id"]), signal.SIGKILL)
@@ -140,7 +141,7 @@ System = Driver | Sentinel
 
 def planned_move(system: System, primary: Any) -> None:
     system.move(primary)
-    until(60, "the old primary is a replica", lambda: info(primary.address, system.password).get("role") == "slave")
+    until(lambda: info(primary.address, system.password).get("role") == "slave", "the old primary is a replica", 60)
 
 
 def kill_server(system: System, primary: Any) -> None:

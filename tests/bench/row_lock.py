@@ -29,7 +29,8 @@ import time
 import asyncpg
 import psycopg
 
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 from tests.support.postgres import Postgres
 
 import memberd.aio

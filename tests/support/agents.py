@@ -5,15 +5,9 @@ import os
 import pathlib
 import signal
 import subprocess
-import sys
 
 from tests.support.ports import free_ports  # noqa: F401 (for the tests)
 from tests.support.waits import wait_until
-
-
-def expect(condition, sentence):
-    if not condition:
-        sys.exit(f"FAILED: {sentence}")
 
 
 def spawn_agent(command, log=os.devnull, stdout=subprocess.DEVNULL):

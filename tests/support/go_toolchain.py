@@ -15,7 +15,7 @@ import subprocess
 from collections.abc import Iterator
 
 from tests.support import SOURCES
-from tests.support.machines import must
+from tests.support.commands import must
 
 MODULE = SOURCES / "membership/go"
 VERSION = "1.23.12"

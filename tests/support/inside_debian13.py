@@ -16,7 +16,8 @@ import sys
 import tempfile
 
 from tests.support import SOURCES
-from tests.support.packages import APART, expect, inside, make_debian, must, run
+from tests.support.commands import expect, must, run
+from tests.support.packages import APART, inside, make_debian
 
 ROOT = SOURCES / "build/debian13/system/trixie"
 

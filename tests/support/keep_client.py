@@ -1,5 +1,6 @@
 """Sends requests to processes of programs/keep_program.py. Each `program` has an `address`: its host and its port."""
 
+import functools
 import json
 import socket
 
@@ -10,8 +11,7 @@ PROGRAM = SOURCES / "tests/sharding/programs/keep_program.py"
 KEYS = [f"key-{i}" for i in range(30)]
 
 
-def until(condition, sentence):
-    return wait_until(condition, sentence, 45, pause_s=0.05)
+until = functools.partial(wait_until, limit_s=45, pause_s=0.05)
 
 
 def call(program, *words):

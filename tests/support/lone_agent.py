@@ -10,7 +10,7 @@ import msgpack
 import zmq
 
 from tests.support.agents import Node
-from tests.support.machines import must
+from tests.support.commands import must
 
 GROUP = 61000  # stands for the group memberd
 

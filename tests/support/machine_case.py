@@ -14,7 +14,7 @@ from tests.support.machines import BareMachine, mount_folder, remove_folder, unt
 CLONE_NEWNS, LIMIT_S = 0x20000, 60
 
 
-class Container(unittest.TestCase):
+class MachineCase(unittest.TestCase):
     """A subclass prepares the file system."""
 
     init = None  # the first process in the container
@@ -77,12 +77,12 @@ class Container(unittest.TestCase):
         return done.stdout
 
     @classmethod
-    def until(cls, what, condition):
+    def until(cls, condition, what):
         return until(
-            LIMIT_S,
-            lambda: f"{what}\n{cls.run_inside('journalctl', '--no-pager', '-n', '30').stdout}",
             condition,
-            pause=0.1,
+            lambda: f"{what}\n{cls.run_inside('journalctl', '--no-pager', '-n', '30').stdout}",
+            LIMIT_S,
+            pause_s=0.1,
         )
 
     def log(self, unit):

@@ -1,6 +1,7 @@
 """Machines with systemd for tests: containers on a network of their own. Each has the file system of this machine, with
 a layer of its own in memory. `enter_own_world()` comes first: mounts, network and processes end with the test."""
 
+import functools
 import json
 import os
 import pathlib
@@ -12,6 +13,7 @@ import sys
 import tempfile
 
 from tests.support import SOURCES
+from tests.support.commands import must, run
 from tests.support.waits import wait_until
 
 NETWORK = "10.77.48"
@@ -60,30 +62,8 @@ def enter_own_world():
     sys.exit(subprocess.run(command, stdin=subprocess.DEVNULL, check=False).returncode)
 
 
-def run(*command, **more):
-    done = subprocess.run(
-        [str(word) for word in command],
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        check=False,
-        **more,
-    )
-    return done.returncode, done.stdout
-
-
-def must(*command, **more):
-    code, output = run(*command, **more)
-    if code != 0:
-        raise AssertionError(f"{' '.join(map(str, command))} ends with {code}:\n{output}")
-    return output
-
-
-def until(patience, what, is_true, pause=None):
-    """Most conditions start processes in a machine. So without `pause`, a long wait polls more slowly, up to once a
-    second."""
-    return wait_until(is_true, what, patience, lambda waited: min(max(0.2, waited / 6), 1) if pause is None else pause)
+# Most conditions start processes in a machine, so a long wait polls more slowly, up to once a second.
+until = functools.partial(wait_until, pause_s=lambda waited_s: min(max(0.2, waited_s / 6), 1))
 
 
 def uptime():
@@ -223,7 +203,7 @@ class Container:
         self.init = None
 
     def wait_for_boot(self):
-        until(120, lambda: f"{self.name} boots:\n{self.errors.read_text()}", self.has_booted)
+        until(self.has_booted, lambda: f"{self.name} boots:\n{self.errors.read_text()}", 120)
 
     def find_init(self):
         """The pid of the machine's systemd, or None. Earlier children of systemd-nspawn are still in this machine's

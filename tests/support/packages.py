@@ -4,37 +4,13 @@ import os
 import pathlib
 import re
 import shutil
-import subprocess
-import sys
 import time
+
+from tests.support.commands import expect, must, run
 
 DAY_S = 24 * 3600
 # Starts a command with processes and mounts of its own. They end with it, even if it is killed.
 APART = ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
-
-
-def expect(condition, sentence):
-    if not condition:
-        sys.exit(f"FAILED: {sentence}")
-
-
-def run(*command, **more):
-    done = subprocess.run(
-        [str(word) for word in command],
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        check=False,
-        **more,
-    )
-    return done.returncode, done.stdout
-
-
-def must(*command, **more):
-    code, output = run(*command, **more)
-    expect(code == 0, f"{' '.join(map(str, command))} ends with {code}:\n{output}")
-    return output
 
 
 def pack(build, folder, names=()):

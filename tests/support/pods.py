@@ -19,7 +19,8 @@ import urllib.request
 import yaml
 
 from tests.support import LIBRARY, SOURCES
-from tests.support.machines import must, run, until
+from tests.support.commands import must, run
+from tests.support.machines import until
 
 import memberd
 
@@ -52,9 +53,9 @@ class Network:
         self.test, self.address, self.name, self.inside = test, address, f"n{next(NUMBERS)}", []
         holder = self.spawn("unshare", "--net", "sleep", "infinity")
         until(
-            PATIENCE_S,
-            "a namespace",
             lambda: os.readlink(f"/proc/{holder.pid}/ns/net") != os.readlink("/proc/self/ns/net"),
+            "a namespace",
+            PATIENCE_S,
         )
         self.inside = ["nsenter", "--target", str(holder.pid), "--net", "--"]
         pair = "up", "type", "veth", "peer", "name", "eth0", "netns", holder.pid
@@ -102,9 +103,9 @@ class Node(Network):
             self, "memberd", "--runtime-dir", self.folder, "--log-level=warning", *flags.values()
         )
         until(
-            PATIENCE_S,
-            "the agent starts",
             lambda: self.container.poll() is not None or (self.folder / "services.sock").exists(),
+            "the agent starts",
+            PATIENCE_S,
         )
         self.test.assertIsNone(self.container.poll(), "the agent runs")
         self.cluster = memberd.connect(self.folder, patience=PATIENCE_S)
@@ -200,4 +201,4 @@ class Pods(unittest.TestCase):
             self.soon(node.states, {one.name: "alive" for one in nodes})
 
     def soon(self, value, expected):
-        until(PATIENCE_S, lambda: f"{expected}, but it is {value()}", lambda: value() == expected)
+        until(lambda: value() == expected, lambda: f"{expected}, but it is {value()}", PATIENCE_S)

@@ -2,27 +2,10 @@
 
 import os
 import shutil
-import subprocess
-import sys
 
 from tests import layers
 from tests.support import SOURCES
-
-
-def must(*command, **more):
-    """Runs a command and returns what it prints. Ends the test if it fails."""
-    done = subprocess.run(
-        [str(word) for word in command],
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        check=False,
-        **more,
-    )
-    if done.returncode != 0:
-        sys.exit(f"FAILED: {' '.join(map(str, command))} ends with {done.returncode}:\n{done.stdout}")
-    return done.stdout
+from tests.support.commands import must
 
 
 def commit(repository, time):

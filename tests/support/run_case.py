@@ -1,5 +1,6 @@
 """What the tests of `memberctl run` share. They get the path of memberctl as their first argument."""
 
+import functools
 import json
 import os
 import pathlib
@@ -21,8 +22,7 @@ LIMIT_S = 60
 GRANDCHILD = """setsid sh -c 'while date +%s%N >>"$0"; do sleep 0.01; done' "$0" >/dev/null 2>&1 & sleep 60"""
 
 
-def wait_until(condition, what):
-    return waits.wait_until(condition, what, LIMIT_S, pause_s=0.01)
+wait_until = functools.partial(waits.wait_until, limit_s=LIMIT_S, pause_s=0.01)
 
 
 class FakeAgent(threading.Thread):

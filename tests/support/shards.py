@@ -2,6 +2,7 @@
 line."""
 
 import collections
+import functools
 import logging
 import os
 import sys
@@ -31,8 +32,7 @@ def setUpModule():
         until(lambda: len(cluster.members()) == 2)
 
 
-def until(condition):
-    wait_until(condition, limit_s=60)
+until = functools.partial(wait_until, limit_s=60)
 
 
 class Database:

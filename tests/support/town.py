@@ -2,6 +2,7 @@
 the status."""
 
 import concurrent.futures
+import functools
 import json
 import pathlib
 import re
@@ -21,8 +22,7 @@ WITH_PARENT = ["setpriv", "--pdeathsig", "KILL"]
 PATIENCE_S = 90
 
 
-def until(is_true, explain):
-    return wait_until(is_true, explain, PATIENCE_S, pause_s=0.5)
+until = functools.partial(wait_until, limit_s=PATIENCE_S, pause_s=0.5)
 
 
 class Machine(Node):

@@ -62,7 +62,7 @@ class UnitPair(unittest.TestCase):
             ]
             return "\n".join([f"{name}: {what}", *logs])
 
-        until(patience, explain, is_true)
+        until(is_true, explain, patience)
 
     @classmethod
     def expect_on(cls, machine, name, patience=90):

@@ -21,7 +21,7 @@ http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_
 """
 
 
-class Machine(Node):
+class NodeWithWebServer(Node):
     """`tools` are the paths of memberctl and memberd. `seed` is the port of another agent."""
 
     def __init__(self, tools, root, name, port, seed, web_port):

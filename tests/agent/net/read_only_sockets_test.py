@@ -11,7 +11,8 @@ import sys
 import tempfile
 
 from tests.support import LIBRARY
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 
 # Follows a service until an instance comes, and tries to offer one itself.
 FOLLOWER = """

@@ -27,7 +27,8 @@ from typing import Any
 import msgpack
 import zmq
 
-from tests.support.agents import expect, free_ports, launch_agent, start_agent
+from tests.support.agents import free_ports, launch_agent, start_agent
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 KINDS = ["thread", "process", "descriptor", "disk", "memory"]

@@ -8,7 +8,8 @@ import sys
 import tempfile
 import time
 
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 
 LIMIT_BYTES = 32_000_000  # far more than the buffers of a connection hold
 PART = b"\x03" + (8000).to_bytes(8, "big") + bytes(8000)  # announces another part

@@ -52,7 +52,7 @@ class LargeInputs(LoneAgent):
         for address in ("192.0.2.1", "127.0.0.1"):
             self.enterContext(socket.create_server((address, 8080)))
         self.assertTrue(say(self.connect(), op="serve", service="web", port=8080, process=server.pid)["ok"])
-        until(60, "it is ready", lambda: self.node.ask("services", "web")[0]["state"] == "ready")
+        until(lambda: self.node.ask("services", "web")[0]["state"] == "ready", "it is ready", 60)
         time.sleep(1)
         self.expect_short_passes()
 

@@ -15,7 +15,8 @@ import subprocess
 import sys
 import tempfile
 
-from tests.support.agents import expect, launch_agent
+from tests.support.agents import launch_agent
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 MAY_USE_LOW_PORTS = ["--inh-caps", "+net_bind_service", "--ambient-caps", "+net_bind_service"]

@@ -13,7 +13,8 @@ import tempfile
 import time
 
 from tests.support import SOURCES
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 
 PEERS = SOURCES / "chaos/peers"
 MEMBERD, os.environ["MEMBERCTL"] = sys.argv[1:]

@@ -15,7 +15,8 @@ import tempfile
 import time
 
 from tests.support import SOURCES
-from tests.support.agents import expect, free_ports, spawn_agent
+from tests.support.agents import free_ports, spawn_agent
+from tests.support.commands import expect
 from tests.support.instances import start
 from tests.support.waits import wait_until
 

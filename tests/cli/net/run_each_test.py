@@ -19,7 +19,8 @@ import subprocess
 import tempfile
 import time
 
-from tests.support.agents import Node, agent_command, expect, free_ports
+from tests.support.agents import Node, agent_command, free_ports
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 PATIENCE_S = 30

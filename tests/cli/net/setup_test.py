@@ -8,7 +8,8 @@ import subprocess
 import sys
 import tempfile
 
-from tests.support.agents import expect, free_ports, launch_agent, start_agent
+from tests.support.agents import free_ports, launch_agent, start_agent
+from tests.support.commands import expect
 
 MEMBERD, MEMBERCTL = sys.argv[1:]
 

@@ -21,7 +21,8 @@ import tempfile
 import threading
 import time
 
-from tests.support.agents import Node, expect
+from tests.support.agents import Node
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 PLACES, MEMBERS = 3, 30

@@ -16,7 +16,8 @@ import tempfile
 import time
 
 from tests.support import LIBRARY, SOURCES
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 
 import memberd
 from memberd.base.threads import start_thread

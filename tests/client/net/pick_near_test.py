@@ -7,7 +7,8 @@ pick_near_test.py MEMBERD
 import sys
 import tempfile
 
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 import memberd

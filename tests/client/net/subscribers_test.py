@@ -16,7 +16,8 @@ import sys
 import tempfile
 
 from tests.support import LIBRARY, SOURCES
-from tests.support.agents import Node, agent_command, expect, free_ports
+from tests.support.agents import Node, agent_command, free_ports
+from tests.support.commands import expect
 from tests.support.instances import serve, start
 from tests.support.waits import wait_until
 

@@ -20,8 +20,9 @@ import threading
 import time
 import unittest
 
+from tests.support.commands import must
 from tests.support.go_toolchain import Go
-from tests.support.machines import enter_own_world, must, until
+from tests.support.machines import enter_own_world, until
 from tests.support.pods import PATIENCE_S, Network, Pods
 
 go = Go(pathlib.Path(sys.argv[2]).resolve())
@@ -88,7 +89,7 @@ class GoPrograms(Pods):
         for node in nodes:
             start_cache(node)
         self.await_caches(nodes, caches)
-        until(PATIENCE_S, "each cache reads what another one has stored", shares_keys)
+        until(shares_keys, "each cache reads what another one has stored", PATIENCE_S)
 
         is_over = threading.Event()
         with concurrent.futures.ThreadPoolExecutor() as pool:
@@ -107,7 +108,7 @@ class GoPrograms(Pods):
         print(dict(outcomes))
         self.assertLessEqual(set(outcomes), {("PUT", 200, True), ("GET", 200, True), ("GET", 404, True)})
         self.assertGreater(outcomes["GET", 200, True], 20)
-        until(PATIENCE_S, "the new caches share the keys", shares_keys)
+        until(shares_keys, "the new caches share the keys", PATIENCE_S)
 
     def run_in_empty_image(self, network, sockets, user, program, *arguments):
         """The image has only the program, and the folder `sockets` as /run/memberd. Returns the process and its log."""
@@ -127,7 +128,7 @@ class GoPrograms(Pods):
         return process, log
 
     def await_text(self, log, text):
-        until(PATIENCE_S, lambda: f"{text!r} is in the log:\n{log.read_text()}", lambda: text in log.read_text())
+        until(lambda: text in log.read_text(), lambda: f"{text!r} is in the log:\n{log.read_text()}", PATIENCE_S)
 
     def test_programs_need_only_the_sockets_and_outlast_a_restart_of_the_agent(self):
         node, other = self.start_cluster("10.9.0.1", "10.9.0.2")

@@ -21,7 +21,8 @@ import sys
 import tempfile
 
 from tests.support import LIBRARY, SOURCES
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 from tests.support.releases import RELEASES, extract
 from tests.support.waits import wait_until
 

@@ -14,7 +14,8 @@ import tempfile
 import time
 
 from tests.compat.slow.upgrade_test import build_release
-from tests.support.agents import expect, free_ports
+from tests.support.agents import free_ports
+from tests.support.commands import expect
 from tests.support.etcd import FakeEtcd, encoded
 
 PREFIX = "memberd/failover/db/"

@@ -19,7 +19,8 @@ import msgpack
 import zmq
 
 from tests.support import SOURCES
-from tests.support.agents import Node, expect, free_ports
+from tests.support.agents import Node, free_ports
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 RELEASE = "a4c83b3"  # 0.1.0

@@ -9,8 +9,8 @@ import pathlib
 import sys
 
 from tests.compat.system.release_build import RELEASE, build_release
+from tests.support.commands import must
 from tests.support.go_toolchain import Go
-from tests.support.machines import must
 
 BUILD, GO_FOLDER = (pathlib.Path(argument).resolve() for argument in sys.argv[1:])
 

@@ -75,7 +75,7 @@ class PackageUpgrade(unittest.TestCase):
 
     def expect_starts(self, name, **counts):
         until(
-            60, lambda: f"{name} has the starts {counts}, not {self.starts(name)}", lambda: self.starts(name) == counts
+            lambda: self.starts(name) == counts, lambda: f"{name} has the starts {counts}, not {self.starts(name)}", 60
         )
 
     def expect_no_fault(self):
@@ -84,12 +84,12 @@ class PackageUpgrade(unittest.TestCase):
 
         for machine in self.members:
             until(
-                60,
-                lambda: machine.run("memberctl")[1] + machine.run("memberctl", "services")[1],
                 lambda: (
                     machine.run("memberctl")[0] == 0
                     and [ready(machine, name) for name in ("web", "db", "worker")] == [2, 1, 1]
                 ),
+                lambda: machine.run("memberctl")[1] + machine.run("memberctl", "services")[1],
+                60,
             )
 
     def step_the_release_sets_up_the_cluster(self):
@@ -142,9 +142,9 @@ class PackageUpgrade(unittest.TestCase):
         self.expect_no_fault()
         for name, unit in ("db", "memberd-unit@db"), ("worker", "worker"):
             until(
-                60,
-                lambda: f"elm is a standby of {name}:\n{self.elm.log(unit)}",
                 lambda: "it runs on ash" in self.elm.log(unit).rpartition("Stopped ")[2],
+                lambda: f"elm is a standby of {name}:\n{self.elm.log(unit)}",
+                60,
             )
             self.elm.must("memberctl", "move", name, "--to", "elm")
         self.ash.must("systemctl", "stop", "job")
@@ -166,7 +166,7 @@ class PackageUpgrade(unittest.TestCase):
         for machine in self.ash, self.elm:
             machine.must("systemctl", "start", *supervisors)
         self.expect_no_fault()
-        until(60, "each has started a third time", lambda: all(sum(self.starts(name).values()) == 3 for name in LEASED))
+        until(lambda: all(sum(self.starts(name).values()) == 3 for name in LEASED), "each has started a third time", 60)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ import os
 import pathlib
 import shutil
 
-from tests.support.machines import must
+from tests.support.commands import must
 from tests.support.releases import RELEASES, extract
 
 RELEASE = list(RELEASES)[-1]

@@ -15,7 +15,8 @@ import sys
 
 import pydantic
 
-from tests.support.machines import run, until
+from tests.support.commands import run
+from tests.support.machines import until
 
 LIMIT_S = 60
 # The rows of memberd_shards, by service and key.
@@ -79,7 +80,7 @@ def redis_server(folder, *options, port=REDIS_PORT):
         0,
         *options,
     ):
-        until(LIMIT_S, "Redis has loaded its data", lambda: ask_redis("ping", port=port) == "PONG")
+        until(lambda: ask_redis("ping", port=port) == "PONG", "Redis has loaded its data", LIMIT_S)
         yield
 
 
@@ -126,7 +127,7 @@ def forward_app(module, runtime_dir, port, **variables):
         cwd=pathlib.Path(__file__).parent,
         env=variables,
     ):
-        until(LIMIT_S, "the application listens", lambda: is_listening(port))
+        until(lambda: is_listening(port), "the application listens", LIMIT_S)
         yield
 
 
@@ -163,4 +164,4 @@ def key_served_by(owner_port, entry_port):
             None,
         )
 
-    return until(LIMIT_S, f"the instance at port {owner_port} has keys", find)
+    return until(find, f"the instance at port {owner_port} has keys", LIMIT_S)

@@ -34,7 +34,8 @@ from tests.compat.system.released_formats import (
 )
 from tests.support import LIBRARY, SOURCES
 from tests.support.agents import Node, start_agent
-from tests.support.machines import enter_own_world, must, until
+from tests.support.commands import must
+from tests.support.machines import enter_own_world, until
 from tests.support.postgres import Postgres
 from tests.support.queries import ask_http
 from tests.support.releases import extract
@@ -70,7 +71,7 @@ class Of060(unittest.TestCase):
         before, cluster = select(), self.connect()
         shards = {service: cluster.shard(service, 0, database=url) for service in ROWS}
         for service, values in ROWS.items():
-            until(LIMIT_S, "the shard has its keys", shards[service].is_settled)
+            until(shards[service].is_settled, "the shard has its keys", LIMIT_S)
             self.assertEqual(json.dumps({key: shards[service].read(key) for key in values}), json.dumps(values))
         self.assertEqual(select(), before)
 
@@ -112,7 +113,7 @@ class Of060(unittest.TestCase):
                 status, headers, body = post(8001, saved["served"]["target"], saved["served"]["request"])
                 return status == wanted["status"] and (marks_in(headers), body)
 
-            marks, body = until(LIMIT_S, f"the answer is {wanted['status']}", answer)
+            marks, body = until(answer, f"the answer is {wanted['status']}", LIMIT_S)
             self.assertLessEqual(set(map(tuple, marks_in(wanted["response"]))), set(map(tuple, marks)))
             return body
 
@@ -152,7 +153,7 @@ class Of070(Of060):
         super().check_table(url, select)
         sold, cluster = [], self.enterContext(memberd.connect(self.root / "ash"))
         lots = cluster.shard("lots", 0, database=url, type=Lot, default=Lot, on_alarm=sell)
-        until(LIMIT_S, "the overdue alarm fires", lambda: sold)
+        until(lambda: sold, "the overdue alarm fires", LIMIT_S)
         for key, alarm in (ALARMS | {"vase": None}).items():
             with lots.hold(key) as lot:
                 self.assertEqual((lot.value, lot.alarm and lot.alarm.isoformat()), (Lot(is_sold=key == "vase"), alarm))
@@ -171,9 +172,9 @@ class Of070(Of060):
             self.enterContext(
                 running(sys.executable, "-B", "-c", SHARD, self.root / "ash", service, url, env=variables)
             )
-            (old,) = until(LIMIT_S, "the instance of the release runs", identities)
+            (old,) = until(identities, "the instance of the release runs", LIMIT_S)
             cluster.shard(service, 0, database=url)
-            until(LIMIT_S, "both instances run", lambda: len(identities()) == 2)
+            until(lambda: len(identities()) == 2, "both instances run", LIMIT_S)
             self.assertTrue(old)
             self.assertEqual(identities(), [old, old])
 
@@ -191,7 +192,7 @@ class Of070(Of060):
             (info["profile"], info["store"], (folder / "store-password").read_text()),
             ("wan", f"etcd://memberd@127.0.0.1:2379?password={folder}/store-password", STORE_PASSWORD),
         )
-        until(LIMIT_S, "birch joins", lambda: ash.ask("info")["members"]["alive"] == 2)
+        until(lambda: ash.ask("info")["members"]["alive"] == 2, "birch joins", LIMIT_S)
 
     def test_a_registration_of_a_consul_client_opens_and_awaits_a_report_after_a_reboot(self):
         def get(what):

@@ -38,8 +38,9 @@ from tests.compat.system.released_formats import (
     redis_server,
 )
 from tests.support import SOURCES
-from tests.support.agents import Node, expect, free_ports
-from tests.support.machines import enter_own_world, must
+from tests.support.agents import Node, free_ports
+from tests.support.commands import expect, must
+from tests.support.machines import enter_own_world
 from tests.support.postgres import Postgres
 from tests.support.queries import ask_http
 from tests.support.releases import extract

@@ -11,7 +11,8 @@ import sys
 import tempfile
 
 from tests.support import SOURCES
-from tests.support.agents import expect, free_ports, launch_agent
+from tests.support.agents import free_ports, launch_agent
+from tests.support.commands import expect
 
 import memberd
 

@@ -13,7 +13,8 @@ import time
 import msgpack
 import zmq
 
-from tests.support.agents import Node, agent_command, expect, free_ports
+from tests.support.agents import Node, agent_command, free_ports
+from tests.support.commands import expect
 from tests.support.safety import expect_safe
 
 LASTS_S = 5.5

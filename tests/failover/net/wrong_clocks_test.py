@@ -11,10 +11,11 @@ import sys
 import tempfile
 import time
 
-from tests.support.agents import expect, free_ports
+from tests.support.agents import free_ports
+from tests.support.commands import expect
 from tests.support.etcd import FakeEtcd
 from tests.support.waits import wait_until
-from tests.support.web_node import Machine
+from tests.support.web_node import NodeWithWebServer
 
 # Sets the wall clock of a process forward. Its other clocks stay right.
 LIBRARY = """
@@ -41,10 +42,12 @@ def main() -> None:
         for key, value in (("count", "1"), ("slot/000", "free x")):
             store.put(f"memberd/failover/mails/{key}", value)
         os.environ["MEMBERD_STORE"] = store.address
-        machines = [Machine(sys.argv[1:3], root, name, port, ports[0], 0) for name, port in zip(AHEAD_S, ports)]
+        machines = [
+            NodeWithWebServer(sys.argv[1:3], root, name, port, ports[0], 0) for name, port in zip(AHEAD_S, ports)
+        ]
         os.environ["LD_PRELOAD"] = library
 
-        def with_clock(machine: Machine) -> Machine:
+        def with_clock(machine: NodeWithWebServer) -> NodeWithWebServer:
             os.environ["AHEAD_S"] = str(AHEAD_S[machine.name])
             return machine
 

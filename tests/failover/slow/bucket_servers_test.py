@@ -98,7 +98,7 @@ class Server(TwoMachines):
             )
 
     def make_bucket(self):
-        until(60, "there is a bucket", lambda: ask("PUT", f"{self.address}/bucket", self.authority)[0] in (200, 409))
+        until(lambda: ask("PUT", f"{self.address}/bucket", self.authority)[0] in (200, 409), "there is a bucket", 60)
 
     def setup_store(self):
         return self.memberctl("ash", "setup", "--dir", self.folder / "etc", "--store", "s3://bucket/office")
@@ -111,13 +111,13 @@ class Server(TwoMachines):
         self.server.terminate()
         self.server.wait()
         time.sleep(10)
-        until(10, "it runs while the storage is away", self.is_running)
+        until(self.is_running, "it runs while the storage is away", 10)
         self.assertEqual(self.log.read_text().split(), [self.holder], "it never stopped")
         self.start_server()
-        until(60, "it is back", lambda: self.memberctl(self.other, "leader", "db") == (0, f"{self.holder}\n"))
+        until(lambda: self.memberctl(self.other, "leader", "db") == (0, f"{self.holder}\n"), "it is back", 60)
         self.agents[self.holder].kill()
         self.runs[self.holder].kill()
-        until(60, "the other one takes over", lambda: self.log.read_text().split() == [self.holder, self.other])
+        until(lambda: self.log.read_text().split() == [self.holder, self.other], "the other one takes over", 60)
 
 
 class MinIO(Server):
@@ -235,11 +235,11 @@ class Garage(Server):
             )
             return done.stdout.strip() or "done" if done.returncode == 0 else ""
 
-        until(60, "it answers", lambda: garage("status"))
+        until(lambda: garage("status"), "it answers", 60)
         garage("layout", "assign", "-z", "here", "-c", "1G", garage("node", "id", "-q").split("@")[0])
         garage("layout", "apply", "--version", "1")
         garage("key", "import", "--yes", "-n", "test", GARAGE_KEY, GARAGE_SECRET)
-        until(60, "there is a bucket", lambda: garage("bucket", "create", "bucket"))
+        until(lambda: garage("bucket", "create", "bucket"), "there is a bucket", 60)
         garage("bucket", "allow", "--read", "--write", "bucket", "--key", "test")
 
     def test_it_is_refused(self):

@@ -16,7 +16,8 @@ import time
 import unittest
 
 from tests.failover.system.redis_lab import Client, Writer, info, install_valkey
-from tests.support.machines import BRIDGE, NETWORK, Machines, enter_own_world, form_cluster, must, until
+from tests.support.commands import must
+from tests.support.machines import BRIDGE, NETWORK, Machines, enter_own_world, form_cluster, until
 from tests.support.recipes import follow
 from tests.support.safety import expect_safe
 from tests.support.scenario import run_scenarios
@@ -67,7 +68,7 @@ class HotUnits(unittest.TestCase):
         )
 
     def expect(self, what, is_true, patience=90):
-        return until(patience, lambda: f"{what}\n{self.state()}", is_true)
+        return until(is_true, lambda: f"{what}\n{self.state()}", patience)
 
     def primary(self):
         """The machine that serves at the virtual IP, if it is a primary."""

@@ -21,7 +21,8 @@ import tempfile
 import threading
 import time
 
-from tests.support.agents import Node, agent_command, expect, free_ports
+from tests.support.agents import Node, agent_command, free_ports
+from tests.support.commands import expect
 from tests.support.etcd import RealEtcd
 from tests.support.safety import expect_safe
 from tests.support.waits import wait_until

@@ -69,9 +69,9 @@ class Disks(unittest.TestCase):
             )
         cls.ash.must("systemctl", "reload", "memberd")
         until(
-            120,
-            lambda: "all are mounted\n" + cls.ash.log("memberd-unit@*"),
             lambda: all(f"/srv/{name}" in cls.mounts() for name in DISKS),
+            lambda: "all are mounted\n" + cls.ash.log("memberd-unit@*"),
+            120,
         )
         time.sleep(2)  # The holder must have seen them.
 
@@ -104,9 +104,9 @@ class Disks(unittest.TestCase):
 
     def wait_for_start(self, unit):
         until(
-            30,
-            lambda: f"{unit} starts\n{self.ash.log(unit)}",
             lambda: self.ash.run("test", "-e", f"/run/started-{unit}")[0] == 0,
+            lambda: f"{unit} starts\n{self.ash.log(unit)}",
+            30,
         )
         return self.ash.must("systemctl", "show", "--property", "MainPID", "--value", unit).strip()
 
@@ -121,13 +121,13 @@ class Disks(unittest.TestCase):
     def expect_release(self, name):
         unit = f"memberd-unit@{name}"
         until(
-            60,
-            lambda: f"the lease is released\n{self.ash.log(unit)}",
             lambda: not self.runs(unit) and not self.holds(name),
+            lambda: f"the lease is released\n{self.ash.log(unit)}",
+            60,
         )
 
     def expect_lease_for(self, seconds, name):
-        until(30, "the unit is unmounted", lambda: f"/srv/{name}" not in self.mounts())
+        until(lambda: f"/srv/{name}" not in self.mounts(), "the unit is unmounted", 30)
         time.sleep(seconds)
         self.assertTrue(self.runs(f"memberd-unit@{name}") and self.holds(name), self.ash.log(f"memberd-unit@{name}"))
 
@@ -147,7 +147,7 @@ class Disks(unittest.TestCase):
         )
 
     def test_a_file_system_that_gets_the_old_device_number_is_left_alone(self):
-        other = until(120, "another file system gets the disk's number", self.restart_and_reuse_number)
+        other = until(self.restart_and_reuse_number, "another file system gets the disk's number", 120)
         self.start("innocent", f"cd {other}")
         container = self.start("new-copy", "true", "unshare", "--mount")
 
@@ -228,22 +228,22 @@ class Disks(unittest.TestCase):
 
         for name in names:
             until(
-                60,
-                lambda: f"the lease is stuck\n{self.ash.log(f'memberd-unit@{name}')}",
                 lambda: f"srv-{name}.mount is still in use" in self.ash.run("memberctl", "leader", name)[1],
+                lambda: f"the lease is stuck\n{self.ash.log(f'memberd-unit@{name}')}",
+                60,
             )
             self.assertNotIn(f"/srv/{name}", self.mounts())
 
         self.ash.must("systemctl", "stop", *names)
-        until(60, "the next supervisor acquires the lease", lambda: self.holds("serving"))
-        until(60, "both are released", lambda: "still in use" not in self.ash.run("memberctl", "leader", "stalled")[1])
+        until(lambda: self.holds("serving"), "the next supervisor acquires the lease", 60)
+        until(lambda: "still in use" not in self.ash.run("memberctl", "leader", "stalled")[1], "both are released", 60)
 
     def test_the_lease_is_kept_while_another_mount_hides_the_disk(self):
         self.start("cover", "mount -t tmpfs cover /srv/covered", "unshare", "--mount")
 
         self.give_up("covered")
         until(
-            60, "the log says why", lambda: "srv-covered.mount is still in use" in self.ash.log("memberd-unit@covered")
+            lambda: "srv-covered.mount is still in use" in self.ash.log("memberd-unit@covered"), "the log says why", 60
         )
         self.expect_lease_for(0, "covered")
 

@@ -10,7 +10,8 @@ import sys
 import time
 import unittest
 
-from tests.support.machines import NETWORK, Machines, enter_own_world, form_cluster, must, until
+from tests.support.commands import must
+from tests.support.machines import NETWORK, Machines, enter_own_world, form_cluster, until
 from tests.support.recipes import follow
 
 VIP = f"{NETWORK}.99"
@@ -52,7 +53,7 @@ class Recipes(unittest.TestCase):
     def expect(self, what, is_true):
         command = "journalctl -n 30 -u 'memberd-unit@*' -u 'postgres*' -u patroni; memberctl"
         until(
-            120, lambda: "\n".join([what, *(one.run("sh", "-c", command)[1] for one in (self.ash, self.elm))]), is_true
+            is_true, lambda: "\n".join([what, *(one.run("sh", "-c", command)[1] for one in (self.ash, self.elm))]), 120
         )
 
     def holder(self, address):

@@ -16,7 +16,8 @@ import threading
 import time
 
 from tests.failover.system.redis_lab import Client
-from tests.support.machines import BRIDGE, NETWORK, run, until
+from tests.support.commands import run
+from tests.support.machines import BRIDGE, NETWORK, until
 from tests.support.recipes import blocks
 
 UNIT, SUPERVISOR, STORE, VIP = "redis-server", "memberd-unit@redis", "memberd-store", f"{NETWORK}.99"
@@ -110,7 +111,7 @@ class Cluster:
 
         for machine in self.machines:
             (machine.root / "etc/redis/size.conf").write_text("".join(f"{a} {b}\n" for a, b in settings.items()))
-            until(120, f"{machine.name} takes the new size", lambda: set_all(machine))
+            until(lambda: set_all(machine), f"{machine.name} takes the new size", 120)
 
     @contextlib.contextmanager
     def throttled(self, machines, rate):
@@ -266,7 +267,7 @@ class Fault:
                 conf = machine.root / "etc/redis/redis.conf"
                 conf.write_text(re.sub(r"(?m)^requirepass .*", f"requirepass {new}", conf.read_text()))
             for machine in self.targets:
-                until(240, f"{machine.name} takes the new password", lambda: change_server(machine))
+                until(lambda: change_server(machine), f"{machine.name} takes the new password", 240)
 
         new = f"secret{self.choice.getrandbits(32)}"
         cluster.passwords = [new, cluster.passwords[0]]
@@ -300,7 +301,7 @@ class Fault:
         self.began_at, cluster.is_switched_off = time.monotonic(), True
         for line in blocks("Restore a backup", {"MEMBER": machine.name})[0].splitlines()[1:]:
             self.hit_at = time.monotonic()  # in the end, that of `memberctl start`
-            until(240, f"`{line}` succeeds", lambda: cluster.shell(machine, line)[0] == 0)
+            until(lambda: cluster.shell(machine, line)[0] == 0, f"`{line}` succeeds", 240)
         cluster.is_switched_off = False
 
     def restart(self, cluster):

@@ -7,7 +7,8 @@ import pathlib
 import unittest
 
 from tests.failover.system.redis_lab import Client
-from tests.support.machines import must, run, until
+from tests.support.commands import must, run
+from tests.support.machines import until
 
 PASSWORD = pathlib.Path("/run/lab/password")
 
@@ -45,7 +46,7 @@ class WithDriver(InLab):
 
     def start(self, host, options="--protected-mode no"):
         process = host.start(f"redis-server --repl-diskless-sync-delay 0 {options}")
-        until(30, host.log, lambda: "LISTEN" in must("ss", "-N", host.name, "-ltn", "sport", "6379"))
+        until(lambda: "LISTEN" in must("ss", "-N", host.name, "-ltn", "sport", "6379"), host.log, 30)
         return process
 
     def client(self, host):
@@ -75,9 +76,9 @@ class WithDriver(InLab):
 
     def says(self, host, verb, text, patience=0, **more):
         until(
-            patience,
-            lambda: f"{verb} says '{text}', not {self.drive(host, verb, **more)}",
             lambda: bool((said := self.drive(host, verb, **more))[0]) == bool(text) and text in said[1],
+            lambda: f"{verb} says '{text}', not {self.drive(host, verb, **more)}",
+            patience,
         )
 
     def replicate(self, primary, *replicas, token=""):
@@ -104,7 +105,7 @@ class WithDriver(InLab):
         """The promotion fails as after its 20 s of copying from ash. Returns what the driver says."""
         with concurrent.futures.ThreadPoolExecutor() as pool:
             attempt = pool.submit(self.drive, host, "promote", TOKEN="8")
-            until(15, "it copies", lambda: attempt.done() or is_copying())
+            until(lambda: attempt.done() or is_copying(), "it copies", 15)
             self.client(self.ash)("CLIENT", "KILL", "TYPE", "normal")
             return attempt.result()[1]
 

@@ -28,7 +28,8 @@ import time
 
 from tests.failover.system.redis_faults import BACKUP, FILL, SLOW_START, SUPERVISOR, UNIT, VIP, Cluster, choose_round
 from tests.failover.system.redis_lab import Writer
-from tests.support.machines import BRIDGE, NETWORK, Machines, enter_own_world, form_cluster, must, until
+from tests.support.commands import must
+from tests.support.machines import BRIDGE, NETWORK, Machines, enter_own_world, form_cluster, until
 from tests.support.recipes import follow
 from tests.support.safety import expect_safe
 
@@ -129,7 +130,7 @@ class History:
             return ("All is well" in screen or is_damped) and (primary, replicas)
 
         machines = self.cluster.machines
-        return until(240, "a primary has two replicas, and all is well", find, 0.5)
+        return until(find, "a primary has two replicas, and all is well", 240, pause_s=0.5)
 
     def written(self, begin, end):
         return {value for value, at in dict(self.writer.acknowledged).items() if begin <= at <= end}
@@ -154,9 +155,9 @@ class History:
         assert asks_operator and self.may_need_force(plan), f"no primary serves within {limit_s} s"
         fullest = max(self.cluster.machines, key=lambda one: self.cluster.connect(one, 5)("SCARD", self.writer.key))
         until(
-            60,
-            "--force works",
             lambda: fullest.run("memberctl", "move", "redis", "--to", fullest.name, "--force")[0] == 0,
+            "--force works",
+            60,
         )
         return time.monotonic() - begin, True
 
@@ -194,7 +195,7 @@ class History:
         plan = choose_round(seed, primary, replicas)
         self.saved_at = time.monotonic()
         for machine in self.cluster.machines:
-            until(60, f"{machine.name} saves", lambda: self.save(machine))
+            until(lambda: self.save(machine), f"{machine.name} saves", 60)
         backed_up_at = time.monotonic()
         self.cluster.resize(plan.snapshot_s)
         time.sleep(2 * REPLICATION_LAG_S)
@@ -211,7 +212,7 @@ class History:
         self.writer.await_write(SERVES_WITHIN_S)
 
         acknowledged = dict(self.writer.acknowledged)
-        stored = until(60, "the primary answers", self.read_values)
+        stored = until(self.read_values, "the primary answers", 60)
         lost, excusable = acknowledged.keys() - stored - self.excused, self.may_lose(plan)
         print(
             f"    served after {took_s:.1f} s{', by force' * was_chosen}; "

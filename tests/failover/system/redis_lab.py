@@ -16,7 +16,8 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from tests.support.machines import must, run, until
+from tests.support.commands import must, run
+from tests.support.machines import until
 from tests.support.recipes import blocks
 
 PORT = 6379
@@ -133,7 +134,7 @@ class Writer(threading.Thread):
 
     def await_write(self, patience_s: float = 90) -> None:
         count = len(self.acknowledged) + 20
-        until(patience_s, "Redis acknowledges writes", lambda: len(self.acknowledged) > count)
+        until(lambda: len(self.acknowledged) > count, "Redis acknowledges writes", patience_s)
 
     def stop(self) -> None:
         self.ends.set()
@@ -262,7 +263,7 @@ class Lab:
             )
             return primaries[0] if is_served and len(linked) == count else None
 
-        primary: Host = until(90, lambda: f"a primary has {count} replicas\n{self.logs()}", find)
+        primary: Host = until(find, lambda: f"a primary has {count} replicas\n{self.logs()}", 90)
         return primary
 
     def logs(self) -> str:

@@ -19,7 +19,8 @@ import unittest
 
 from tests.failover.system.redis_fixtures import PASSWORD, InLab, WithDriver, snapshot
 from tests.failover.system.redis_lab import Client, Lab, ReplyError, Writer, info, install_valkey, socket_in
-from tests.support.machines import enter_own_world, must, run, until
+from tests.support.commands import must, run
+from tests.support.machines import enter_own_world, until
 from tests.support.recipes import blocks
 from tests.support.safety import expect_safe
 
@@ -146,9 +147,9 @@ class PlainServers(WithDriver):
         )
         move.start()
         until(
-            10,
-            "the driver pauses writes",
             lambda: "packets 0" not in must("ip", "netns", "exec", self.ash.name, "nft", "list table inet late"),
+            "the driver pauses writes",
+            10,
         )
         with self.stalled(self.elm):
             redis("SET", "late", 1)
@@ -215,7 +216,7 @@ class PlainServers(WithDriver):
 
     def test_an_old_append_only_file_is_not_promoted_whatever_its_size(self):
         def back_up(name):
-            until(30, "the file is complete", lambda: {info(self.ash.address)[field] for field in pending} == {"0"})
+            until(lambda: {info(self.ash.address)[field] for field in pending} == {"0"}, "the file is complete", 30)
             must("cp", "-r", self.ash.folder / "appendonlydir", self.ash.folder / name)
 
         options, pending = (
@@ -372,7 +373,7 @@ class PlainServers(WithDriver):
         self.start(self.elm)
         self.replicate(self.ash, self.elm)
         self.start(self.oak, f"--requirepass other --replicaof {LAB.vip} 6379")
-        until(30, "the primary lists it", lambda: info(self.ash.address).get("connected_slaves") == "2")
+        until(lambda: info(self.ash.address).get("connected_slaves") == "2", "the primary lists it", 30)
         self.write_and_note("first")
         self.ash.ip(f"address del {LAB.vip}/24 dev eth0")
         for host in (self.ash, self.elm):
@@ -384,7 +385,7 @@ class PlainServers(WithDriver):
         self.replicate(self.ash)
         for _ in range(2):
             self.passes(self.elm, "demote")
-            until(20, "the primary lists it", lambda: "wait_bgsave" in info(self.ash.address).get("slave0", ""))
+            until(lambda: "wait_bgsave" in info(self.ash.address).get("slave0", ""), "the primary lists it", 20)
         time.sleep(1.5)  # A replica connects again within a second.
         self.assertEqual(info(self.ash.address)["sync_full"], "1")
 
@@ -457,14 +458,14 @@ class PlainServers(WithDriver):
         self.ash.ip(f"address del {LAB.vip}/24 dev eth0")
         self.oak.ip(f"address add {LAB.vip}/24 dev eth0")
         self.passes(self.elm, "demote")
-        until(30, "it waits for an answer", lambda: self.client(self.elm)("ROLE")[3] == "handshake")
+        until(lambda: self.client(self.elm)("ROLE")[3] == "handshake", "it waits for an answer", 30)
         time.sleep(0.5)  # Its greeting is acknowledged.
         self.oak.ip(f"address del {LAB.vip}/24 dev eth0")
         self.ash.ip(f"address add {LAB.vip}/24 dev eth0")
         self.elm.ip("neighbour flush all")
         for _ in range(2):
             self.passes(self.elm, "demote")
-            until(20, "the primary lists it", lambda: "wait_bgsave" in info(self.ash.address).get("slave0", ""))
+            until(lambda: "wait_bgsave" in info(self.ash.address).get("slave0", ""), "the primary lists it", 20)
             time.sleep(1.5)
         self.assertEqual(info(self.ash.address)["sync_full"], "1")
 
@@ -480,12 +481,12 @@ class Commands(InLab):
 
     def test_a_move_and_a_signal_lose_no_write(self):
         supervisors = {self.ash: LAB.start_recipe(self.ash)}
-        until(60, LAB.logs, lambda: info(LAB.vip).get("role") == "master")
+        until(lambda: info(LAB.vip).get("role") == "master", LAB.logs, 60)
         supervisors[self.elm] = LAB.start_recipe(self.elm)
         LAB.await_replicas(1)
         writer = Writer(lambda: Client(LAB.vip, timeout_s=1))
         self.addCleanup(writer.stop)
-        until(60, LAB.logs, lambda: LAB.memberctl("move", "redis", "--to", self.elm.name)[0] == 0)
+        until(lambda: LAB.memberctl("move", "redis", "--to", self.elm.name)[0] == 0, LAB.logs, 60)
         self.assertEqual(LAB.await_replicas(1), self.elm)
         time.sleep(4)  # The holder records ash as fit.
         supervisors[self.elm].send_signal(signal.SIGTERM)
@@ -498,9 +499,9 @@ class Commands(InLab):
     def test_a_stop_saves_a_server_that_refuses_the_driver_and_a_wiped_one_is_not_promoted(self):
         def await_primary():
             until(
-                60,
-                LAB.logs,
                 lambda: info(LAB.vip).get("role") == "master" and (self.ash.folder / "redis.driver").exists(),
+                LAB.logs,
+                60,
             )
 
         supervisor = LAB.start_recipe(self.ash)
@@ -509,7 +510,7 @@ class Commands(InLab):
         redis("SET", "color", "green")
         redis("CONFIG", "SET", "maxclients", 1)
         self.assertEqual(LAB.memberctl("stop", "redis")[0], 0)
-        until(60, LAB.logs, lambda: "LISTEN" not in must("ss", "-N", self.ash.name, "-ltn", "sport", "6379"))
+        until(lambda: "LISTEN" not in must("ss", "-N", self.ash.name, "-ltn", "sport", "6379"), LAB.logs, 60)
         self.assertEqual(LAB.memberctl("start", "redis")[0], 0)
         await_primary()
         expect_safe(Client(LAB.vip)("GET", "color") == "green", "planned work loses no acknowledged write")
@@ -519,7 +520,7 @@ class Commands(InLab):
         for name in ("dump.rdb", "redis.driver"):
             (self.ash.folder / name).unlink()
         LAB.start_recipe(self.ash)
-        until(60, LAB.logs, lambda: "came back empty, and without" in self.ash.log())
+        until(lambda: "came back empty, and without" in self.ash.log(), LAB.logs, 60)
 
     def test_a_stop_lets_the_program_save_if_the_demotion_hangs(self):
         driver = self.ash.folder / "driver"
@@ -533,31 +534,31 @@ class Commands(InLab):
             f"memberctl run --service db:6379 --active 1 --vip {LAB.vip}/24@eth0 --driver {driver} -- {program}",
             **LAB.variables,
         )
-        until(60, LAB.logs, (self.ash.folder / "serves").exists)
+        until((self.ash.folder / "serves").exists, LAB.logs, 60)
         LAB.memberctl("stop", "db")
-        until(60, LAB.logs, (self.ash.folder / "saved").exists)
+        until((self.ash.folder / "saved").exists, LAB.logs, 60)
 
     def test_a_server_that_the_driver_can_not_demote_is_neither_promoted_nor_killed(self):
         self.ash.start(
             blocks("Redis under memberctl run", {"10.0.0.9": LAB.vip})[0].strip() + " --requirepass secret",
             **LAB.variables,
         )
-        until(60, LAB.logs, lambda: "can't demote it" in self.ash.log() and "NOAUTH" in self.ash.log())
+        until(lambda: "can't demote it" in self.ash.log() and "NOAUTH" in self.ash.log(), LAB.logs, 60)
         server = info(self.ash.address, "secret")["run_id"]
         time.sleep(1)
         self.assertNotIn(LAB.vip, must("ip", "-n", self.ash.name, "address"))
         PASSWORD.touch(0o600)
         PASSWORD.write_text("secret")
-        until(60, LAB.logs, lambda: info(LAB.vip, "secret").get("run_id") == server)
+        until(lambda: info(LAB.vip, "secret").get("run_id") == server, LAB.logs, 60)
 
     def test_a_killed_supervisor_or_helper_lets_the_server_save(self):
         for name in ("memberctl", "memberctl-guard", "failover-reaper"):
             LAB.start_recipe(self.ash)
-            until(60, LAB.logs, lambda: info(LAB.vip).get("role") == "master")
+            until(lambda: info(LAB.vip).get("role") == "master", LAB.logs, 60)
             Client(LAB.vip)("SET", name, "unsaved")
             pids = must("ip", "netns", "pids", self.ash.name).split()
             os.kill(next(int(pid) for pid in pids if run("cat", f"/proc/{pid}/comm")[1] == name + "\n"), signal.SIGKILL)
-            until(60, LAB.logs, lambda: not must("ip", "netns", "pids", self.ash.name))
+            until(lambda: not must("ip", "netns", "pids", self.ash.name), LAB.logs, 60)
             self.assertNotIn(LAB.vip, must("ip", "-n", self.ash.name, "address"))
             snapshot_file = self.ash.folder / "dump.rdb"
             expect_safe(
@@ -568,11 +569,11 @@ class Commands(InLab):
     def test_hooks_that_were_written_for_0_5_still_work(self):
         for host in (self.ash, self.elm):
             host.start(HOOKS_OF_0_5.replace("10.0.0.9", LAB.vip), **LAB.variables)
-            until(60, LAB.logs, lambda: info(LAB.vip).get("role") == "master")
+            until(lambda: info(LAB.vip).get("role") == "master", LAB.logs, 60)
         LAB.await_replicas(1)
         Client(LAB.vip)("SET", "color", "green")
-        until(10, "the replica has it", lambda: Client(self.elm.address)("GET", "color"))
-        until(60, LAB.logs, lambda: LAB.memberctl("move", "redis", "--to", self.elm.name)[0] == 0)
+        until(lambda: Client(self.elm.address)("GET", "color"), "the replica has it", 10)
+        until(lambda: LAB.memberctl("move", "redis", "--to", self.elm.name)[0] == 0, LAB.logs, 60)
         self.assertEqual(LAB.await_replicas(1), self.elm)
         self.assertEqual(Client(LAB.vip)("GET", "color"), "green")
 

@@ -22,8 +22,9 @@ import unittest
 import urllib.request
 
 from tests.support.agents import start_agent
+from tests.support.commands import must, run
 from tests.support.etcd import RealEtcd
-from tests.support.machines import GROUPS, enter_own_world, must, run, until, uptime
+from tests.support.machines import GROUPS, enter_own_world, until, uptime
 from tests.support.safety import expect_safe
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
@@ -127,7 +128,7 @@ class Commands(unittest.TestCase):
         return file.read_text() if file.exists() else ""
 
     def expect(self, what, is_true):
-        until(60, lambda: "\n".join([what, *(f"--- {machine}\n{self.log(machine)}" for machine in PORTS)]), is_true)
+        until(is_true, lambda: "\n".join([what, *(f"--- {machine}\n{self.log(machine)}" for machine in PORTS)]), 60)
 
     def record(self, *options, service="db"):
         return self.etcd.ask("get", "--print-value-only", *options, f"memberd/failover/{service}/slot/000")
@@ -172,9 +173,9 @@ class Commands(unittest.TestCase):
 
         for machine in PORTS:
             until(
-                60,
-                lambda: f"{machine} says {text}: {status(machine)}",
                 lambda: (now := status(machine))[0] == code and text in now[1],
+                lambda: f"{machine} says {text}: {status(machine)}",
+                60,
             )
 
     def addresses(self):
@@ -294,7 +295,7 @@ class Commands(unittest.TestCase):
         self.expect_undisturbed(first)
 
         self.agents["elm"].send_signal(signal.SIGSTOP)
-        until(4 + SLACK, lambda: f"the command stops\n{self.log('ash')}", lambda: not self.is_running(first))
+        until(lambda: not self.is_running(first), lambda: f"the command stops\n{self.log('ash')}", 4 + SLACK)
         time.sleep(3)
         self.expect_starts("ash")
 
@@ -338,12 +339,12 @@ class Commands(unittest.TestCase):
             self.expect("the metrics name it", lambda: 'memberd_job_overdue{name="etl"} 1' in metrics(machine))
         self.assertIn("the name is new", first())
         for _, text in later:
-            until(60, text, lambda: "waiting for the job: it runs on ash, and is overdue" in text())
+            until(lambda: "waiting for the job: it runs on ash, and is overdue" in text(), text, 60)
 
         done.touch()
         for process, text in later:
             self.assertEqual(process.wait(60), 0)
-            until(60, text, lambda: "the job is already done" in text())
+            until(lambda: "the job is already done" in text(), text, 60)
         self.assertFalse(again.exists())
         self.expect_status(0, "All is well")
         self.assertNotIn("memberd_job_overdue", metrics("elm"))
@@ -389,7 +390,7 @@ class Commands(unittest.TestCase):
         self.agents["elm"].send_signal(signal.SIGCONT)
         heard = self.folder / "ash/vips"
         self.expect("ash hears of api", lambda: heard.exists() and '"api"' in heard.read_text())
-        until(2, "db removes the address with its next renewal", lambda: self.addresses() == ["elm"])
+        until(lambda: self.addresses() == ["elm"], "db removes the address with its next renewal", 2)
         self.expect("db gives way", lambda: self.addresses() == ["elm"] and not self.is_running(second))
         self.expect_status(1, "db can't have it while api holds it on elm")
         self.expect_undisturbed(first, "api")

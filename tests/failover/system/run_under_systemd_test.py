@@ -13,7 +13,7 @@ import sys
 import time
 
 from tests.support import SOURCES
-from tests.support.machine_case import Container
+from tests.support.machine_case import MachineCase
 from tests.support.scenario import run_scenarios
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -35,7 +35,7 @@ time.sleep(1)
 """
 
 
-class Systemd(Container):
+class Systemd(MachineCase):
     """A program and a store."""
 
     @classmethod
@@ -56,15 +56,15 @@ class Systemd(Container):
         self.do("systemctl", "daemon-reload")
         self.do("systemctl", "start", "web", "db")
         self.until(
-            "it waits for the agent",
             lambda: "waiting for the agent" in self.log("db") and "not registered" in self.log("web"),
+            "it waits for the agent",
         )
         self.do("systemctl", "start", "etcd", "memberd")
-        self.until("the agent knows it", lambda: "web" in self.run_inside("memberctl", "services").stdout)
-        self.until("it waits for its interface", lambda: "there is no network interface" in self.log("db"))
+        self.until(lambda: "web" in self.run_inside("memberctl", "services").stdout, "the agent knows it")
+        self.until(lambda: "there is no network interface" in self.log("db"), "it waits for its interface")
         self.do("ip", "link", "add", "eth0", "type", "veth", "peer", "name", "other")
         self.do("ip", "link", "set", "eth0", "up")
-        self.until("the program works", lambda: "working" in self.log("db"))
+        self.until(lambda: "working" in self.log("db"), "the program works")
         self.assertIn("10.0.0.9/24", self.do("ip", "address", "show", "eth0"))
         process = self.do("pgrep", "--full", "--exact", "/usr/bin/python3 /usr/bin/db").strip()
         self.assertIn(
@@ -81,7 +81,7 @@ class Systemd(Container):
         self.write_unit("db", unit.replace("[Service]\n", "[Service]\nKillMode=mixed\n"))
         self.do("systemctl", "daemon-reload")
         self.do("systemctl", "start", "db")
-        self.until("it works again", lambda: self.log("db").count("working") == 2)
+        self.until(lambda: self.log("db").count("working") == 2, "it works again")
         self.do("systemctl", "stop", "db")
         self.assertEqual(self.log("db").count("signal 15"), 2)
 
@@ -94,7 +94,7 @@ class Systemd(Container):
             )
         self.do("systemctl", "daemon-reload")
         self.do("systemctl", "start", "one", "two")
-        self.until("one of them waits", lambda: "waiting for the lease: " in self.log("one") + self.log("two"))
+        self.until(lambda: "waiting for the lease: " in self.log("one") + self.log("two"), "one of them waits")
         time.sleep(8)
         self.assertEqual(self.do("systemctl", "is-active", "one", "two"), "active\nactive\n")
 
@@ -151,13 +151,13 @@ class Systemd(Container):
         self.do("systemctl", "start", "original")
         self.run_inside("systemctl", "start", "memberd")
         self.until(
-            "memberctl says why",
             lambda: "a living member at 127.0.0.1:7750 has that name" in self.run_inside("memberctl", "members").stdout,
+            "memberctl says why",
         )
         time.sleep(5)
         self.assertLessEqual(int(self.do("systemctl", "show", "--property=NRestarts", "--value", "memberd")), 1)
         self.do("systemctl", "stop", "original")
-        self.until("it works", lambda: self.run_inside("memberctl", "members").returncode == 0)
+        self.until(lambda: self.run_inside("memberctl", "members").returncode == 0, "it works")
 
     def step_leaving_for_good_disables_the_agent(self):
         self.do("systemctl", "enable", "--now", "memberd")

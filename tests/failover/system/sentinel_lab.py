@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from tests.failover.system.redis_lab import Client, info
-from tests.support.machines import BRIDGE, NETWORK, Machines, form_cluster, must, until
+from tests.support.commands import must
+from tests.support.machines import BRIDGE, NETWORK, Machines, form_cluster, until
 from tests.support.recipes import blocks, follow
 
 VIP, PASSWORD, SENTINEL_PORT = f"{NETWORK}.9", "s3cret", 26379
@@ -49,12 +50,12 @@ class SentinelLab:
             is_followed = primary and links == [(primary.address, "up")] * 2
             return is_followed and all(self.knows_all(machine, primary) for machine in self.machines) and primary
 
-        return until(180, lambda: f"the primary has the address and two replicas\n{self.state()}", find)
+        return until(find, lambda: f"the primary has the address and two replicas\n{self.state()}", 180)
 
     @staticmethod
     def fail_over(machine: Any) -> None:
         commands = blocks("Move Sentinel's primary", {"10.0.0.9": VIP})[0]
-        until(60, "Sentinel begins a failover", lambda: machine.run("sh", "-ec", commands)[1].split() == ["OK", "OK"])
+        until(lambda: machine.run("sh", "-ec", commands)[1].split() == ["OK", "OK"], "Sentinel begins a failover", 60)
 
     @staticmethod
     @contextlib.contextmanager

@@ -21,7 +21,7 @@ class Sentinel(unittest.TestCase):
         cls.lab = cls.enterClassContext(sentinel_lab(BIN))
 
     def expect(self, what, is_true):
-        return until(180, lambda: f"{what}\n{self.lab.state()}", is_true)
+        return until(is_true, lambda: f"{what}\n{self.lab.state()}", 180)
 
     def expect_writes_elsewhere(self, old):
         def is_written():
@@ -66,7 +66,7 @@ class Sentinel(unittest.TestCase):
             holders.add(self.lab.holder())
             return info(old.address, PASSWORD).get("role") == "slave"
 
-        until(180, "Sentinel makes it a replica", is_demoted, 0.1)
+        until(is_demoted, "Sentinel makes it a replica", 180, pause_s=0.1)
         self.assertNotIn(old, holders)
         new.must("systemctl", "start", "memberd-unit@redis-primary")
         self.assertIs(self.lab.settled(), new)

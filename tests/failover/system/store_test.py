@@ -23,7 +23,8 @@ import time
 import unittest
 
 from tests.support import SOURCES
-from tests.support.machines import Machines, enter_own_world, form_cluster, must, until
+from tests.support.commands import must
+from tests.support.machines import Machines, enter_own_world, form_cluster, until
 from tests.support.scenario import run_scenarios
 
 SKIPPED = 77
@@ -108,7 +109,7 @@ class Store(unittest.TestCase):
             voters = [each["name"] for each in state["machines"] if each["role"] != "has a copy" and each["answers"]]
             return state["works"] and voters == sorted(names)
 
-        until(patience, lambda: f"{names} have the store:\n{machine.run('memberctl', 'store')[1]}", works)
+        until(works, lambda: f"{names} have the store:\n{machine.run('memberctl', 'store')[1]}", patience)
 
     def runs_on(self, witness):
         """The machine that runs the job, as this one sees it."""
@@ -117,7 +118,7 @@ class Store(unittest.TestCase):
             code, name = witness.run("memberctl", "leader", "job")
             return code == 0 and name.strip()
 
-        name = until(90, lambda: f"the job runs:\n{witness.log('job')}", found)
+        name = until(found, lambda: f"the job runs:\n{witness.log('job')}", 90)
         return next(machine for machine in self.all if machine.name == name)
 
     def etcdctl(self, words):
@@ -177,7 +178,7 @@ class Setup(Store):
             self.assertNotIn(never_blamed, names, seen[-1])
             return (seen[-1]["exit"], names) == (code, list(blamed))
 
-        until(120, lambda: f"exit code {code} for {blamed}: {seen[-1]}", is_there)
+        until(is_there, lambda: f"exit code {code} for {blamed}: {seen[-1]}", 120)
 
     def step_the_status_notices_a_lost_quorum_without_any_candidate(self):
         self.expect_status(self.dogwood, 0)
@@ -206,7 +207,7 @@ class Setup(Store):
         machine = self.runs_on(self.birch)
         log = machine.log("job")
         self.ash.power_off()
-        until(90, "the others miss it", lambda: "without ash" in self.state(self.birch)["state"])
+        until(lambda: "without ash" in self.state(self.birch)["state"], "the others miss it", 90)
         self.assertIn("memberctl setup --store", self.state(self.birch)["next"])
         said = self.dogwood.must("memberctl", "setup", "--store")
         self.assertIn("It has replaced ash.", said)
@@ -230,7 +231,7 @@ class Setup(Store):
         self.expect_status(self.birch, 0)
         self.ash.must("memberctl", "leave", "--for-good")
         for machine in (self.birch, self.dogwood):
-            until(90, "ash has left", lambda machine=machine: machine.ask()["members"] == 3)
+            until(lambda machine=machine: machine.ask()["members"] == 3, "ash has left", 90)
             self.expect_status(machine, 0)
 
 
@@ -278,7 +279,7 @@ class Disks(StoreWithSpare):
                 for state in states
             )
 
-        until(90, lambda: f"the database runs twice:\n{self.cedar.log('patroni')[-3000:]}", is_copied)
+        until(is_copied, lambda: f"the database runs twice:\n{self.cedar.log('patroni')[-3000:]}", 90)
 
     def write(self, megabytes):
         """Values that another program writes. Returns what went wrong."""
@@ -295,14 +296,14 @@ class Disks(StoreWithSpare):
                 "/etc/memberd/store/etcd.yml",
             )
             machine.must("systemctl", "restart", "memberd-store")
-            until(90, "it answers again", lambda: self.state(self.birch)["works"])
+            until(lambda: self.state(self.birch)["works"], "it answers again", 90)
 
     def step_a_full_store_says_so_and_recovers(self):
         self.set_quota(60)
         self.assertIn("database space exceeded", self.write(90))
         # The check lets the store go on now and then, until the next change fails.
         code, said = until(
-            90, "it says that it is full", lambda: (found := self.birch.run("memberctl", "store"))[0] and found
+            lambda: (found := self.birch.run("memberctl", "store"))[0] and found, "it says that it is full", 90
         )
         self.assertEqual(code, 1)
         self.assertIn("The store is full", said)
@@ -315,7 +316,7 @@ class Disks(StoreWithSpare):
                 each["bytes"] < 58e6 for each in state["machines"] if each["role"] != "has a copy"
             )
 
-        until(240, lambda: f"it recovers by itself:\n{self.birch.run('memberctl', 'checks')[1]}", has_recovered)
+        until(has_recovered, lambda: f"it recovers by itself:\n{self.birch.run('memberctl', 'checks')[1]}", 240)
         self.runs_on(self.birch)
         self.set_quota(2000)
 
@@ -328,16 +329,16 @@ class Disks(StoreWithSpare):
         self.cedar.run("dd", "if=/dev/zero", "of=/var/lib/memberd-store/filler", "bs=1M")
         self.write(90)
         until(
-            90,
-            lambda: f"it is full:\n{self.cedar.log('memberd-store')[-2000:]}",
             lambda: "no space left" in self.cedar.log("memberd-store"),
+            lambda: f"it is full:\n{self.cedar.log('memberd-store')[-2000:]}",
+            90,
         )
         self.assertTrue(self.state(self.birch)["works"], self.birch.run("memberctl", "store")[1])
         self.cedar.must("rm", "/var/lib/memberd-store/filler")
         until(
-            90,
-            lambda: f"it answers again:\n{self.cedar.log('memberd-store')[-3000:]}",
             lambda: all(each["answers"] for each in self.state(self.birch)["machines"]),
+            lambda: f"it answers again:\n{self.cedar.log('memberd-store')[-3000:]}",
+            90,
         )
         self.birch.must("sh", "-c", self.etcdctl("del --prefix other/"))
 
@@ -356,7 +357,7 @@ class Disks(StoreWithSpare):
             self.cedar.must("systemctl", "show", "--property=ConditionResult", "memberd-store"), "ConditionResult=no\n"
         )
         self.cedar.must("memberctl", "setup", "--store")
-        until(90, "all have it", lambda: all(each["answers"] for each in self.state(self.birch)["machines"]))
+        until(lambda: all(each["answers"] for each in self.state(self.birch)["machines"]), "all have it", 90)
 
 
 class Restore(StoreWithSpare):
@@ -371,12 +372,12 @@ class Restore(StoreWithSpare):
         command = "memberctl store restore & echo $! >/run/restore.pid; wait"
         restore = threading.Thread(target=lambda: said.append(self.dogwood.run("sh", "-c", command)[1]))
         restore.start()
-        until(90, "the data are replaced", lambda: self.dogwood.run(*folder)[1] != old)
+        until(lambda: self.dogwood.run(*folder)[1] != old, "the data are replaced", 90)
         # The restore watches the other machines for 5 s. On a busy machine they need longer to return, so it is paused
         # until they have.
         self.dogwood.must("sh", "-c", "kill -STOP $(cat /run/restore.pid)")
         in_parallel(lambda machine: machine.must("systemctl", "start", "memberd-store"), others)
-        until(90, "they are back", lambda: all(":7749 " in machine.must("ss", "-ltn") for machine in others))
+        until(lambda: all(":7749 " in machine.must("ss", "-ltn") for machine in others), "they are back", 90)
         self.dogwood.must("sh", "-c", "kill -CONT $(cat /run/restore.pid)")
         restore.join()
         self.assertIn("still has the store", said[0])
@@ -389,7 +390,7 @@ class Restore(StoreWithSpare):
         self.assertIn("still has the store", self.dogwood.run("memberctl", "store", "restore")[1])
         for machine in (self.ash, self.birch, self.cedar):
             machine.power_off()
-        until(90, "it says what to do", lambda: "memberctl store restore" in self.state(self.dogwood)["next"])
+        until(lambda: "memberctl store restore" in self.state(self.dogwood)["next"], "it says what to do", 90)
         self.dogwood.must("memberctl", "store", "restore")
         self.expect_works(self.dogwood, "dogwood")
         self.assertIs(self.runs_on(self.dogwood), self.dogwood)
@@ -411,9 +412,9 @@ class Restore(StoreWithSpare):
         for machine in (self.ash, self.birch):
             machine.wait_for_boot()
         until(
-            90,
-            "they know that theirs is an old one",
             lambda: "another store has taken" in self.birch.run("memberctl", "store", "check")[1],
+            "they know that theirs is an old one",
+            90,
         )
         time.sleep(8)  # A free slot is taken after 6 s.
         self.assertIs(self.runs_on(self.birch), self.dogwood)
@@ -456,7 +457,7 @@ class Restore(StoreWithSpare):
             must("cp", "-a", backup, data)
             machine.boot()
             machine.wait_for_boot()
-            until(90, lambda: f"it is set up again:\n{machine.log('memberd-store')[-3000:]}", has_panicked_or_caught_up)
+            until(has_panicked_or_caught_up, lambda: f"it is set up again:\n{machine.log('memberd-store')[-3000:]}", 90)
             if machine.log("memberd-store-setup"):
                 break
         else:

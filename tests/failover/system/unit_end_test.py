@@ -14,7 +14,7 @@ import sys
 import time
 import unittest
 
-from tests.support.machine_case import Container
+from tests.support.machine_case import MachineCase
 
 END_UNIT = pathlib.Path(sys.argv.pop(1)).resolve()
 SKIPPED = 77
@@ -27,7 +27,7 @@ Restart=always
 """
 
 
-class UnitEnd(Container):
+class UnitEnd(MachineCase):
     @classmethod
     def prepare(cls):
         shutil.copy(END_UNIT, cls.root / "usr/bin/end_unit")
@@ -38,7 +38,7 @@ class UnitEnd(Container):
         self.do("systemctl", "start", "dbus")
         self.do("touch", f"/run/{name}-here")
         self.do("systemctl", "start", name)
-        self.until("it runs", lambda: "started" in self.log(name))
+        self.until(lambda: "started" in self.log(name), "it runs")
 
     def end(self, name):
         return subprocess.Popen(
@@ -65,8 +65,8 @@ class UnitEnd(Container):
         self.start("hour", "RestartSec=1h\nExecStopPost=/bin/sleep 0.3\n")
         self.do("systemctl", "kill", "--signal", "KILL", "hour")
         self.until(
-            "it waits for its next start",
             lambda: self.run_inside("systemctl", "is-active", "hour").stdout.strip() == "activating",
+            "it waits for its next start",
         )
         self.expect_end("hour", self.end("hour"))
 
@@ -85,7 +85,7 @@ class UnitEnd(Container):
         os.kill(int(self.init), signal.SIGSTOP)
         try:
             ending = self.end("frozen")
-            self.until("it is killed", lambda: not self.run_inside("pgrep", "-f", "echo started").stdout)
+            self.until(lambda: not self.run_inside("pgrep", "-f", "echo started").stdout, "it is killed")
             time.sleep(1)
             self.assertIsNone(ending.poll(), "systemd may still start it")
         finally:
@@ -100,10 +100,10 @@ class UnitEnd(Container):
         )
         self.do("systemctl", "start", "dbus", "slow")
         self.do("systemd-run", "--unit=monitor", "dbus-monitor", "--system", "member=StopUnit")
-        self.until("the monitor listens", lambda: "NameLost" in self.log("monitor"))
+        self.until(lambda: "NameLost" in self.log("monitor"), "the monitor listens")
         with self.end("slow") as ending:
             self.assertEqual(ending.wait(60), 0)
-        self.until("the monitor has seen the stop", lambda: "slow.service" in self.log("monitor"))
+        self.until(lambda: "slow.service" in self.log("monitor"), "the monitor has seen the stop")
         self.assertLess(self.log("monitor").count("slow.service"), 4)
 
     def test_systemd_that_begins_anew_is_asked_again(self):

@@ -110,7 +110,7 @@ class Turns(unittest.TestCase):
                 for one in (cls.ash, cls.elm)
             )
 
-        until(30, lambda: f"it runs on {machine.name}\n{state()}", lambda: cls.runs(machine))
+        until(lambda: cls.runs(machine), lambda: f"it runs on {machine.name}\n{state()}", 30)
 
     @staticmethod
     def expect_standby(machine, holder):
@@ -118,9 +118,9 @@ class Turns(unittest.TestCase):
             return machine.run("memberctl", "services", "cache")[1]
 
         until(
-            30,
-            lambda: f"{machine.name} waits for the lease:\n{state()}",
             lambda: f"it runs on {holder.name}" in state(),
+            lambda: f"{machine.name} waits for the lease:\n{state()}",
+            30,
         )
 
     def step_a_running_unit_stays_on_its_machine(self):
@@ -167,11 +167,11 @@ class Turns(unittest.TestCase):
 
     def step_killed_supervisors_leave_no_process_behind(self):
         self.ash.must("pkill", "-KILL", "-f", "memberctl")
-        until(30, "it runs again", lambda: self.runs(self.ash) or self.runs(self.elm))
+        until(lambda: self.runs(self.ash) or self.runs(self.elm), "it runs again", 30)
         time.sleep(3)
 
     def active_and_other(self):
-        active = until(30, "it runs somewhere", lambda: next(filter(self.runs, (self.ash, self.elm)), None))
+        active = until(lambda: next(filter(self.runs, (self.ash, self.elm)), None), "it runs somewhere", 30)
         other = self.elm if active is self.ash else self.ash
         self.expect_standby(other, active)
         return active, other
@@ -252,15 +252,15 @@ class Turns(unittest.TestCase):
         active.must("systemctl", "daemon-reload")
         active.must("systemctl", "restart", UNIT)
         self.expect_on(active)
-        until(30, "a process waits for the disk", lambda: active.run("pgrep", "-x", "cat")[0] == 0)
+        until(lambda: active.run("pgrep", "-x", "cat")[0] == 0, "a process waits for the disk", 30)
         (folder / "disk.conf").unlink()
         other.must("systemctl", "start", "memberd-unit@cache")
-        until(30, "it waits", lambda: "waits" in other.run("memberctl", "services", "cache")[1])
+        until(lambda: "waits" in other.run("memberctl", "services", "cache")[1], "it waits", 30)
         self.assertIn("it waits for a disk", active.run("memberctl", "move", "cache", "--to", other.name)[1])
         until(
-            30,
-            "others read the cause",
             lambda: f"it has not ended on {active.name}, where cat" in other.run("memberctl", "services", "cache")[1],
+            "others read the cause",
+            30,
         )
         for words in (["leader", "cache"], ["why", "--service", "cache"], ["move", "cache", "--to", other.name]):
             self.assertIn(f"--lost {active.name}", " ".join(other.run("memberctl", *words)[1].split()), words)
@@ -273,7 +273,7 @@ class Turns(unittest.TestCase):
         time.sleep(8)
         self.assertEqual(places(), set(), "the process is still there")
         disk.kill()
-        until(30, "it runs again", lambda: self.runs(self.ash) or self.runs(self.elm))
+        until(lambda: self.runs(self.ash) or self.runs(self.elm), "it runs again", 30)
 
     def step_a_sick_machine_is_taken_out_from_elsewhere(self):
         for is_frozen in (False, True):
@@ -293,21 +293,21 @@ class Turns(unittest.TestCase):
                 " ".join(self.oak.must("memberctl", "members").split()),
             )
             until(
-                30,
-                f"{active.name} knows it",
                 lambda machine=active: "by root on oak" in machine.run("memberctl", "info")[1],
+                f"{active.name} knows it",
+                30,
             )
             self.oak.must("memberctl", "maintenance", "off", "--member", active.name)
             until(
-                30,
-                f"{active.name} is back",
                 lambda machine=active: machine.run("memberctl", "info")[1].count("maintenance") == 0,
+                f"{active.name} is back",
+                30,
             )
 
     def expect_only_root_there_to_read(self, log_line, there):
         """A unit's log may hold a secret."""
         until(
-            30, "root reads it", lambda: any(report["waits_for"].endswith(log_line) for report in there.ask("checks"))
+            lambda: any(report["waits_for"].endswith(log_line) for report in there.ask("checks")), "root reads it", 30
         )
         look = (
             "memberctl checks --json; memberctl --json; memberctl services cache --json; memberctl why cache; "
@@ -341,15 +341,15 @@ class Turns(unittest.TestCase):
                     (["services", "cache"], what),
                 ):
                     until(
-                        30,
-                        f"{machine.name} names it: {words}",
                         lambda one=machine, ask=words, why=text: why in " ".join(one.run("memberctl", *ask)[1].split()),
+                        f"{machine.name} names it: {words}",
+                        30,
                     )
             self.expect_only_root_there_to_read("no such disk", other)
             file.unlink()
             other.must("systemctl", "daemon-reload")
             active.must("memberctl", "move", "cache", "--to", other.name)
-            until(30, "it is forgotten", lambda: "doesn't run" not in self.oak.must("memberctl", "members"))
+            until(lambda: "doesn't run" not in self.oak.must("memberctl", "members"), "it is forgotten", 30)
 
     def step_a_unit_that_systemd_can_not_use_is_named(self):
         active, other = self.active_and_other()
@@ -357,7 +357,7 @@ class Turns(unittest.TestCase):
         file.write_text("[Service]\nType=simple\n")
         other.must("systemctl", "daemon-reload")
         expected = f"cache doesn't run on {other.name}: systemd can't use the file of {UNIT}"
-        until(30, "all know", lambda: expected in " ".join(self.oak.must("memberctl", "members").split()))
+        until(lambda: expected in " ".join(self.oak.must("memberctl", "members").split()), "all know", 30)
         self.assertIn(expected, " ".join(self.oak.run("memberctl", "move", "cache", "--to", other.name)[1].split()))
         self.assertTrue(self.runs(active))
         file.unlink()
@@ -375,25 +375,25 @@ class Turns(unittest.TestCase):
             "doesn't start", " ".join(active.run("memberctl", "move", "cache", "--to", other.name)[1].split())
         )
         expected = f"cache doesn't run on {other.name}: login.service has failed (exit-code). "
-        until(30, "all know", lambda: expected in " ".join(self.oak.must("memberctl", "members").split()))
+        until(lambda: expected in " ".join(self.oak.must("memberctl", "members").split()), "all know", 30)
         self.expect_only_root_there_to_read("no target", other)
         file.unlink()
         other.must("systemctl", "daemon-reload")
         self.expect_on(active)
-        until(30, "it is forgotten", lambda: "doesn't run" not in self.oak.must("memberctl", "members"))
+        until(lambda: "doesn't run" not in self.oak.must("memberctl", "members"), "it is forgotten", 30)
 
     def step_the_agents_say_who_runs_while_the_store_is_away(self):
         active, other = self.active_and_other()
         time.sleep(3)  # The one that waits must have begun to back the other.
         self.oak.must("systemctl", "stop", "memberd-store")
         try:
-            until(30, "all know that it is away", lambda: other.run("memberctl", "store")[0] != 0)
+            until(lambda: other.run("memberctl", "store")[0] != 0, "all know that it is away", 30)
             time.sleep(8)
             for machine in (active, other):
                 self.assertEqual(machine.must("memberctl", "leader", "cache").strip(), active.name)
         finally:
             self.oak.must("systemctl", "start", "memberd-store")
-        until(60, "the store is back", lambda: other.run("memberctl", "store")[0] == 0)
+        until(lambda: other.run("memberctl", "store")[0] == 0, "the store is back", 60)
 
     def step_an_alias_counts_while_it_exists(self):
         active, other = self.active_and_other()
@@ -409,7 +409,7 @@ class Turns(unittest.TestCase):
         other.must("memberctl", "move", "cache", "--to", active.name)
         self.expect_on(active)
         expected = f"cache doesn't run on {other.name}: systemd has no unit redis"
-        until(30, "all know", lambda: expected in " ".join(self.oak.must("memberctl", "members").split()))
+        until(lambda: expected in " ".join(self.oak.must("memberctl", "members").split()), "all know", 30)
         other.must("systemctl", "enable", UNIT)
         file.write_text(FILE)
         other.must("systemctl", "reload", "memberd")
@@ -455,7 +455,7 @@ class Turns(unittest.TestCase):
             for _ in range(2):  # A reload waits for no unit.
                 machine.must("timeout", "30", "systemctl", "reload", "memberd")
             machine.must("touch", "/etc/may-stop")
-            until(30, "it stops", lambda one=machine: one.run("systemctl", "is-active", UNIT)[1].strip() == "inactive")
+            until(lambda one=machine: one.run("systemctl", "is-active", UNIT)[1].strip() == "inactive", "it stops", 30)
             self.assertNotIn("stopped by", machine.run("memberctl", "services", "cache")[1])
         self.ash.must("systemctl", "start", UNIT)
         self.assertEqual(self.ash.run("systemctl", "is-active", UNIT)[1].strip(), "active")

@@ -11,10 +11,11 @@ import sys
 import tempfile
 import time
 
-from tests.support.agents import expect, free_ports
+from tests.support.agents import free_ports
+from tests.support.commands import expect
 from tests.support.etcd import FakeEtcd
 from tests.support.waits import wait_until
-from tests.support.web_node import Machine
+from tests.support.web_node import NodeWithWebServer
 
 NAMES = ("ash", "birch", "cedar", "oak")
 
@@ -172,7 +173,8 @@ def main():
         for key, value in (("count", "1"), ("slot/000", "free x")):
             store.put(f"memberd/failover/db/{key}", value)
         machines = [
-            Machine(sys.argv[1:3], root, name, ports[i], ports[0], ports[i + 4]) for i, name in enumerate(NAMES)
+            NodeWithWebServer(sys.argv[1:3], root, name, ports[i], ports[0], ports[i + 4])
+            for i, name in enumerate(NAMES)
         ]
         ash, _, cedar, _ = machines
         db = ("db", "--active", "1", "--", "sleep", "600")

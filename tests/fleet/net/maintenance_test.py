@@ -13,10 +13,11 @@ import tempfile
 import threading
 import time
 
-from tests.support.agents import expect, free_ports
+from tests.support.agents import free_ports
+from tests.support.commands import expect
 from tests.support.etcd import FakeEtcd
 from tests.support.waits import wait_until
-from tests.support.web_node import Machine
+from tests.support.web_node import NodeWithWebServer
 
 
 def check_drains_and_moves(ash, birch, job):
@@ -120,7 +121,7 @@ def main():
         for key, value in (("count", "1"), ("slot/000", "free x")):
             store.put(f"memberd/failover/db/{key}", value)
         machines = [
-            Machine(sys.argv[1:3], root, name, ports[i], ports[0], ports[i + 3])
+            NodeWithWebServer(sys.argv[1:3], root, name, ports[i], ports[0], ports[i + 3])
             for i, name in enumerate(("ash", "birch", "cedar"))
         ]
         ash, birch, _ = machines

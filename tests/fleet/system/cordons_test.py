@@ -31,7 +31,7 @@ def take_out(here, others, why):
     with concurrent.futures.ThreadPoolExecutor() as threads:
         command = threads.submit(here.must, *order)
         for machine in others:
-            until(30, f"{machine.name} knows that cedar is cordoned", lambda machine=machine: is_cordoned(machine, why))
+            until(lambda machine=machine: is_cordoned(machine, why), f"{machine.name} knows that cedar is cordoned", 30)
         print(f"{why}: all knew after {time.monotonic() - begin:.1f} s")
         print(command.result().strip(), flush=True)
 
@@ -39,7 +39,7 @@ def take_out(here, others, why):
 def bring_back(here, machines):
     here.must("memberctl", "maintenance", "off", "--member", "cedar")
     for machine in machines:
-        until(30, "cedar has keys again", lambda machine=machine: "cedar" in owners(machine))
+        until(lambda machine=machine: "cedar" in owners(machine), "cedar has keys again", 30)
 
 
 def main():
@@ -52,13 +52,13 @@ def main():
         for machine in (birch, cedar):
             machine.must("sh", "-c", ash.must("memberctl", "invite"))
         for machine in machines:
-            until(30, "all own keys", lambda machine=machine: owners(machine) == {"ash", "birch", "cedar"})
+            until(lambda machine=machine: owners(machine) == {"ash", "birch", "cedar"}, "all own keys", 30)
 
         take_out(birch, machines, "its disk is dead")
         cedar.power_off()
         cedar.boot()
         cedar.wait_for_boot()
-        until(30, "cedar is back", lambda: birch.ask("members") and cedar.ask("info")["members"]["alive"] == 3)
+        until(lambda: birch.ask("members") and cedar.ask("info")["members"]["alive"] == 3, "cedar is back", 30)
         for machine in machines:
             assert is_cordoned(machine, "its disk is dead"), f"{machine.name} gives cedar keys after its restart"
         bring_back(ash, machines)
@@ -69,7 +69,7 @@ def main():
         said = " ".join(birch.must("memberctl", "why", "cedar").split())
         assert "its agent is frozen; by root on ash" in said, said
         cedar.must("kill", "-CONT", agent)
-        until(30, "cedar knows it too", lambda: "cedar" not in owners(cedar))
+        until(lambda: "cedar" not in owners(cedar), "cedar knows it too", 30)
         bring_back(birch, machines)
 
 

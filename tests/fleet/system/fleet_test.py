@@ -16,7 +16,8 @@ import sys
 import tempfile
 import unittest
 
-from tests.support.machines import Machines, enter_own_world, must, until
+from tests.support.commands import must
+from tests.support.machines import Machines, enter_own_world, until
 from tests.support.packages import download, pack
 from tests.support.page_steps import blocks
 from tests.support.scenario import run_scenarios
@@ -103,10 +104,10 @@ class Fleet(unittest.TestCase):
         def listed():
             return {member["name"]: member["state"] for member in self.ash.ask("members")}
 
-        until(PATIENCE_S, lambda: f"ash lists {names}: {listed()}", lambda: listed() == dict.fromkeys(names, "alive"))
+        until(lambda: listed() == dict.fromkeys(names, "alive"), lambda: f"ash lists {names}: {listed()}", PATIENCE_S)
 
     def expect_well(self):
-        until(PATIENCE_S, lambda: self.ash.run("memberctl")[1], lambda: self.ash.run("memberctl")[0] == 0)
+        until(lambda: self.ash.run("memberctl")[0] == 0, lambda: self.ash.run("memberctl")[1], PATIENCE_S)
 
     def step_a_repeated_setup_restarts_nothing(self):
         shell(self.ash, IMAGE)
@@ -183,12 +184,12 @@ class Fleet(unittest.TestCase):
     def step_a_machine_that_missed_a_rotation_joins_anew(self):
         self.birch.must("touch", "/etc/cloud/cloud-init.disabled")  # It has done its work, and slows the boot.
         self.birch.power_off()
-        until(PATIENCE_S, "web-1 is dead", lambda: self.ash.ask("members", "--state", "dead"))
+        until(lambda: self.ash.ask("members", "--state", "dead"), "web-1 is dead", PATIENCE_S)
         self.assertIn("memberctl export", self.ash.must("memberctl", "keys", "rotate"))
         until(
-            PATIENCE_S,
-            "the rotation ends",
             lambda: all(machine.ask("keys", "list")["retired"] for machine in (self.ash, self.cedar)),
+            "the rotation ends",
+            PATIENCE_S,
         )
         self.expect_well()
 
@@ -205,7 +206,7 @@ class Fleet(unittest.TestCase):
         code, said = self.birch.run("memberctl", "setup", "--join", "/root/new.secret", "--name", "cedar")
         self.assertNotEqual(code, 0)
         self.assertIn(f"a living member at {self.cedar.address}:7747 has that name", " ".join(said.split()))
-        until(PATIENCE_S, "the status says it too", lambda: "has that name" in str(self.birch.ask()["notes"]))
+        until(lambda: "has that name" in str(self.birch.ask()["notes"]), "the status says it too", PATIENCE_S)
 
     def start_haproxy(self):
         """Port 8000 finds the machines by DNS, and port 8001 has their addresses."""
@@ -227,7 +228,7 @@ class Fleet(unittest.TestCase):
             table = self.ash.run("curl", "--silent", "--noproxy", "*", "http://127.0.0.1:8002/stats;csv")[1]
             return re.findall(r"(?m)^(web|fixed),web[^,]*,(?:[^,]*,){15}UP,.*L7OK", table)
 
-        until(PATIENCE_S, lambda: f"HAProxy has {states()}", lambda: states() == count * ["web"] + count * ["fixed"])
+        until(lambda: states() == count * ["web"] + count * ["fixed"], lambda: f"HAProxy has {states()}", PATIENCE_S)
 
     def alarms(self):
         self.ash.must("journalctl", "--sync")
@@ -251,7 +252,7 @@ class Fleet(unittest.TestCase):
         self.expect_balanced_machines(1)
 
         shell(self.ash, "touch enough")
-        until(PATIENCE_S, "the client ends", lambda: main_pid(self.ash, "client") == 0)
+        until(lambda: main_pid(self.ash, "client") == 0, "the client ends", PATIENCE_S)
         results = json.loads((self.ash.root / "root/results").read_text())
         self.assertEqual(set(results), {"8000 200", "8001 200"}, results)
         self.assertGreater(min(results.values()), 50)
@@ -262,9 +263,9 @@ class Fleet(unittest.TestCase):
         self.assertEqual(self.alarms(), 0)
         for count in 1, 2:
             self.cedar.must("systemctl", "stop", "nginx")
-            until(PATIENCE_S, "the command runs", lambda count=count: self.alarms() >= count)
+            until(lambda count=count: self.alarms() >= count, "the command runs", PATIENCE_S)
             self.cedar.must("systemctl", "start", "nginx")
-            until(PATIENCE_S, "the outage ends", lambda: self.ash.run("test", "-e", "/run/web-is-down")[0] != 0)
+            until(lambda: self.ash.run("test", "-e", "/run/web-is-down")[0] != 0, "the outage ends", PATIENCE_S)
             self.assertEqual(self.alarms(), count)
 
     def step_a_clone_of_a_store_machine_runs_no_etcd_beside_its_original(self):
@@ -276,7 +277,7 @@ class Fleet(unittest.TestCase):
         self.assertNotEqual(main_pid(self.oak, "memberd-store"), 0, "as after a restore at another address")
 
         self.ash.must("systemctl", "start", "memberd-store")
-        until(PATIENCE_S, "the clone's etcd stops", lambda: main_pid(self.oak, "memberd-store") == 0)
+        until(lambda: main_pid(self.oak, "memberd-store") == 0, "the clone's etcd stops", PATIENCE_S)
         self.oak.must("systemctl", "start", "memberd-store")
         self.assertEqual(main_pid(self.oak, "memberd-store"), 0)
         self.assertIn(f"clone of the store machine at {self.ash.address}", self.oak.log("memberd-store"))

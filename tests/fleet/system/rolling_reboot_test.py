@@ -18,9 +18,10 @@ import tempfile
 import threading
 import time
 
-from tests.support.agents import expect, free_ports
+from tests.support.agents import free_ports
+from tests.support.commands import expect
 from tests.support.waits import wait_until
-from tests.support.web_node import Machine
+from tests.support.web_node import NodeWithWebServer
 
 MEMBERCTL, MEMBERD, EXAMPLE = sys.argv[1:4]
 CONFIG = """
@@ -98,7 +99,8 @@ def main():
     with tempfile.TemporaryDirectory(prefix="memberd-reboot-") as root, contextlib.ExitStack() as stack:
         names = ("ash", "birch", "cedar", "proxy")
         machines = [
-            Machine((MEMBERCTL, MEMBERD), root, name, ports[i], ports[3], ports[i + 4]) for i, name in enumerate(names)
+            NodeWithWebServer((MEMBERCTL, MEMBERD), root, name, ports[i], ports[3], ports[i + 4])
+            for i, name in enumerate(names)
         ]
         watcher = machines.pop()
         watcher.start(serves=False)
@@ -126,7 +128,7 @@ def main():
                 "web",
             ],
         ):
-            process = Machine.begin(command)
+            process = NodeWithWebServer.begin(command)
             stack.callback(process.wait)
             stack.callback(process.kill)
 

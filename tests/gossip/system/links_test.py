@@ -14,7 +14,8 @@ import sys
 import tempfile
 import time
 
-from tests.support.agents import expect, spawn_agent
+from tests.support.agents import spawn_agent
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 import memberd

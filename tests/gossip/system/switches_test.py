@@ -36,7 +36,7 @@ def wait_until(agents, condition, what):
         agents.follow(0.5)
         return False
 
-    until(PATIENCE_S, what, is_true, pause=0)
+    until(is_true, what, PATIENCE_S, pause_s=0)
 
 
 def main():

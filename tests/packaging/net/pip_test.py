@@ -12,7 +12,8 @@ import subprocess
 import sys
 import tempfile
 
-from tests.support.repository import commit, make_repository, must
+from tests.support.commands import must
+from tests.support.repository import commit, make_repository
 
 VERSION = sys.argv[1]
 ONLINE = "--online" in sys.argv

@@ -15,7 +15,8 @@ import subprocess
 import sys
 import time
 
-from tests.support.repository import make_repository, must
+from tests.support.commands import must
+from tests.support.repository import make_repository
 
 DEBIAN = pathlib.Path(sys.argv[1]).resolve() / "system/cross"
 SOURCES = DEBIAN / "memberd"

@@ -12,16 +12,12 @@ import sys
 import tempfile
 
 from tests.support import SOURCES
-from tests.support.repository import make_repository, must
+from tests.support.commands import expect, must
+from tests.support.repository import make_repository
 
 CMAKE, COMPILER = sys.argv[1:]
 # The client library must not need what only the agent and the tests need.
 FOREIGN = ["cppzmq", "msgpack", "msgpackc-cxx", "spdlog", "fmt", "CLI11", "tomlplusplus", "OpenSSL", "GTest", "Python3"]
-
-
-def expect(condition, sentence):
-    if not condition:
-        sys.exit(f"FAILED: {sentence}")
 
 
 def configure(folder, way, repository):

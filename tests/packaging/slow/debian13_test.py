@@ -15,8 +15,9 @@ import tempfile
 
 from tests.support import SOURCES
 from tests.support.agents import Node, free_ports
+from tests.support.commands import must
 from tests.support.machines import until
-from tests.support.packages import clean_debian, inside, must, pack
+from tests.support.packages import clean_debian, inside, pack
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
 SKIPPED = 77
@@ -53,7 +54,7 @@ class InstalledNode(Node):
         def states():
             return {member["name"]: member["state"] for member in self.ask("members") or ()}
 
-        until(20, lambda: f"{self.name} sees {wanted}, not {states()}", lambda: states() == wanted)
+        until(lambda: states() == wanted, lambda: f"{self.name} sees {wanted}, not {states()}", 20)
 
 
 def kill_a_member(root):

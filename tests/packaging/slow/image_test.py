@@ -16,8 +16,9 @@ import tempfile
 import urllib.request
 
 from tests.support import SOURCES
+from tests.support.commands import expect, must, run
 from tests.support.machines import until
-from tests.support.packages import clean_debian, expect, must, pack, run
+from tests.support.packages import clean_debian, pack
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
 IMAGE = SOURCES / "cli/packaging/image"
@@ -69,7 +70,7 @@ def ask(*words):
 
 def expect_soon(sentence):
     until(
-        60, lambda: f"{sentence}\n{ask('members')}{run('podman', 'ps', '--all')[1]}", lambda: sentence in ask("members")
+        lambda: sentence in ask("members"), lambda: f"{sentence}\n{ask('members')}{run('podman', 'ps', '--all')[1]}", 60
     )
 
 
@@ -114,9 +115,9 @@ def try_chat(folder):
     )
     try:
         until(
-            120,
-            lambda: f"the chat example serves\n{run('podman', 'logs', 'chat')[1]}",
             lambda: answer("8000/rooms/lobby") is not None,
+            lambda: f"the chat example serves\n{run('podman', 'logs', 'chat')[1]}",
+            120,
         )
         answer("8000/rooms/lobby", b'{"text": "hello"}')
         expect(answer("8000/rooms/lobby") == b'["hello"]', "the room has the message")

@@ -27,7 +27,8 @@ import tempfile
 import time
 import urllib.request
 
-from tests.support.machines import must, run, until
+from tests.support.commands import must, run
+from tests.support.machines import until
 
 ADDRESS = "10.77.50.1"
 API = f"https://{ADDRESS}:6443"
@@ -118,7 +119,7 @@ def remove_cgroup(group):
         run("find", group, "-depth", "-type", "d", "-delete")
         return not group.exists()
 
-    until(60, f"the processes of {group} end", is_removed)
+    until(is_removed, f"the processes of {group} end", 60)
 
 
 def enter_node(tools):
@@ -334,7 +335,7 @@ class Node:
             --service-cluster-ip-range 10.77.51.0/24
             --kubelet-client-certificate cert --kubelet-client-key key --kubelet-preferred-address-types InternalIP
             --service-account-key-file cert --service-account-signing-key-file key --service-account-issuer {API}""")
-        self.until("the API server is ready", lambda: self.read("/readyz"))
+        self.until(lambda: self.read("/readyz"), "the API server is ready")
         self.start("""kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0
             --root-ca-file cert --service-account-private-key-file key --flex-volume-plugin-dir plugins""")
         self.start("kube-scheduler --kubeconfig kubeconfig --leader-elect=false --secure-port 0")
@@ -343,10 +344,10 @@ class Node:
         # With shareProcessNamespace, this is process 1 of a pod. The shell reaps orphans.
         pause = {"Entrypoint": ["/busybox", "sh", "-c", "/busybox sleep 999999 & wait"]}
         self.import_images({"/busybox": shutil.which("busybox")}, {"pause:1": pause})
-        self.until("pods can be created", lambda: self.read("/api/v1/namespaces/default/serviceaccounts/default"))
+        self.until(lambda: self.read("/api/v1/namespaces/default/serviceaccounts/default"), "pods can be created")
         self.until(
-            "the node is ready",
             lambda: any(is_ready(node) and not node["spec"].get("taints") for node in self.items("/api/v1/nodes")),
+            "the node is ready",
         )
 
     def start(self, command):
@@ -354,14 +355,14 @@ class Node:
         with open(f"/var/log/{words[0]}.log", "w") as log:
             self.servers[words[0]] = subprocess.Popen(words, stdout=log, stderr=log)
 
-    def until(self, what, is_true):
+    def until(self, is_true, what):
         def has_come_true():
             for name, server in self.servers.items():
                 assert server.poll() is None, f"{name} has ended:\n{must('tail', '-n', '10', f'/var/log/{name}.log')}"
             time.sleep(0.3)
             return is_true()
 
-        return until(PATIENCE_S, what, has_come_true)
+        return until(has_come_true, what, PATIENCE_S)
 
     def read(self, path):
         """What the API server answers, or nothing. kubectl takes too much CPU time for polling."""

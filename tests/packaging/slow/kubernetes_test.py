@@ -30,7 +30,7 @@ import time
 
 from tests.packaging.slow.kubernetes_node import Node, enter_node, is_ready
 from tests.support import SOURCES
-from tests.support.machines import must, run
+from tests.support.commands import must, run
 
 PROGRAMS, TOOLS = (pathlib.Path(path).resolve() for path in sys.argv[1:3])
 IMAGE = "cli/packaging/image"
@@ -152,13 +152,13 @@ class Workload:
                 )
             return len(pods) == count and all(is_ready(pod) and pod["metadata"]["name"] not in replaced for pod in pods)
 
-        self.node.until(f"{self.name} has {count} ready pods", are_ready)
+        self.node.until(are_ready, f"{self.name} has {count} ready pods")
         return self.pods()
 
     def expect_metrics(self, pod, member_count):
         port = int(pod["metadata"]["annotations"]["prometheus.io/port"])
         line = f'\nmemberd_members{{state="alive"}} {member_count}\n'
-        self.node.until(f"the metrics have {line}", lambda: line in ask(pod["status"]["podIP"], port, "/metrics")[1])
+        self.node.until(lambda: line in ask(pod["status"]["podIP"], port, "/metrics")[1], f"the metrics have {line}")
 
     def apply(self, manifest):
         """As the manual says for the sidecar, and for the DaemonSet with metrics."""
@@ -228,8 +228,8 @@ class Chat(Workload):
         expected = {f"{pod['status']['podIP']}:8000" for pod in pods}
         for pod in pods:
             self.node.until(
-                lambda: f"{expected} share the keys, but a pod sees {instances(pod, 'chat')}",
                 lambda: {one["address"] for one in instances(pod, "chat") if one["share"] > 0} == expected,
+                lambda: f"{expected} share the keys, but a pod sees {instances(pod, 'chat')}",
             )
             self.expect_metrics(pod, count)
         return pods
@@ -244,8 +244,8 @@ class Chat(Workload):
     def await_writes(self):
         since = time.monotonic()
         self.node.until(
-            "each room takes a write",
             lambda: all(any(one.answered_at > since for one in self.acknowledged(room)) for room in ROOMS),
+            "each room takes a write",
         )
 
     def read(self, room):
@@ -253,7 +253,7 @@ class Chat(Workload):
             status, body = ask(self.endpoints[0], 8000, f"/rooms/{room}")
             return status == 200 and body
 
-        return json.loads(self.node.until(f"{room} can be read", answer))
+        return json.loads(self.node.until(answer, f"{room} can be read"))
 
     def check(self, what, since):
         """A wait is the time between two acknowledged writes to a room, less the client's pause."""
@@ -335,11 +335,11 @@ def try_daemonset(node):
 
     def await_instance():
         node.until(
-            lambda: f"the pod's address is announced, but it is {instances(agent, 'web')}",
             lambda: (
                 [(one["address"], one["state"]) for one in instances(agent, "web")]
                 == [(f"{web['status']['podIP']}:7000", "ready")]
             ),
+            lambda: f"the pod's address is announced, but it is {instances(agent, 'web')}",
         )
 
     await_instance()

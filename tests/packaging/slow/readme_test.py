@@ -19,7 +19,8 @@ import time
 from tests.packaging.system import package_test as machines
 from tests.support import SOURCES
 from tests.support import inside_debian13 as cache
-from tests.support.packages import expect, inside, make_debian, must, run
+from tests.support.commands import expect, must, run
+from tests.support.packages import inside, make_debian
 from tests.support.page_steps import blocks
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()

@@ -39,7 +39,7 @@ def expect(machine, commands, output):
         said.append(machine.run(*shell(commands))[1])
         return all(re.search(f"(?m)^{pattern}", said[-1]) for pattern in patterns)
 
-    until(PATIENCE_S, lambda: f"{machine.name} prints\n{output}\ninstead of\n{said[-1]}", is_printed, pause=1)
+    until(is_printed, lambda: f"{machine.name} prints\n{output}\ninstead of\n{said[-1]}", PATIENCE_S, pause_s=1)
 
 
 def write_file(machine, block):
@@ -86,7 +86,9 @@ class Pages(unittest.TestCase):
         self.ash.boot()
         self.ash.wait_for_boot()
         expect(self.ash, "memberctl services web", " ...it runs on birch")
-        until(PATIENCE_S, lambda: self.cedar.run("memberctl")[1], lambda: self.cedar.run("memberctl")[0] == 0, pause=1)
+        until(
+            lambda: self.cedar.run("memberctl")[0] == 0, lambda: self.cedar.run("memberctl")[1], PATIENCE_S, pause_s=1
+        )
 
     def step_another_machine_can_use_the_postgresql_of_the_first_service_file(self):
         write_file(self.birch, blocks("SERVICES.md", "toml")[0])

@@ -9,7 +9,8 @@ import pathlib
 import sys
 import tempfile
 
-from tests.support.packages import must, pack
+from tests.support.commands import must
+from tests.support.packages import pack
 
 with tempfile.TemporaryDirectory(prefix="memberd-test-") as folder:
     package = next(

@@ -12,8 +12,8 @@ import sys
 import tempfile
 
 from tests.support import SOURCES
+from tests.support.commands import expect, must, run
 from tests.support.machines import enter_own_world
-from tests.support.packages import expect, must, run
 from tests.support.postgres import Postgres
 
 MAKE_WHEEL = SOURCES / "cli/packaging/wheel"

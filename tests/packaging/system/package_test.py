@@ -17,8 +17,9 @@ import sys
 import tempfile
 import time
 
+from tests.support.commands import expect, must, run
 from tests.support.machines import Container, hide_other_containers, until
-from tests.support.packages import clean_debian, expect, must, pack, run
+from tests.support.packages import clean_debian, pack
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
 DEBIAN = BUILD / "system/bookworm"
@@ -136,16 +137,16 @@ def mount_for_container(machine):
         "'mount --bind /run/memberd /srv/sockets && echo $$ >/srv/mounted && exec sleep 1000' >/dev/null 2>&1 &",
     )
     mounted = machine.root / "srv/mounted"
-    until(20, "the mount is made", lambda: mounted.exists() and mounted.read_text().endswith("\n"))
+    until(lambda: mounted.exists() and mounted.read_text().endswith("\n"), "the mount is made", 20)
     return mounted.read_text().strip()
 
 
 def upgrade(machines, packages):
     """Installs the packages on one machine after the other. No key may move."""
     until(
-        60,
-        "all have the same ring",
         lambda: len(digests(machines)) == 1 and len(machines[0].ask("members")) == len(machines),
+        "all have the same ring",
+        60,
     )
     before = digests(machines)
     for machine, witness in zip(machines, machines[1:] + machines[:1]):
@@ -155,35 +156,35 @@ def upgrade(machines, packages):
         copy(machine, packages)
         machine.must("sh", "-c", "apt-get install -q -y --no-install-recommends /root/*.deb")
         expect((machine.root / "etc/memberd/memberd.toml").read_text() == settings, "the settings are kept")
-        until(60, f"{machine.name} runs again", lambda: machine.run("memberctl", "info")[0] == 0)
+        until(lambda: machine.run("memberctl", "info")[0] == 0, f"{machine.name} runs again", 60)
         expect(machine.ask("info")["generation"] > age, "the agent runs the new program")
         machine.must(
             "nsenter", "--target", container, "--mount", "--", "memberctl", "--runtime-dir", "/srv/sockets", "members"
         )
         machine.must("sh", "-c", f"kill {container}")
-        until(60, "all see all", lambda: all(m["state"] == "alive" for seer in machines for m in seer.ask("members")))
-        until(60, f"{witness.name} and the others have the ring of before", lambda: digests(machines) == before)
+        until(lambda: all(m["state"] == "alive" for seer in machines for m in seer.ask("members")), "all see all", 60)
+        until(lambda: digests(machines) == before, f"{witness.name} and the others have the ring of before", 60)
 
 
 def remove_and_install(machine, others):
     machine.must("apt-get", "remove", "-q", "-y", "memberd")
     machine.must("sh", "-c", "apt-get install -q -y --no-install-recommends /root/*.deb")
     expect(machine.run("systemctl", "is-enabled", "memberd")[1].strip() == "enabled", "it starts at the next boot")
-    until(60, "it is back in its cluster", lambda: all(m["state"] == "alive" for m in others[0].ask("members")))
+    until(lambda: all(m["state"] == "alive" for m in others[0].ask("members")), "it is back in its cluster", 60)
 
 
 def restart_and_stop(machine, witness):
     """A restart moves no key. A stop is a departure."""
     moves = witness.must("memberctl", "events", "--since", "1h", "--type", "ring")
     machine.must("systemctl", "restart", "memberd")
-    until(60, f"{machine.name} runs again", lambda: machine.run("memberctl", "info")[0] == 0)
+    until(lambda: machine.run("memberctl", "info")[0] == 0, f"{machine.name} runs again", 60)
     time.sleep(3)  # longer than a death takes
     expect(witness.must("memberctl", "events", "--since", "1h", "--type", "ring") == moves, "a restart moves no key")
     machine.must("systemctl", "stop", "memberd")
     until(
-        60,
-        f"{machine.name} has left",
         lambda: [m["state"] for m in witness.ask("members") if m["name"] == machine.name] == ["left"],
+        f"{machine.name} has left",
+        60,
     )
     machine.must("systemctl", "start", "memberd")
 
@@ -196,9 +197,9 @@ def purge(machine, others):
         "user and group are gone",
     )
     until(
-        60,
-        "the others know that it has left",
         lambda: [m["state"] for m in others[0].ask("members") if m["name"] == machine.name] == ["left"],
+        "the others know that it has left",
+        60,
     )
 
 

@@ -17,7 +17,8 @@ import unittest
 import yaml
 
 from tests.support import SOURCES
-from tests.support.machines import enter_own_world, must, until
+from tests.support.commands import must
+from tests.support.machines import enter_own_world, until
 from tests.support.pods import PATIENCE_S, Network, Node, Pods, add_address, with_port
 
 enter_own_world()
@@ -43,7 +44,7 @@ class PodsTest(Pods):
 
         self.soon(other.instances, [(f"{pod.address}:7000", "ready") for pod in pods])
         for pod in pods:
-            until(PATIENCE_S, "it accepts", lambda: self.accepts(pod.address))
+            until(lambda: self.accepts(pod.address), "it accepts", PATIENCE_S)
 
     @staticmethod
     def accepts(address):
@@ -84,7 +85,7 @@ class PodsTest(Pods):
         container.listen()
         container.serve(node)
 
-        self.assertEqual(until(PATIENCE_S, "an instance", node.instances), [("10.9.0.1:7000", "ready")])
+        self.assertEqual(until(node.instances, "an instance", PATIENCE_S), [("10.9.0.1:7000", "ready")])
 
     def test_an_agent_is_ready_only_once_it_has_joined_and_stays_so_in_a_partition(self):
         first = Node(self, "10.9.0.1")
@@ -93,7 +94,7 @@ class PodsTest(Pods):
         stranger = Node(self, "10.9.0.2").start("other-keys", *HTTP)
         self.publish()
         late = Node(self, "10.9.0.3").start("keys", *HTTP)
-        until(PATIENCE_S, "the stranger is refused", lambda: "key" in stranger.cluster.problem)
+        until(lambda: "key" in stranger.cluster.problem, "the stranger is refused", PATIENCE_S)
         for node in stranger, late:
             self.assertEqual(node.readiness(), (1, 503))
             self.assertEqual(node.cluster.problem.kind, "alone")
@@ -134,7 +135,7 @@ class PodsTest(Pods):
             node.start("other-keys" if node is stranger else "keys", f"--join={node.name}:7747", *HTTP)
         self.assertEqual(sole.readiness(), (1, 503))
 
-        until(PATIENCE_S, "it is ready", lambda: time.sleep(1) or sole.readiness() == (0, 200))
+        until(lambda: time.sleep(1) or sole.readiness() == (0, 200), "it is ready", PATIENCE_S)
 
         time.sleep(2)
         self.assertEqual([node.readiness() for node in (partitioned, stranger)], [(1, 503)] * 2)
@@ -154,14 +155,14 @@ class PodsTest(Pods):
     def test_a_removed_node_has_left_and_its_keys_move(self):
         node, other = self.start_cluster("10.9.0.1", "10.9.0.2")
         Network(self, "10.9.1.1").serve(node)
-        until(PATIENCE_S, "an instance", other.instances)
+        until(other.instances, "an instance", PATIENCE_S)
 
         self.assertEqual(node.delete(), 0)
 
         until(
-            20,
-            "it has left, sooner than an announced restart would expire",
             lambda: other.states()[node.name] == "left",
+            "it has left, sooner than an announced restart would expire",
+            20,
         )
         self.assertEqual(other.instances(), [])
 

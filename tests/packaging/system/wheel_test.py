@@ -19,8 +19,9 @@ import tempfile
 import unittest
 
 from tests.support import SOURCES
+from tests.support.commands import expect, must
 from tests.support.joined import LIMIT_S, JoinCase
-from tests.support.packages import APART, expect, inside, make_debian, must
+from tests.support.packages import APART, inside, make_debian
 
 PROGRAMS = pathlib.Path(sys.argv[1]).resolve()
 NOBODY = 65534

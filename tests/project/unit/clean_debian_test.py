@@ -6,7 +6,7 @@ import pathlib
 import tempfile
 import unittest
 
-from tests.support import packages
+from tests.support import commands, packages
 
 
 class CleanDebian(unittest.TestCase):
@@ -15,8 +15,9 @@ class CleanDebian(unittest.TestCase):
         self.addCleanup(folder.cleanup)
         self.root = pathlib.Path(folder.name) / "system/trixie"
         self.made, self.mirror, self.fails = 0, "http://mirror.example/debian", False
-        self.addCleanup(setattr, packages, "run", packages.run)
-        packages.run = self.run_command
+        for module in commands, packages:
+            self.addCleanup(setattr, module, "run", module.run)
+            module.run = self.run_command
 
     def run_command(self, *command, **_):
         if "mmdebstrap" in command:

@@ -13,7 +13,8 @@ import time
 import urllib.error
 import urllib.request
 
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]

@@ -5,6 +5,7 @@
 Only root can ask as another user. Without root, that part is left out.
 """
 
+import functools
 import http.server
 import json
 import os
@@ -16,7 +17,8 @@ import tempfile
 import threading
 import urllib.request
 
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:]
@@ -38,8 +40,7 @@ class Echo(http.server.BaseHTTPRequestHandler):
         pass
 
 
-def until(what, is_true):
-    wait_until(is_true, what, 60, pause_s=0.1)
+until = functools.partial(wait_until, limit_s=60, pause_s=0.1)
 
 
 def arguments_of_all_processes():
@@ -90,10 +91,10 @@ def check(root, server, pages):
         }
 
     memberctl = shutil.copy(MEMBERCTL, root)  # Other users may not reach the build folder.
-    until("all are ready", lambda: len(instances("ready")) == 5)
+    until(lambda: len(instances("ready")) == 5, "all are ready")
     server.is_down = True
     (root / "down").touch()
-    until("all are unhealthy", lambda: len(instances("unhealthy")) == 5)
+    until(lambda: len(instances("unhealthy")) == 5, "all are unhealthy")
 
     reasons = {name: instance["reason"] for name, instance in instances("unhealthy").items()}
     expect(
@@ -126,11 +127,11 @@ def check(root, server, pages):
         seen.update({f"{words} of another user": ask("a", *words, "--json", user=NOBODY) for words in questions})
         expect("exit code 127" in seen["['checks'] of another user"], "every user sees the outcome")
     until(
-        "the slow check runs",
         lambda: (
             "sleep\x003.25" in seen.setdefault("the process list", "")
             or seen.update({"the process list": arguments_of_all_processes()})
         ),
+        "the slow check runs",
     )
     leaks = [where for where, text in seen.items() if SECRET in text]
     expect(not leaks, f"the password is in {leaks}")

@@ -85,7 +85,7 @@ def main():
         with dropping(ash, "tcp sport 7747 meta length >= 700"):
             refused(birch, command, "The invitation is still good")
         print(birch.must("sh", "-c", command))
-        until(30, "both see each other", lambda: sees(ash, "ash", "birch") and sees(birch, "ash", "birch"))
+        until(lambda: sees(ash, "ash", "birch") and sees(birch, "ash", "birch"), "both see each other", 30)
         print(birch.must("sh", "-c", command), "(the same command again)")
         refused(cedar, command, "birch has used it, from 10.77.48.2")
 
@@ -97,21 +97,21 @@ def main():
         (cedar.root / "root/text").write_text(piped.replace("\n", "\r\n"))
         print(cedar.must("sh", "-c", "memberctl setup --join - </root/text"))
         until(
-            30,
-            "all three see each other",
             lambda: all(sees(machine, "ash", "birch", "cedar") for machine in (ash, birch, cedar)),
+            "all three see each other",
+            30,
         )
         assert "BEGIN" in cedar.must("cat", "/etc/memberd/keys/store-client.pem"), "cedar can use the store"
         assert cedar.must("stat", "-c", "%U %G %a", "/etc/memberd/keys/in-use").strip() == "root memberd 640"
 
         cancelled = ash.must("memberctl", "invite").strip()
         until(
-            30,
-            lambda: f"birch sees all invitations: {birch.ask('invite', '--list')}",
             lambda: (
                 sorted(each["state"].split(" ")[0] for each in birch.ask("invite", "--list"))
                 == ["birch", "cedar", "open"]
             ),
+            lambda: f"birch sees all invitations: {birch.ask('invite', '--list')}",
+            30,
         )
         print(birch.must("memberctl", "invite", "--list"))
         listed = birch.ask("invite", "--list")
@@ -142,7 +142,7 @@ def main():
         ash.must("systemctl", "kill", "--signal=STOP", "memberd")
         ash.must("sh", "-c", "(sleep 3; systemctl kill --signal=CONT memberd) >/dev/null 2>&1 &")
         print(dogwood.must("sh", "-c", another))
-        until(30, "all four see each other", lambda: sees(dogwood, "ash", "birch", "cedar", "dogwood"))
+        until(lambda: sees(dogwood, "ash", "birch", "cedar", "dogwood"), "all four see each other", 30)
 
         code, said = ash.run("setpriv", "--reuid", "nobody", "--clear-groups", "memberctl", "invite")
         assert code != 0, f"everybody can invite: {said}"

@@ -51,15 +51,15 @@ def main():
         ash.must("memberctl", "setup", "--cluster", "prod")
         for machine in (birch, cedar, dogwood):
             machine.must("sh", "-c", ash.must("memberctl", "invite").strip())
-        until(30, "all see each other", lambda: all(sees(each, *everybody) for each in machines))
+        until(lambda: all(sees(each, *everybody) for each in machines), "all see each other", 30)
         first = keys_of(ash)[0]
 
         # A member that can't write its folder: nothing changes.
         cedar.must("chown", "root", "/etc/memberd/keys")
         until(
-            30,
-            "others know it",
             lambda: any(each["takes_keys"] is False for each in ash.ask("keys", "list")["members"]),
+            "others know it",
+            30,
         )
         refused(
             ash,
@@ -69,18 +69,18 @@ def main():
         assert keys_of(ash) == (first, [first], None)
         cedar.must("memberctl", "setup")
         until(
-            30,
-            "cedar can write it again",
             lambda: all(each["takes_keys"] for each in ash.ask("keys", "list")["members"]),
+            "cedar can write it again",
+            30,
         )
 
         # The rotation begins while dogwood is only suspect, so each member must note by itself that dogwood is missing.
         dogwood.power_off()
-        until(30, "ash misses dogwood", lambda: sees(ash, "ash", "birch", "cedar"))
+        until(lambda: sees(ash, "ash", "birch", "cedar"), "ash misses dogwood", 30)
         with concurrent.futures.ThreadPoolExecutor() as threads:
             rotation = threads.submit(ash.must, "memberctl", "keys", "rotate")
             keys = until(
-                60, "birch uses the new key", lambda: (found := birch.ask("keys", "list"))["in_use"] != first and found
+                lambda: (found := birch.ask("keys", "list"))["in_use"] != first and found, "birch uses the new key", 60
             )
             assert keys["next"]["missing"] == ["dogwood"], f"if birch restarted now, it would lock dogwood out: {keys}"
             said = rotation.result()
@@ -90,17 +90,17 @@ def main():
         assert second != first and all(keys_of(each)[0] == second for each in (birch, cedar))
         # A reboot in the middle of it.
         birch.must("systemctl", "restart", "memberd")
-        until(30, "birch is back", lambda: keys_of(birch)[0] == second and sees(birch, "ash", "birch", "cedar"))
+        until(lambda: keys_of(birch)[0] == second and sees(birch, "ash", "birch", "cedar"), "birch is back", 30)
         refused(cedar, f"memberctl keys retire {first}", "could not come back")
 
         dogwood.boot()
         dogwood.wait_for_boot()
         until(
-            60,
-            lambda: f"all have only the new key: {[each.ask('keys', 'list') for each in machines]}",
             lambda: all(keys_of(each) == (second, [second], None) for each in machines),
+            lambda: f"all have only the new key: {[each.ask('keys', 'list') for each in machines]}",
+            60,
         )
-        until(30, "all see dogwood", lambda: all(sees(each, *everybody) for each in machines))
+        until(lambda: all(sees(each, *everybody) for each in machines), "all see dogwood", 30)
         listed = cedar.must("sh", "-c", "ls /etc/memberd/keys")
         assert f"{second}.key" in listed and first not in listed and "next" not in listed.split(), listed
 
@@ -110,17 +110,17 @@ def main():
         code, said = type_at(ash, "dogwood\n", "memberctl", "keys", "rotate", "--leaked")
         assert code == 0 and "store-*.pem" in said
         until(
-            30,
-            "three have another key",
             lambda: len({keys_of(each)[0] for each in (ash, birch, cedar)} - {second}) == 1,
+            "three have another key",
+            30,
         )
-        until(30, "the old one is dropped", lambda: all(len(keys_of(each)[1]) == 1 for each in (ash, birch, cedar)))
-        until(60, "dogwood is out", lambda: sees(ash, "ash", "birch", "cedar"))
-        until(60, "dogwood has noticed that", lambda: sees(dogwood, "dogwood"))
+        until(lambda: all(len(keys_of(each)[1]) == 1 for each in (ash, birch, cedar)), "the old one is dropped", 30)
+        until(lambda: sees(ash, "ash", "birch", "cedar"), "dogwood is out", 60)
+        until(lambda: sees(dogwood, "dogwood"), "dogwood has noticed that", 60)
 
         # It was ours after all. An invitation replaces its keys.
         print(dogwood.must("sh", "-c", ash.must("memberctl", "invite").strip()))
-        until(30, "all see each other again", lambda: all(sees(each, *everybody) for each in machines))
+        until(lambda: all(sees(each, *everybody) for each in machines), "all see each other again", 30)
         assert keys_of(dogwood) == keys_of(ash)
 
 

@@ -14,8 +14,9 @@ import sys
 import time
 import unittest
 
+from tests.support.commands import must, run
 from tests.support.lone_agent import GROUP, LoneAgent, connect, request, say
-from tests.support.machines import enter_own_world, must, run, until
+from tests.support.machines import enter_own_world, until
 
 from memberd.balancer.machine import MachineRequests
 
@@ -95,7 +96,7 @@ class Security(LoneAgent):
 
     def test_another_user_cannot_read_the_keyring(self):
         self.keys.chmod(0o755)
-        until(60, "the agent has written its roster", (self.keys / "roster").exists)
+        until((self.keys / "roster").exists, "the agent has written its roster", 60)
         files = [file for file in self.keys.iterdir() if file.suffix != ".new"]  # The agent is about to rename these.
         self.assertGreater(len(files), 2)
         self.assertEqual({call_as(OTHER_USER, file.read_bytes) for file in files}, {PermissionError})
@@ -120,7 +121,7 @@ class Security(LoneAgent):
         connection = self.enterContext(connect(self.folder / "services.sock"))
         listen_as(0, "127.0.0.1")
         self.assertTrue(say(connection, op="serve", service="web", port=8080)["ok"])
-        until(30, "the instance is listed", lambda: self.node.ask("services", "web"))
+        until(lambda: self.node.ask("services", "web"), "the instance is listed", 30)
         time.sleep(1.5)  # A proxy would count by now.
         self.assertEqual(self.node.ask("services", "web")[0]["state"], "unhealthy", "it listens only on localhost")
 

@@ -19,7 +19,8 @@ import urllib.error
 import urllib.request
 from typing import Any
 
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 PATIENCE_S = 30

@@ -18,7 +18,8 @@ import subprocess
 import sys
 import tempfile
 
-from tests.support.machines import enter_own_world, must
+from tests.support.commands import must
+from tests.support.machines import enter_own_world
 
 MODULE = "github.com/hashicorp/consul/api@v1.34.5"
 SHIM = pathlib.Path(__file__).resolve().parent / "consul_clients"

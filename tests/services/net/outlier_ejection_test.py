@@ -12,7 +12,8 @@ import tempfile
 import time
 import urllib.request
 
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 import memberd

@@ -8,7 +8,8 @@ import subprocess
 import sys
 import tempfile
 
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 import memberd

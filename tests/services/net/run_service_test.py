@@ -15,7 +15,8 @@ import sys
 import tempfile
 import time
 
-from tests.support.agents import Node, agent_command, expect, free_ports
+from tests.support.agents import Node, agent_command, free_ports
+from tests.support.commands import expect
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 WAIT = "import time; time.sleep(600)"

@@ -14,7 +14,8 @@ import tempfile
 import threading
 import time
 
-from tests.support.agents import Node, expect, free_ports
+from tests.support.agents import Node, free_ports
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]

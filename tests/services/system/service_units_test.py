@@ -17,7 +17,7 @@ import sys
 import time
 
 from tests.support import SOURCES
-from tests.support.machine_case import Container
+from tests.support.machine_case import MachineCase
 from tests.support.scenario import run_scenarios
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -44,7 +44,7 @@ def examples():
     return {name: text for name, text in found.items() if name != "turns"}
 
 
-class Units(Container):
+class Units(MachineCase):
     """PostgreSQL, Redis, nginx and a gRPC server under systemd."""
 
     @classmethod
@@ -66,14 +66,14 @@ class Units(Container):
 
     def becomes(self, service, state, reason=""):
         self.until(
-            f"{service} is {state}", lambda: self.state(service)[0] == state and reason in self.state(service)[1]
+            lambda: self.state(service)[0] == state and reason in self.state(service)[1], f"{service} is {state}"
         )
 
     def step_the_agent_finds_running_units(self):
         self.assertEqual(set(examples()), {"db", "cache", "web"})
         self.do("systemctl", "start", "dbus", "memberd")
         self.until(
-            "it waits for PostgreSQL", lambda: "is inactive" in self.run_inside("memberctl", "checks", "db").stdout
+            lambda: "is inactive" in self.run_inside("memberctl", "checks", "db").stdout, "it waits for PostgreSQL"
         )
         self.do("systemctl", "start", "postgresql", "redis-server", "nginx", "shop")
         for service in ("db", "cache", "web", "shop"):
@@ -92,7 +92,7 @@ class Units(Container):
                 print(f"{service}: known {(time.monotonic() - begin) * 1000:.0f} ms after kill was called")
                 events.terminate()
             self.run_inside("systemctl", "reset-failed", unit)
-            self.until("it can start again", lambda: self.run_inside("systemctl", "restart", unit).returncode == 0)
+            self.until(lambda: self.run_inside("systemctl", "restart", unit).returncode == 0, "it can start again")
             self.becomes(service, "ready")
 
     def step_a_frozen_unit_is_unhealthy(self):
@@ -122,7 +122,7 @@ class Units(Container):
         self.becomes("web", "none")
         self.do("systemctl", "start", "nginx")
         self.until(
-            "it starts again with it", lambda: self.run_inside("systemctl", "is-active", "web-drain").returncode == 0
+            lambda: self.run_inside("systemctl", "is-active", "web-drain").returncode == 0, "it starts again with it"
         )
 
     def step_a_restart_of_the_agent_changes_nothing(self):

@@ -14,7 +14,7 @@ import signal
 import sys
 import time
 
-from tests.support.machine_case import Container
+from tests.support.machine_case import MachineCase
 from tests.support.scenario import run_scenarios
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -45,7 +45,7 @@ SERVICES = {
 }
 
 
-class UnitStates(Container):
+class UnitStates(MachineCase):
     """Programs that run under other users than the agent."""
 
     @classmethod
@@ -81,23 +81,23 @@ class UnitStates(Container):
     def step_the_agent_finds_units_by_any_name(self):
         self.do("systemctl", "enable", "mariadb")
         self.do("systemctl", "start", "dbus", "memberd", "mariadb", "php8.2-fpm", "app", "old", "whole")
-        self.until("all are ready", lambda: self.ready() == {"db", "php", "app", "old", "whole"})
+        self.until(lambda: self.ready() == {"db", "php", "app", "old", "whole"}, "all are ready")
         time.sleep(1)
         self.do("systemctl", "restart", "mariadb")
         restarted = time.monotonic()
-        self.until("it is back", lambda: "db" in self.ready())
+        self.until(lambda: "db" in self.ready(), "it is back")
         self.assertLess(time.monotonic() - restarted, 20, "systemd tells the agent, which would ask only after 30 s")
         self.do("systemctl", "stop", "whole@main")
-        self.until("its part has ended", lambda: "whole" not in self.ready())
+        self.until(lambda: "whole" not in self.ready(), "its part has ended")
         self.do("systemctl", "restart", "whole")
-        self.until("its part is back", lambda: "whole" in self.ready())
+        self.until(lambda: "whole" in self.ready(), "its part is back")
 
     def step_a_program_is_ready_when_it_says_so(self):
         self.do("systemctl", "start", "--no-block", "slow")
-        self.until("it starts", lambda: "slow.service is activating" in self.run_inside("memberctl", "checks").stdout)
+        self.until(lambda: "slow.service is activating" in self.run_inside("memberctl", "checks").stdout, "it starts")
         self.assertNotIn("slow", self.ready())
         (pathlib.Path(f"/proc/{self.init}/root/run/may-be-ready")).touch()
-        self.until("it is ready", lambda: "slow" in self.ready())
+        self.until(lambda: "slow" in self.ready(), "it is ready")
 
     def step_what_systemd_does_not_say_changes_nothing(self):
         """The agent asks at least every 30 seconds."""
@@ -110,17 +110,17 @@ class UnitStates(Container):
         finally:
             os.kill(int(self.init), signal.SIGCONT)
         self.do("systemctl", "stop", "app")
-        self.until("it has ended", lambda: "app" not in self.ready())
+        self.until(lambda: "app" not in self.ready(), "it has ended")
 
     def step_processes_that_the_agent_can_not_see_have_not_ended(self):
         (self.root / "etc/systemd/system/memberd.service.d/test.conf").write_text("[Service]\nProtectProc=invisible\n")
         self.do("systemctl", "daemon-reload")
         self.do("systemctl", "restart", "memberd")
-        self.until("they are found", lambda: self.ready() == set(SERVICES) - {"app"})
+        self.until(lambda: self.ready() == set(SERVICES) - {"app"}, "they are found")
         time.sleep(2)
         self.assertEqual(self.ready(), set(SERVICES) - {"app"})
         self.do("sh", "-c", "kill -KILL $(cat /run/old.pid)")
-        self.until("its end is seen all the same", lambda: "old" not in self.ready())
+        self.until(lambda: "old" not in self.ready(), "its end is seen all the same")
 
     def step_a_unit_that_systemd_starts_again_and_again_is_named(self):
         self.write_unit(
@@ -131,16 +131,16 @@ class UnitStates(Container):
         self.do("systemctl", "start", "sad")
         self.do("systemctl", "reload", "memberd")
         self.until(
-            "all hear of it",
             lambda: "No member serves sad: its unit has failed on" in self.run_inside("memberctl").stdout,
+            "all hear of it",
         )
         self.assertIn("its unit has failed on", self.run_inside("memberctl", "services", "sad").stdout)
         self.do("systemctl", "stop", "sad")
         # A stop that meets the exiting process leaves the unit failed.
         self.run_inside("systemctl", "reset-failed", "sad")
         self.until(
-            "it was stopped, but is declared",
             lambda: "No member serves sad: it doesn't run on" in self.run_inside("memberctl").stdout,
+            "it was stopped, but is declared",
         )
 
     def step_a_program_may_give_its_work_to_a_new_process(self):
@@ -153,7 +153,7 @@ class UnitStates(Container):
         self.do("systemctl", "daemon-reload")
         self.do("systemctl", "start", "twin")
         self.do("systemctl", "reload", "memberd")
-        self.until("it runs", lambda: "twin" in self.ready())
+        self.until(lambda: "twin" in self.ready(), "it runs")
         self.do("sh", "-c", "old=$(cat /run/twin.pid); cp /run/next.pid /run/twin.pid; kill $old")
         time.sleep(3)
         self.assertIn("twin", self.ready())

@@ -11,7 +11,8 @@ import tempfile
 import threading
 import time
 
-from tests.support.agents import expect, free_ports, start_agent
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
 from tests.support.waits import wait_until
 
 import memberd

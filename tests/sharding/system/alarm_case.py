@@ -1,6 +1,7 @@
 """For the tests of alarms and deletion: a table for each test, with PostgreSQL and threads or SQLite and asyncio."""
 
 import contextlib
+import functools
 import itertools
 import json
 import sqlite3
@@ -12,7 +13,7 @@ from datetime import datetime, timedelta, timezone
 from tests.sharding.system import database_test
 from tests.sharding.system.database_case import ROOT, Asyncio, Threads
 from tests.support import releases
-from tests.support.machines import until
+from tests.support.waits import wait_until
 
 NUMBERS = itertools.count()
 # An instance of a release. It appends to the key on each line of its input, and tells whether it could.
@@ -39,8 +40,7 @@ def ring(key, room):
     room.value.append("rung")
 
 
-def wait(what, condition):
-    return until(60, what, condition, pause=0.02)
+wait = functools.partial(wait_until, limit_s=60)
 
 
 class OwnTable:
@@ -54,7 +54,7 @@ class OwnTable:
 
     def shard(self, **options):
         rooms = self.open(**{"database": self.url, "default": list, "on_alarm": ring, **options})
-        wait("the shard has its keys", rooms.is_settled)
+        wait(rooms.is_settled, "the shard has its keys")
         return rooms
 
     def set(self, rooms, key, alarm):
@@ -72,8 +72,8 @@ class OwnTable:
 
     def await_rung(self, *keys):
         wait(
-            lambda: f"{keys} have rung: {self.rows()}",
             lambda: {key: (["rung"], None) for key in keys}.items() <= self.rows().items(),
+            lambda: f"{keys} have rung: {self.rows()}",
         )
 
     def start_released(self, release):

@@ -79,7 +79,7 @@ class AnyDatabase(OwnTable):
         self.set(rooms, "last", later + timedelta(seconds=0.2))
 
         self.await_rung("past", "sooner", "last")
-        wait("the moved alarm fires", lambda: self.rows()["later"][0][-1] == "rung")
+        wait(lambda: self.rows()["later"][0][-1] == "rung", "the moved alarm fires")
         since_move = {
             key: value[value.index("moved") + 1 :] for key, (value, _) in self.rows().items() if "moved" in value
         }
@@ -91,8 +91,8 @@ class AnyDatabase(OwnTable):
         self.hold(rooms, "far", lambda room: self.assertEqual(room.alarm, far))
         self.assertEqual(self.read(rooms, "last"), ["rung"])
         wait(
-            "the metric counts them",
             lambda: rooms.stats()["fired_alarms"] == sum(value.count("rung") for value, _ in self.rows().values()),
+            "the metric counts them",
         )
 
     def test_a_handler_may_set_the_next_alarm_also_to_the_same_time(self):
@@ -103,7 +103,7 @@ class AnyDatabase(OwnTable):
 
         stored, first = [], after(0)
         self.set(self.shard(on_alarm=repeat, save_after=600), "clock", first)
-        wait("it has fired three times", lambda: len(stored) == 3)
+        wait(lambda: len(stored) == 3, "it has fired three times")
         self.assertEqual((stored, self.rows()), ([[0], [0, 1], [0, 1, 2]], {"clock": ([0, 1, 2], None)}))
 
     def test_an_alarm_beyond_the_horizon_is_found_in_the_table_also_with_write_behind(self):
@@ -123,11 +123,11 @@ class AnyDatabase(OwnTable):
         for key in keys:
             self.set(first, key, after(0))
         second = self.shard()
-        moved = wait("keys move", lambda: [key for key in keys if second.owner(key) == second])
+        moved = wait(lambda: [key for key in keys if second.owner(key) == second], "keys move")
         self.await_rung(*moved)
         wait(
-            "the problem is only that of the keys that stay",
             lambda: f"for {30 - len(moved)} of its keys" in first.problem,
+            "the problem is only that of the keys that stay",
         )
         self.stop(first)
         self.await_rung(*keys)
@@ -140,14 +140,14 @@ class AnyDatabase(OwnTable):
     def test_an_alarm_fires_when_its_key_returns_from_a_handoff_that_never_ended(self):
         rooms, other, keys = self.shard(limit=100), self.shard(limit=100), [str(number) for number in range(40)]
         other._core.set_weight(0)
-        wait("one instance has all keys", lambda: rooms.is_settled() and all(map(rooms._core.has, keys)))
+        wait(lambda: rooms.is_settled() and all(map(rooms._core.has, keys)), "one instance has all keys")
         with other._gate.mutex:  # It takes no step of the handoff.
             other._core.set_weight(1)
-            leaving = wait("the ring changes", lambda: [key for key in keys if rooms.owner(key) != rooms])
+            leaving = wait(lambda: [key for key in keys if rooms.owner(key) != rooms], "the ring changes")
             time.sleep(1)
             self.insert(leaving, 1)
             other._core.set_weight(0)
-            wait("the ring is as before", lambda: all(rooms.owner(key) == rooms for key in keys))
+            wait(lambda: all(rooms.owner(key) == rooms for key in keys), "the ring is as before")
         self.await_rung(*leaving)
 
     def test_a_failing_handler_is_visible_and_repeated_with_a_backoff_and_delays_no_other_key(self):
@@ -162,7 +162,7 @@ class AnyDatabase(OwnTable):
         rooms = self.shard(on_alarm=fail)
         with self.assertLogs("memberd", "ERROR") as logs:
             self.set(rooms, "bad", after(-5))
-            wait("the handler has failed", lambda: rooms.problem)
+            wait(lambda: rooms.problem, "the handler has failed")
             while len(times) < 4:
                 self.hold(rooms, "bad", lambda room: None)  # A request doesn't end the backoff.
                 time.sleep(0.05)
@@ -176,7 +176,7 @@ class AnyDatabase(OwnTable):
             (rooms.stats()["failed_alarms"] >= 3, rooms.stats()["overdue_alarms"], self.rows()["bad"][0]), (True, 1, [])
         )
         self.set(rooms, "bad", None)
-        wait("the problem ends", lambda: not (rooms.problem or rooms.stats()["overdue_alarms"]))
+        wait(lambda: not (rooms.problem or rooms.stats()["overdue_alarms"]), "the problem ends")
 
     def test_requests_that_queue_before_a_due_alarm_send_no_further_workers_after_it(self):
         def fail(key, room):
@@ -187,7 +187,7 @@ class AnyDatabase(OwnTable):
         with concurrent.futures.ThreadPoolExecutor(20) as pool:
             for _ in range(20):
                 pool.submit(self.hold, rooms, "hot", lambda room: time.sleep(0.02) or setattr(room, "alarm", due))
-        wait("the handler is repeated", lambda: len(runs) >= 3)
+        wait(lambda: len(runs) >= 3, "the handler is repeated")
         self.assertGreater(runs[2] - runs[0], 0.7)
 
     def test_retries_that_hang_delay_no_other_key_and_become_a_problem(self):
@@ -209,7 +209,7 @@ class AnyDatabase(OwnTable):
         self.insert(keys := [str(number) for number in range(50)], 1)
         rooms = self.shard(on_alarm=hang_in_retry, max_handlers=32)
         self.addCleanup(release.set)
-        wait("all have failed, and retries hang", lambda: len(tried) == 50 and len(hanging) >= 8)
+        wait(lambda: len(tried) == 50 and len(hanging) >= 8, "all have failed, and retries hang")
         time.sleep(0.5)
         self.set(rooms, "good", after(0))
         self.await_rung("good")
@@ -219,7 +219,7 @@ class AnyDatabase(OwnTable):
         release.clear()
         self.set(rooms, "0", after(0))
         with unittest.mock.patch("memberd.shard.alarm_schedule.STUCK_S", 0.1):
-            wait("it is a problem", lambda: "has run on_alarm for '0'" in rooms.problem)
+            wait(lambda: "has run on_alarm for '0'" in rooms.problem, "it is a problem")
 
     def test_a_handler_sees_only_what_is_committed_also_with_write_behind(self):
         def note(key, room):
@@ -240,7 +240,7 @@ class AnyDatabase(OwnTable):
         rooms = self.shard(on_alarm=note, save_after=600)
         self.set(rooms, "lobby", after(1))
         self.change(rooms, "lobby", lambda _: ["deferred"])
-        ((value, stored),) = wait("the alarm fires", lambda: seen)
+        ((value, stored),) = wait(lambda: seen, "the alarm fires")
         expect_safe(value == stored, f"the handler sees {value}, but the row has {stored}")
 
     def test_keys_that_keep_setting_a_time_in_the_past_take_turns_with_the_others_and_are_logged(self):
@@ -259,7 +259,7 @@ class AnyDatabase(OwnTable):
         self.insert(range(12), 1)
         with unittest.mock.patch("memberd.shard.alarm_runner.SCAN_EVERY_S", 0), self.assertLogs("memberd") as logs:
             rooms = self.shard(on_alarm=poll, max_handlers=2)
-            wait("the keys go round", lambda: len(counts) > 12)
+            wait(lambda: len(counts) > 12, "the keys go round")
             self.set(rooms, "seat", after(0))
             self.await_rung("seat")
         self.stop(rooms)
@@ -279,7 +279,7 @@ class AnyDatabase(OwnTable):
         self.insert(["lobby"], 1)
         with self.assertLogs("memberd", "ERROR") as logs:
             self.shard(on_alarm=interfere)
-            wait("the function has failed", lambda: logs.output)
+            wait(lambda: logs.output, "the function has failed")
         self.assertEqual((runs, stored), (["lobby"] * 2, [{"lobby": (["rung"], None)}]))
         self.assertIn("isn't repeated", logs.output[0])
 
@@ -291,7 +291,7 @@ class AnyDatabase(OwnTable):
             assert len(seen) > 1, "the bank is down"
 
         self.set(self.shard(type=Lot, default=Lot, on_alarm=recipe("sell_and_charge", charge=charge)), "vase", after(0))
-        wait("no alarm is left", lambda: self.rows()["vase"][1] is None)
+        wait(lambda: self.rows()["vase"][1] is None, "no alarm is left")
         self.assertEqual(seen, [True, True])
 
     def test_the_guide_s_retries_of_an_effect_delay_no_other_deadline_of_the_key(self):
@@ -312,7 +312,7 @@ class AnyDatabase(OwnTable):
             with orders.hold("tea", wait=60) as order:
                 place(order)
             done = {"tea": ({"deadlines": {}, "is_closed": True}, None)}
-            wait(lambda: f"it is closed and charged: {self.rows()}", lambda: self.rows() == done)
+            wait(lambda: self.rows() == done, lambda: f"it is closed and charged: {self.rows()}")
         self.assertTrue(attempts[-1])
 
     def test_the_guide_s_sql_lists_the_keys_and_gives_old_rows_an_alarm_that_expires_them(self):
@@ -333,7 +333,7 @@ class AnyDatabase(OwnTable):
         run(arming)
         self.assertTrue(earliest < self.rows()["ann"][1] / 1e6 < after(1801).timestamp())
         with unittest.mock.patch("time.time_ns", lambda real=time.time_ns: real() + 1802 * 10**9):
-            wait("they expire", lambda: run(listing) == [("in use",)])
+            wait(lambda: run(listing) == [("in use",)], "they expire")
 
     def test_a_backlog_passes_through_bounded_memory(self):
         self.stop(self.shard())
@@ -346,7 +346,7 @@ class AnyDatabase(OwnTable):
             unittest.mock.patch("memberd.shard.alarm_schedule.HINTS_MAX", 40),
         ):
             rooms = self.shard(on_alarm=lambda key, room: release.wait(100) and ring(key, room))
-            wait("the scan fills the schedule", lambda: rooms.stats()["overdue_alarms"] >= 16 + 40)
+            wait(lambda: rooms.stats()["overdue_alarms"] >= 16 + 40, "the scan fills the schedule")
             time.sleep(0.5)
             self.assertLess(rooms.stats()["overdue_alarms"], 150)
             release.set()
@@ -362,7 +362,7 @@ class AnyDatabase(OwnTable):
         self.change(rooms, "good", lambda days: {**days, 7: date(2030, 1, 2)})
         self.assertRaisesRegex(memberd.Error, "can't be stored", self.change, rooms, "good", lambda _: {7: "never"})
 
-        wait("the alarm is a problem", lambda: "row of 'bad'" in rooms.problem)
+        wait(lambda: "row of 'bad'" in rooms.problem, "the alarm is a problem")
         self.assertEqual(self.read(rooms, "good"), {7: date(2030, 1, 2)})
         self.assertEqual(self.rows(), {"bad": ({"7": "no date"}, 1), "good": ({"7": "2030-01-02"}, None)})
 
@@ -431,16 +431,16 @@ class AnyDatabase(OwnTable):
 
     def test_an_instance_of_0_6_0_keeps_working_and_its_alarms_wait_for_a_newer_owner(self):
         old, old_appends = self.start_released("0.6.0")
-        wait("the old instance saves", lambda: old_appends("before"))
+        wait(lambda: old_appends("before"), "the old instance saves")
         is_deployed = threading.Event()  # Until then, the handler fails, so the alarms stay due.
         rooms = self.shard(on_alarm=lambda key, room: 1 / is_deployed.is_set() and ring(key, room))
-        keys = wait("keys move", lambda: [key for key in map(str, range(20)) if rooms.owner(key) == rooms])
+        keys = wait(lambda: [key for key in map(str, range(20)) if rooms.owner(key) == rooms], "keys move")
         for key in keys:
             self.set(rooms, key, after(0))
         alarms = {key: alarm for key, (_, alarm) in self.rows().items()}
         rooms._core.set_weight(0)
         for key in *keys, "before", "after":
-            wait("the old instance saves", lambda: old_appends(key))
+            wait(lambda: old_appends(key), "the old instance saves")
         is_deployed.set()
         expect_safe(
             {key: alarm for key, (_, alarm) in self.rows().items()} == {**alarms, "after": None},
@@ -450,7 +450,7 @@ class AnyDatabase(OwnTable):
         rooms._core.set_weight(1)
         old.stdin.close()
         self.assertEqual(old.wait(), 0)
-        wait("the alarms fire", lambda: all(self.rows()[key] == (["old", "rung"], None) for key in keys))
+        wait(lambda: all(self.rows()[key] == (["old", "rung"], None) for key in keys), "the alarms fire")
 
 
 class PostgresThreads(AnyDatabase, WithPostgresThreads, unittest.TestCase):
@@ -482,7 +482,7 @@ class PostgresThreads(AnyDatabase, WithPostgresThreads, unittest.TestCase):
         ):
             dump.execute(f"SELECT FROM own{self.number}.memberd_shards")
             starting = pool.submit(self.open, database=self.url, on_alarm=ring, limit=200)
-            wait("the migration waits", lambda: database_test.SERVER.sessions("query LIKE 'ALTER%%'"))
+            wait(lambda: database_test.SERVER.sessions("query LIKE 'ALTER%%'"), "the migration waits")
             for number in range(5):
                 self.change(running, "lobby", lambda _: number)
             self.assertFalse(starting.done())
@@ -494,12 +494,12 @@ class PostgresThreads(AnyDatabase, WithPostgresThreads, unittest.TestCase):
             self.set(rooms, "lobby", after(1))
             database_test.SERVER.stop()
             try:
-                wait("it is a problem", lambda: re.search("can't (read its alarms|save|load)", rooms.problem))
+                wait(lambda: re.search("can't (read its alarms|save|load)", rooms.problem), "it is a problem")
                 time.sleep(1.5)
             finally:
                 database_test.SERVER.start()
             self.await_rung("lobby")
-            wait("the problem ends", lambda: self.set(rooms, "other", None) or not rooms.problem)
+            wait(lambda: self.set(rooms, "other", None) or not rooms.problem, "the problem ends")
 
     def test_a_coroutine_function_is_refused(self):
         self.assertRaisesRegex(memberd.Error, "memberd.aio", self.shard, on_alarm=recipe("sell_async"))
@@ -517,7 +517,7 @@ class SqliteAsyncio(AnyDatabase, WithSqliteAsyncio, unittest.TestCase):
             seen.append((asyncio.get_running_loop(), lot, self.rows()[name][0]["is_sold"]))
 
         self.set(self.shard(type=Lot, default=Lot, on_alarm=recipe("sell_async", publish=publish)), "vase", after(0))
-        self.assertEqual(wait("it is published", lambda: seen), [(self.loop, Lot(is_sold=True), True)])
+        self.assertEqual(wait(lambda: seen, "it is published"), [(self.loop, Lot(is_sold=True), True)])
 
     def test_no_handler_begins_after_the_end_of_the_event_loop_has_cancelled_the_others(self):
         begun = []

@@ -47,8 +47,9 @@ import aiohttp
 
 from tests.support import LIBRARY, SOURCES
 from tests.support.agents import spawn_agent
+from tests.support.commands import must
 from tests.support.keep_client import KEYS, PROGRAM, call, settle, step_all
-from tests.support.machines import enter_own_world, must, until
+from tests.support.machines import enter_own_world, until
 from tests.support.postgres import Postgres
 from tests.support.safety import expect_safe
 
@@ -88,9 +89,9 @@ class Host:
         self.name, self.address, self.folder, self.application = f"m{number}", f"10.77.49.{number}", folder, application
         self.namespace = subprocess.Popen(["unshare", "--net", "sleep", "infinity"])
         until(
-            10,
-            "a namespace",
             lambda: os.readlink(f"/proc/{self.namespace.pid}/ns/net") != os.readlink("/proc/self/ns/net"),
+            "a namespace",
+            10,
         )
         self.inside = ["nsenter", "--target", str(self.namespace.pid), "--net", "--"]
         must(
@@ -301,7 +302,7 @@ class Trial:
         def describe():
             return f"{[host.name for host in side]} share the keys, but they see {[host.owners() for host in side]}"
 
-        until(90, describe, lambda: all(host.owners() == {one.name for one in side} for host in side))
+        until(lambda: all(host.owners() == {one.name for one in side} for host in side), describe, 90)
 
     def await_service(self, hosts):
         """Until each of these hosts has acknowledged a new message for each room, and one on a WebSocket."""
@@ -312,7 +313,7 @@ class Trial:
             served = {(one.host.name, "socket" if "socket" in one.text else one.room) for one in new}
             return {(host.name, room) for host in hosts for room in [*self.rooms, "socket"]} - served
 
-        until(90, lambda: f"these hosts serve these rooms: {sorted(missing())}", lambda: not missing())
+        until(lambda: not missing(), lambda: f"these hosts serve these rooms: {sorted(missing())}", 90)
 
     def others(self, host):
         return [one for one in self.hosts if one is not host]
@@ -354,9 +355,9 @@ class Trial:
         since = time.monotonic()
         self.database.stop(signal.SIGQUIT)
         until(
-            30,
-            "a message is refused",
             lambda: any(one.sent_at > since and one.status >= 500 for one in list(self.messages)),
+            "a message is refused",
+            30,
         )
         self.database.start()
 
@@ -391,7 +392,7 @@ class Trial:
         for host in self.hosts:
             host.server.kill()
             host.server.wait()
-        until(30, "all instances have ended", lambda: not any(host.chat.instances() for host in self.hosts))
+        until(lambda: not any(host.chat.instances() for host in self.hosts), "all instances have ended", 30)
         self.hosts[0].start()
         self.await_owners(self.hosts[:1])
 
@@ -400,7 +401,7 @@ class Trial:
             status, body = self.hosts[0].ask("GET", f"/rooms/{room}", timeout=10)
             return status == 200 and body
 
-        return json.loads(until(60, f"{room} can be read", answer))
+        return json.loads(until(answer, f"{room} can be read", 60))
 
     def check(self, what):
         messages, heard = list(self.messages), list(self.heard)
@@ -449,7 +450,7 @@ def run(options, folder):
     for command in "link set lo up", "link add lan up type bridge", f"address add {DATABASE_HOST}/24 dev lan":
         must("ip", *command.split())
     hosts = [Host(number, folder, options.memberd.resolve(), application) for number in (1, 2, 3)]
-    until(60, "the agents know each other", lambda: all(len(host.cluster.members()) == len(hosts) for host in hosts))
+    until(lambda: all(len(host.cluster.members()) == len(hosts) for host in hosts), "the agents know each other", 60)
     with Postgres(DATABASE_PORT, DATABASE_HOST) as database:
         apply_faults(Trial(hosts, database), options.faults.split(","))
 

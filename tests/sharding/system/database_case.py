@@ -16,7 +16,8 @@ import threading
 import unittest
 
 from tests.support.agents import start_agent
-from tests.support.machines import enter_own_world, must, until
+from tests.support.commands import must
+from tests.support.machines import enter_own_world, until
 
 import memberd
 import memberd.aio
@@ -116,7 +117,7 @@ class Rooms:
 
     def shard(self, **options):
         rooms = self.open(**{"database": self.url, "default": list, **options})
-        until(60, "the shard has its keys", rooms.is_settled)
+        until(rooms.is_settled, "the shard has its keys", 60)
         return rooms
 
     def say(self, rooms, key, text):

@@ -25,20 +25,20 @@ class Failover(Rooms, Threads, unittest.TestCase):
                 rooms = self.shard(database=relay.url, limit=5, idle=0)
                 self.say(rooms, "lobby", 1)
                 until(
-                    30,
-                    "the standby has the row",
                     lambda: standby.sql(
                         "SELECT pg_last_wal_replay_lsn() >= %s::pg_lsn",
                         *primary.sql("SELECT pg_current_wal_flush_lsn()")[0],
                     )[0][0],
+                    "the standby has the row",
+                    30,
                 )
                 standby.sql("SELECT pg_promote()")
                 primary.set(fault, value)
                 if value == "absent":
                     until(
-                        30,
-                        "a commit waits",
                         lambda: self.outcome(rooms, str(next(NUMBERS)), 1) is memberd.UnknownOutcome,
+                        "a commit waits",
+                        30,
                     )
                     with self.assertRaisesRegex(memberd.Elsewhere, "wait for a synchronous standby"):
                         self.say(rooms, "lobby", "refused")
@@ -46,7 +46,7 @@ class Failover(Rooms, Threads, unittest.TestCase):
                 relay.port = standby.port
 
                 self.assertEqual(self.read(rooms, "lobby"), [1, 2])
-                until(30, "a hold succeeds", lambda: self.outcome(rooms, "lobby", 3) is None)
+                until(lambda: self.outcome(rooms, "lobby", 3) is None, "a hold succeeds", 30)
                 peer = self.shard(database=standby.url)
                 self.assertEqual(len({one.tags["memberd.database"] for one in rooms._service.instances()}), 1)
                 self.assertEqual(standby.sql("SELECT value FROM memberd_shards WHERE key = 'lobby'"), [([1, 2, 3],)])
@@ -57,10 +57,10 @@ class Failover(Rooms, Threads, unittest.TestCase):
             rooms = self.shard(database=server.url, limit=100)
             server.set("synchronous_standby_names", "absent")
             # The setting takes a moment.
-            outcome = self.pool.submit(until, 60, "a hold fails", lambda: self.say(rooms, "lobby", "hello"))
+            outcome = self.pool.submit(until, lambda: self.say(rooms, "lobby", "hello"), "a hold fails", 60)
             server.sql(
                 "SELECT pg_cancel_backend(%s)",
-                *until(30, "the commit waits", lambda: server.sessions("wait_event = 'SyncRep'")),
+                *until(lambda: server.sessions("wait_event = 'SyncRep'"), "the commit waits", 30),
             )
             self.assertRaisesRegex(memberd.UnknownOutcome, "was cancelled", outcome.result)
 

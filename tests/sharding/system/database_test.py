@@ -22,7 +22,8 @@ import unittest.mock
 
 from tests.sharding.system.database_case import ROOT, Asyncio, Relay, Rooms, Threads, memberd, start_module_agent
 from tests.support import LIBRARY, SOURCES
-from tests.support.machines import must, until
+from tests.support.commands import must
+from tests.support.machines import until
 from tests.support.postgres import Postgres
 from tests.support.safety import expect_safe
 
@@ -200,7 +201,7 @@ class WithPostgres(AnyDatabase):
         with SERVER.connect() as other, other.transaction():
             other.execute("LOCK TABLE memberd_shards IN SHARE MODE")
             outcomes = [self.pool.submit(self.outcome, rooms, key, text) for key, text in texts.items()]
-            until(30, "all holds have begun", lambda: rooms.stats()["holds"] == holds + len(texts))
+            until(lambda: rooms.stats()["holds"] == holds + len(texts), "all holds have begun", 30)
             time.sleep(0.2)
         return [one.result() for one in outcomes]
 
@@ -208,7 +209,7 @@ class WithPostgres(AnyDatabase):
         rooms = self.shard()
         self.say(rooms, "lobby", 1)
         self.assertTrue(SERVER.end_sessions())
-        until(30, "the sessions end", lambda: not SERVER.sessions())
+        until(lambda: not SERVER.sessions(), "the sessions end", 30)
         self.say(rooms, "lobby", 2)
         SERVER.stop(signal.SIGQUIT)
         outcomes = [self.outcome(rooms, "lobby", "refused") for _ in range(2)]
@@ -218,7 +219,7 @@ class WithPostgres(AnyDatabase):
         self.assertEqual(outcomes, [memberd.Elsewhere] * 2)
         self.assertEqual(self.stored(), {"lobby": [1, 2, 3]})
         self.stop(rooms)
-        until(30, "the shard closes its connections", lambda: not SERVER.sessions())
+        until(lambda: not SERVER.sessions(), "the shard closes its connections", 30)
 
     def test_a_database_that_is_down_is_a_problem_until_a_load_succeeds(self):
         rooms = self.shard()
@@ -243,7 +244,7 @@ class WithPostgres(AnyDatabase):
             relay.on_answer = on_answer
             outcome = self.outcome(rooms, key, 2)
             relay.on_answer = None
-            until(30, "the save commits", lambda: self.stored()[key] == [1, 2])
+            until(lambda: self.stored()[key] == [1, 2], "the save commits", 30)
             expect_safe(outcome is not memberd.Elsewhere, "a hold got Elsewhere, and its change is stored")
             self.assertIs(outcome, memberd.UnknownOutcome)
             self.say(rooms, key, 3)
@@ -406,11 +407,11 @@ class PostgresThreads(WithPostgres, Threads, unittest.TestCase):
         same = self.shard(database=f"postgres://plain@/postgres?host={SERVER.folder}")
         with self.assertLogs("memberd", "ERROR") as logs:
             other = self.shard(database=SERVER.url.removesuffix("postgres") + "other")
-            until(30, "all report it", lambda: len(logs.output) == 3)
+            until(lambda: len(logs.output) == 3, "all report it", 30)
         for rooms in first, same:
             self.assertIn(f"{other.name} seem to use different databases", rooms.problem)
         self.stop(other)
-        until(30, "the problem ends", lambda: not (first.problem or same.problem))
+        until(lambda: not (first.problem or same.problem), "the problem ends", 30)
 
     def test_saves_read_only_their_own_rows_of_a_service_that_has_grown(self):
         self.sql("DROP TABLE IF EXISTS memberd_shards")
@@ -423,20 +424,20 @@ class PostgresThreads(WithPostgres, Threads, unittest.TestCase):
             )
         list(self.pool.map(lambda key: self.say(rooms, str(key), "hello"), range(200)))
         self.stop(rooms)
-        until(30, "the sessions end", lambda: not SERVER.sessions())
+        until(lambda: not SERVER.sessions(), "the sessions end", 30)
 
         counts = (
             "SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relid = 'memberd_shards'::regclass "
             "AND n_tup_upd = 199"
         )
-        self.assertLess(until(30, "the sessions report", lambda: self.sql(counts))[0][0], 2000)
+        self.assertLess(until(lambda: self.sql(counts), "the sessions report", 30)[0][0], 2000)
 
     def test_a_process_that_loses_the_race_to_create_the_table_starts(self):
         self.sql("DROP TABLE IF EXISTS memberd_shards")
         with SERVER.connect() as other, other.transaction():
             other.execute(re.search(r"-- PostgreSQL\n(.*?;)", MANUAL, re.DOTALL)[1])
             rooms = self.pool.submit(self.shard, limit=60)
-            until(30, "shard() waits for the other session", lambda: SERVER.sessions("wait_event_type = 'Lock'"))
+            until(lambda: SERVER.sessions("wait_event_type = 'Lock'"), "shard() waits for the other session", 30)
         self.say(rooms.result(), "lobby", "hello")
 
     def test_a_child_with_gevent_repeats_no_save_of_its_parent(self):

@@ -44,7 +44,7 @@ class AnyDatabase(OwnTable):
         seen, rooms = [], self.shard(on_alarm=expire)
         self.say(rooms, "lobby", "hello")
         self.set(rooms, "lobby", after(0))
-        self.assertEqual(wait("the key expires", lambda: seen), [(["hello"], {})])
+        self.assertEqual(wait(lambda: seen, "the key expires"), [(["hello"], {})])
 
     def test_a_block_that_raises_or_changes_the_key_after_delete_changes_nothing(self):
         rooms = self.shard()
@@ -74,7 +74,7 @@ class AnyDatabase(OwnTable):
         for release in "0.6.0", "0.7.0":
             old, old_appends = self.start_released(release)
             for key in "deleted", "replaced":
-                wait("the old instance saves", lambda: old_appends(key))
+                wait(lambda: old_appends(key), "the old instance saves")
             rooms = self.open_beside()
             for key in "deleted", "replaced":
                 self.delete(rooms, key)

@@ -43,7 +43,8 @@ import time
 from tests.sharding.system.history_records import STORED, Records, Request
 from tests.support import LIBRARY, SOURCES
 from tests.support.agents import spawn_agent
-from tests.support.machines import enter_own_world, must, until
+from tests.support.commands import must
+from tests.support.machines import enter_own_world, until
 from tests.support.postgres import Postgres
 from tests.support.safety import expect_safe
 
@@ -163,7 +164,7 @@ class Host:
         self.readers[-1].start()
 
     def kill_and_restart(self, how=signal.SIGKILL):
-        until(60, f"{self.name} has open requests", lambda: self.open)
+        until(lambda: self.open, f"{self.name} has open requests", 60)
         with self.lock:
             self.server.send_signal(how)
             assert self.server.wait(90) == -how, f"{self.name} hadn't ended by itself"
@@ -269,9 +270,9 @@ class Trial:
     def await_owners(self, side):
         names = {host.name for host in side}
         until(
-            90,
-            lambda: f"{names} share the keys: {[host.owners() for host in side]}",
             lambda: all(host.owners() == names for host in side),
+            lambda: f"{names} share the keys: {[host.owners() for host in side]}",
+            90,
         )
 
     def await_service(self, side):
@@ -279,20 +280,20 @@ class Trial:
         self.await_owners(side)
         since = time.monotonic()
         until(
-            90,
-            f"{[host.name for host in side]} serve all keys",
             lambda: (
                 {one.key for host in side for one in host.appends_since(since, "ok") if one.sent_at > since}
                 >= set(self.keys)
             ),
+            f"{[host.name for host in side]} serve all keys",
+            90,
         )
 
     def end_sessions(self):
         since = time.monotonic()
         until(
-            90,
-            "each server has lost a session during a save",
             lambda: self.database.end_sessions() and all(host.appends_since(since, "unknown") for host in self.hosts),
+            "each server has lost a session during a save",
+            90,
         )
 
     def lose_answers(self):
@@ -308,19 +309,19 @@ class Trial:
                 time.sleep(TIMEOUT_S + 1)
             return all(host.appends_since(since, "unknown") for host in self.hosts)
 
-        until(120, "each server has had a save without an answer", cut_off)
+        until(cut_off, "each server has had a save without an answer", 120)
 
     def lock_file(self):
         since = time.monotonic()
         with self.database.connect() as session:
             session.execute("BEGIN EXCLUSIVE")
             until(
-                90,
-                "a server's save has failed",
                 lambda: (
                     time.monotonic() > since + TIMEOUT_S + 1
                     and any(host.appends_since(since + TIMEOUT_S / 2, "elsewhere") for host in self.hosts)
                 ),
+                "a server's save has failed",
+                90,
             )
 
     def victims(self):
@@ -364,9 +365,9 @@ class Trial:
         self.has_only_new_keys, since = True, time.monotonic()
         self.standby.stop()
         until(
-            90,
-            "each server has had a save without an answer",
             lambda: all(host.appends_since(since, "unknown") for host in self.hosts),
+            "each server has had a save without an answer",
+            90,
         )
         time.sleep(3 * TIMEOUT_S)
         waiting = self.database.sessions("application_name = 'memberd' AND wait_event = 'SyncRep'")
@@ -379,19 +380,19 @@ class Trial:
     def fail_over(self):
         """The former primary keeps its sessions, and refuses writes. The URL names both servers."""
         self.database.set("default_transaction_read_only", "on")
-        until(60, "the last commits end", lambda: not self.database.sessions("backend_xid IS NOT NULL"))
+        until(lambda: not self.database.sessions("backend_xid IS NOT NULL"), "the last commits end", 60)
         assert self.standby.sql("SELECT pg_promote()") == [(True,)], "the standby is promoted"
         self.database = self.standby
 
     def end_sessions_until_an_alarm_fires_twice(self):
         until(
-            120,
-            "with separate commits, the test finds an alarm that has fired twice",
             lambda: (
                 self.database.end_sessions()
                 and any("fired without an alarm" in one for one in self.records().alarm_violations())
             ),
-            pause=0.3,
+            "with separate commits, the test finds an alarm that has fired twice",
+            120,
+            pause_s=0.3,
         )
 
     def end_sessions_until_an_effect_is_unsaved(self):
@@ -400,10 +401,10 @@ class Trial:
             return any(records.outcome(last) == "elsewhere" for *_, last in records.effects)
 
         until(
-            120,
-            "without its wait, a handler acts on the change of a hold that is refused",
             lambda: self.database.end_sessions() and has_refused_effect(),
-            pause=0.2,
+            "without its wait, a handler acts on the change of a hold that is refused",
+            120,
+            pause_s=0.2,
         )
 
     def faults(self):
@@ -434,7 +435,7 @@ class Trial:
         self.has_ended.set()
         for client in self.clients:
             client.join()
-        until(60, "all requests have their answers", lambda: not any(host.open for host in self.hosts))
+        until(lambda: not any(host.open for host in self.hosts), "all requests have their answers", 60)
         for host in self.hosts:
             print(host.name, dict(collections.Counter(one.outcome for one in host.history.values())))
 
@@ -449,7 +450,7 @@ class Trial:
 
     def check_alarms(self):
         until(
-            90, "all alarms fire", lambda: not self.database.sql("SELECT 1 FROM memberd_shards WHERE alarm IS NOT NULL")
+            lambda: not self.database.sql("SELECT 1 FROM memberd_shards WHERE alarm IS NOT NULL"), "all alarms fire", 90
         )
         for host in self.hosts:
             host.stop()

@@ -23,7 +23,8 @@ import urllib.request
 import aiohttp
 
 from tests.support import LIBRARY, SOURCES
-from tests.support.machines import enter_own_world, must, until
+from tests.support.commands import must
+from tests.support.machines import enter_own_world, until
 from tests.support.page_steps import blocks, steps
 
 import memberd
@@ -142,12 +143,12 @@ class Guide(unittest.TestCase):
         self.enterContext(self.shell)
         self.addCleanup(end_group, self.shell.pid)
         print(FUNCTIONS, commands, sep="\n", file=self.shell.stdin, flush=True)
-        until(LIMIT_S, self.log.read_text, lambda: self.log.read_text().count("Uvicorn running") == count)
+        until(lambda: self.log.read_text().count("Uvicorn running") == count, self.log.read_text, LIMIT_S)
         chat = self.enterContext(memberd.join(cluster, seeds=["127.0.0.1:7748"], keys="keys")).service(service)
         until(
-            LIMIT_S,
-            self.log.read_text,
             lambda: sum(one.weight > 0 and not one.is_starting for one in chat.instances()) == count,
+            self.log.read_text,
+            LIMIT_S,
         )
         return chat
 
@@ -160,9 +161,9 @@ class Guide(unittest.TestCase):
                 ask(port, room, str(port))
         self.assertEqual([ask(PORTS[0], room) for room in range(12)], [list(map(str, PORTS))] * 12)
         until(
-            LIMIT_S,
-            self.log.read_text,
             lambda: self.log.read_text().count("can't reach it: it listens only on localhost") == len(PORTS),
+            self.log.read_text,
+            LIMIT_S,
         )
 
     def test_the_tutorial_counts_on_after_its_owner_is_killed(self):
@@ -173,7 +174,7 @@ class Guide(unittest.TestCase):
 
         def follow(step, commands, written):
             print(f"{{ {commands}}} >said; mv said done", file=self.shell.stdin, flush=True)
-            until(LIMIT_S, self.log.read_text, pathlib.Path("done").exists)
+            until(pathlib.Path("done").exists, self.log.read_text, LIMIT_S)
             said = pathlib.Path("done").rename("read").read_text()
             process = said.split()[-1]
             self.assertEqual(said, step.output.replace(written, process))
@@ -209,10 +210,10 @@ class Guide(unittest.TestCase):
 
     def test_the_auction_ends_after_its_owner_is_killed(self):
         lots = self.start_auction("add_middleware")
-        owner = until(LIMIT_S, "the owner has a port", lambda: lots.owner("vase").tags.get("memberd.local_port"))
+        owner = until(lambda: lots.owner("vase").tags.get("memberd.local_port"), "the owner has a port", LIMIT_S)
         self.bid()
         os.kill(int(pathlib.Path(owner).read_text()), signal.SIGKILL)
-        until(LIMIT_S, self.log.read_text, lambda: "vase goes to ann" in self.log.read_text())
+        until(lambda: "vase goes to ann" in self.log.read_text(), self.log.read_text, LIMIT_S)
 
     def test_the_auction_tells_the_websockets_of_both_processes(self):
         async def hear_sale():
@@ -271,9 +272,9 @@ class Guide(unittest.TestCase):
         with memberd.join("silent") as cluster, self.assertLogs("memberd") as logs:
             cluster.shard("chat", 8001, database="sqlite:///chat.db", limit=1)
             until(
-                LIMIT_S,
-                lambda: logs.output,
                 lambda: any("can't reach it: nothing listens on port 8001" in line for line in logs.output),
+                lambda: logs.output,
+                LIMIT_S,
             )
 
     def test_the_test_passes(self):

@@ -31,12 +31,12 @@ class DeclaredUnits(UnitPair):
             return found["exit"] == code and is_right(found) and found
 
         return until(
-            60,
+            is_there,
             lambda: (
                 f"exit code {code}: {json.dumps(status())}\n"
                 f"{self.ash.run('journalctl', '--output=cat', '--lines=40')[1]}"
             ),
-            is_there,
+            60,
         )
 
     def expect_fault(self, code, service, member, *words):
