@@ -68,13 +68,17 @@ def promises(page):
 def end_to_end_tests():
     """The source text of each ctest entry with the label `net` or `system`. `member` stands for all groups, such as
     member:1-of-2."""
-    tests = SOURCES / "tests"
-    cmake = (tests / "CMakeLists.txt").read_text() + (tests / "support/tests.cmake").read_text()
-    scripts = re.findall(r"(?m)^ *memberd_add_(?:script\((net) |(system)_test\()(\S+) .*?(\w+/\w+\.py)", cmake)
-    sources = {f"{net or system}:{name}": (tests / script).read_text() for net, system, name, script in scripts}
-    return sources | {
-        name: "".join(file.read_text() for file in tests.glob(f"{name}/*_test.cpp")) for name in ("net", "member")
-    }
+    tests, sources = SOURCES / "tests", {}
+    for cmake in tests.glob("*/tests.cmake"):
+        scripts = re.findall(
+            r"(?m)^ *memberd_add_(?:script\((net) |(system)_test\()(\S+) .*?(\w+/\w+\.py)", cmake.read_text()
+        )
+        sources |= {f"{net or system}:{name}": (cmake.parent / file).read_text() for net, system, name, file in scripts}
+    members = re.search(r"set\(subjects_of_members (.*)\)", (tests / "support/googletest.cmake").read_text())[1].split()
+    for file in tests.glob("*/net/*_test.cpp"):
+        program = "member" if file.parents[1].name in members else "net"
+        sources[program] = sources.get(program, "") + file.read_text()
+    return sources
 
 
 class Pages(unittest.TestCase):

@@ -1,33 +1,27 @@
-# Each NAME_fuzz.cpp is a fuzz target, and corpus/NAME holds its inputs. The preset fuzz builds it with libFuzzer. In all other
-# presets, a test runs the inputs through it, so that old bugs can't come back.
+# Each SUBJECT/fuzz/NAME_fuzz.cpp is a fuzz target, and corpus/NAME beside it holds its inputs. The preset fuzz builds it with libFuzzer.
+# In all other presets, a test runs the inputs through it, so that old bugs can't come back. The test fails if there are no inputs.
 #
 #   cmake --preset fuzz && cmake --build --preset fuzz
-#   build/fuzz/bin/NAME_fuzz -max_total_time=600 tests/fuzz/corpus/NAME
+#   build/fuzz/bin/decode_fuzz -max_total_time=600 tests/gossip/fuzz/corpus/decode
 #   ctest --preset dev -L fuzz                                  (runs the inputs as a test)
-
-# Adds the test that runs corpus/NAME. It fails if there are no inputs.
-function(memberd_fuzz_corpus name)
-  set(corpus ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name})
-  if(MEMBERD_FUZZ)
-    add_test(NAME fuzz:${name} COMMAND ${name}_fuzz -runs=0 ${corpus})
-  else()
-    add_test(NAME fuzz:${name} COMMAND ${name}_fuzz ${corpus})
-  endif()
-  set_tests_properties(fuzz:${name} PROPERTIES LABELS fuzz TIMEOUT 300)
-endfunction()
-
 add_custom_target(fuzzers)
-file(GLOB MEMBERD_FUZZ_SOURCES CONFIGURE_DEPENDS *_fuzz.cpp)
-foreach(source ${MEMBERD_FUZZ_SOURCES})
-  get_filename_component(program ${source} NAME_WE)
-  string(REGEX REPLACE "_fuzz$" "" name ${program})
-  add_executable(${program} ${source})
-  if(MEMBERD_FUZZ)
-    target_link_options(${program} PRIVATE -fsanitize=fuzzer)
-  else()
-    target_sources(${program} PRIVATE replay_main.cpp)
-  endif()
-  target_link_libraries(${program} PRIVATE ${MEMBERD_TESTED})
-  add_dependencies(fuzzers ${program})
-  memberd_fuzz_corpus(${name})
+foreach(subject ${MEMBERD_SUBJECTS})
+  set(folder ${PROJECT_SOURCE_DIR}/tests/${subject}/fuzz)
+  file(GLOB sources CONFIGURE_DEPENDS ${folder}/*_fuzz.cpp)
+  foreach(source ${sources})
+    get_filename_component(program ${source} NAME_WE)
+    string(REGEX REPLACE "_fuzz$" "" name ${program})
+    add_executable(${program} ${source})
+    if(MEMBERD_FUZZ)
+      target_link_options(${program} PRIVATE -fsanitize=fuzzer)
+      add_test(NAME fuzz:${name} COMMAND ${program} -runs=0 ${folder}/corpus/${name})
+    else()
+      target_sources(${program} PRIVATE replay_main.cpp)
+      add_test(NAME fuzz:${name} COMMAND ${program} ${folder}/corpus/${name})
+    endif()
+    set_tests_properties(fuzz:${name} PROPERTIES LABELS "fuzz;${subject}" TIMEOUT 300)
+    target_link_libraries(${program} PRIVATE ${MEMBERD_TESTED})
+    add_dependencies(fuzzers ${program})
+    add_dependencies(subject_${subject} ${program})
+  endforeach()
 endforeach()

@@ -1,0 +1,29 @@
+add_executable(size_follower EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/chaos/size/followers/follower.cpp)  # for system:large-cluster
+target_link_libraries(size_follower PRIVATE memberd::client memberd_options)
+add_dependencies(system_test_programs size_follower)
+
+memberd_add_script(net read-only-sockets net/read_only_sockets_test.py ${memberd} ${memberctl})
+memberd_add_script(net zmtp-greeting net/zmtp_greeting_test.py ${memberd})
+memberd_add_script(net boot net/boot_test.py ${memberd} ${memberctl})
+# A sanitizer has its own `new`, which the library can't refuse.
+set(scarcity net/scarcity_test.py ${memberd} $<TARGET_FILE:failing_calls>)
+if(MEMBERD_SANITIZE)
+  list(APPEND scarcity --kinds thread,process,descriptor,disk)
+endif()
+if(NOT MEMBERD_SANITIZE STREQUAL "thread")
+  memberd_add_script(net scarcity ${scarcity} --passes 3)
+endif()
+
+memberd_add_system_test(large-inputs 60 system/large_inputs_test.py ${programs})
+memberd_add_system_test(network 180 system/network_test.py ${memberd})
+memberd_add_system_test(new-machine 20 system/new_machine_test.py ${memberd} ${memberctl})
+memberd_add_system_test(data-disk 5 system/data_disk_test.py ${memberd} ${memberctl})
+
+if(NOT is_release_build)
+  return()
+endif()
+
+memberd_add_system_test(large-cluster 150 system/large_cluster_test.py ${programs} ${go})
+
+memberd_add_slow_script(scarcity-whole 300 ${scarcity})
+add_dependencies(slow_test_programs failing_calls)

@@ -1,0 +1,7 @@
+add_executable(service_user EXCLUDE_FROM_ALL ${here}/programs/service_user.cpp)  # for chaos/live/scale
+target_link_libraries(service_user PRIVATE memberd::client memberd_options)
+
+memberd_add_script(unit compare unit/compare_test.py)
+memberd_add_command(unit mutants-fit ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/chaos/mutants/run --check)
+
+memberd_add_script(net peers net/peers_test.py ${memberd} ${memberctl})

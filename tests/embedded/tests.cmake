@@ -1,0 +1,22 @@
+foreach(example cache workers)
+  add_executable(example_${example} ${PROJECT_SOURCE_DIR}/membership/examples/join/${example}.cpp)
+  target_link_libraries(example_${example} PRIVATE memberd::testing)
+endforeach()
+add_dependencies(member_tests example_cache example_workers)
+add_dependencies(subject_embedded example_cache example_workers)
+
+# Both programs of MEMBER.md. The test says where the cluster is, and where its keys are.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/docs/MEMBER.md)
+file(READ ${PROJECT_SOURCE_DIR}/docs/MEMBER.md text)
+string(REPLACE "\"store-1:7747\"" "std::getenv(\"SEED\")" text "${text}")
+string(REPLACE "\"/etc/memberd/keys\"" "std::getenv(\"KEYS\")" text "${text}")
+string(REGEX MATCH "```cpp\n([^`]*)```.*```cpp\n([^`]*)```" examples "${text}")
+foreach(number 1 2)
+  file(CONFIGURE OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/member_example_${number}.cpp CONTENT "${CMAKE_MATCH_${number}}" @ONLY)
+  add_executable(member_example_${number} ${CMAKE_CURRENT_BINARY_DIR}/member_example_${number}.cpp)
+  target_link_libraries(member_example_${number} PRIVATE memberd::member)
+endforeach()
+
+memberd_add_script(net member-page net/member_page_test.py ${memberd} ${memberctl} $<TARGET_FILE:member_example_1> $<TARGET_FILE:member_example_2>)
+memberd_add_script(net join net/join_test.py ${memberd})
+set_tests_properties(net:join PROPERTIES COST 65)  # It waits for a minute, so it begins early.

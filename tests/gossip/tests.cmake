@@ -1,0 +1,22 @@
+# A second implementation in Python, written from PROTOCOL.md alone, must agree on the bytes of each message.
+memberd_add_script(unit wire-vectors unit/wire_vectors_check.py ${here}/data/wire_vectors.txt ${PROJECT_SOURCE_DIR}/docs/reference/PROTOCOL.md)
+
+memberd_add_background_test(sim lifeguard $<TARGET_FILE:memsim> lifeguard threshold --n 32 --c 2 --d-ms 16384)
+# About five CPU-minutes with sanitizers, in two parts.
+memberd_add_background_test(sim sweep-from-1 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 48)
+memberd_add_background_test(sim sweep-from-151 $<TARGET_FILE:memsim> sweep --first-seed 151 --seeds 75)
+set_tests_properties(sim:sweep-from-1 sim:sweep-from-151 PROPERTIES COST 300)  # They take longest, so they begin first.
+
+memberd_add_system_test(links 40 system/links_test.py ${memberd} ${memberctl})
+memberd_add_system_test(partial-partition 60 system/links_test.py ${memberd} ${memberctl} partial)
+memberd_add_system_test(switches 60 system/switches_test.py ${memberd})
+memberd_add_system_test(icmp 5 system/icmp_test.py ${memberd})
+
+if(NOT is_release_build)
+  return()
+endif()
+
+memberd_add_system_test(small-group 80 system/small_group_test.py ${programs})
+
+memberd_add_slow_script(crowd 300 slow/crowd_test.py ${programs} 200)
+set_tests_properties(system:crowd PROPERTIES RUN_SERIAL ON)

@@ -1,0 +1,66 @@
+add_executable(kv_store ${here}/programs/kv_store.cpp)
+target_link_libraries(kv_store PRIVATE memberd::client memberd_options)
+add_executable(keep_endings ${here}/programs/keep_endings.cpp)
+target_link_libraries(keep_endings PRIVATE memberd::testing memberd_options)
+pkg_check_modules(LIBPQ QUIET IMPORTED_TARGET libpq)  # Without it, system:history fails.
+if(LIBPQ_FOUND)
+  add_executable(history_appender EXCLUDE_FROM_ALL ${here}/programs/history_appender.cpp)
+  target_link_libraries(history_appender PRIVATE memberd::client memberd_options nlohmann_json::nlohmann_json PkgConfig::LIBPQ)
+  add_dependencies(system_test_programs history_appender)
+endif()
+
+memberd_add_script(unit value-types unit/value_types_test.py)
+memberd_add_background_test(unit group-commit-model ${MEMBERD_PYTHON} ${here}/unit/group_commit_test.py)
+
+# The invariants of the handoff protocol hold in a model, and Python has the same rules as C++.
+memberd_add_background_test(sim handoff-model $<TARGET_FILE:handoff_model> --quick)
+memberd_add_background_test(sim handoff-traces ${MEMBERD_PYTHON} ${here}/sim/handoff_traces_test.py $<TARGET_FILE:handoff_model>)
+
+memberd_add_script(net keep net/keep_test.py ${memberd})
+memberd_add_script(net keep-faults net/keep_faults_test.py ${memberd} ${memberctl})
+memberd_add_script(net keep-end net/keep_end_test.py ${memberd} $<TARGET_FILE:keep_endings>)
+memberd_add_script(net shard net/shard_test.py ${memberd})
+memberd_add_script(net shard-requests net/shard_requests_test.py ${memberd})
+# The example store loses nothing while its machines fail, and its checker notices stores that are wrong on purpose.
+set(kv ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DIR}/chaos/kv/run --bin ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --every 0)
+set(half_in_cpp --store $<TARGET_FILE:kv_store> --store ${PROJECT_SOURCE_DIR}/chaos/kv/store)
+memberd_add_command(net kv ${kv} --members 5 --faults 7 --keys 500 ${half_in_cpp})
+set_tests_properties(net:keep-faults net:keep-end PROPERTIES TIMEOUT 900 COST 105)  # They mostly wait, so they begin early.
+set_tests_properties(net:kv net:shard PROPERTIES COST 65)  # They wait for a minute, so they begin early.
+
+memberd_add_system_test(chat 100 system/chat_test.py ${memberd})
+memberd_add_system_test(database 120 system/database_test.py ${memberd})
+memberd_add_system_test(database-failover 20 system/database_failover_test.py ${memberd})
+memberd_add_system_test(alarms 110 system/alarms_test.py ${memberd})
+memberd_add_system_test(deletion 50 system/deletion_test.py ${memberd})
+memberd_add_system_test(history 90 system/shard_history_test.py ${programs})
+memberd_add_system_test(history-unfenced 40 system/shard_history_test.py ${programs} --without-version-check)
+memberd_add_system_test(history-alarms-postgresql 80 system/shard_history_test.py ${programs} --alarms postgresql)
+memberd_add_system_test(history-alarms-sqlite 70 system/shard_history_test.py ${programs} --alarms sqlite)
+memberd_add_system_test(history-alarms-separate-commit 10 system/shard_history_test.py ${programs} --alarms separate-commit)
+memberd_add_system_test(history-alarms-unsaved-effects 25 system/shard_history_test.py ${programs} --alarms unsaved-effects)
+memberd_add_system_test(asgi-conformance 250 system/asgi_conformance_test.py ${memberd} ${asgi_servers})
+memberd_add_system_test(python-hosts 60 system/asgi_hosts_test.py ${memberd} ${memberctl} ${asgi_servers})
+memberd_add_system_test(forward-admission 35 system/forward_admission_test.py ${memberd})
+memberd_add_system_test(forward 25 system/forward_test.py ${memberd})
+memberd_add_system_test(sharding-guide 110 system/sharding_guide_test.py ${memberd})
+memberd_add_system_test(alarm-guide 15 system/alarm_guide_test.py ${memberd})
+memberd_add_system_test(python-servers 100 system/keep_under_servers_test.py ${memberd} ${memberctl})
+
+if(NOT is_release_build)
+  return()
+endif()
+
+memberd_add_slow_script(chat-unfenced 300 system/chat_test.py ${memberd} --break fencing --faults partition)
+memberd_add_slow_script(chat-write-behind 300 system/chat_test.py ${memberd} --break write-through --faults kill)
+memberd_add_slow_script(history-long-postgresql 7200 system/shard_history_test.py ${programs} --alarms postgresql --faults 200 --pause 0.2)
+memberd_add_slow_script(history-long-sqlite 7200 system/shard_history_test.py ${programs} --alarms sqlite --faults 200 --pause 0.2)
+memberd_add_slow_test(kv 900 ${kv} --members 6 --faults 50 --keys 5000 ${half_in_cpp})
+memberd_add_slow_test(kv-copies 600 ${kv} --members 5 --faults 9 --keys 500 --only kill,kill-member --break copies)
+memberd_add_slow_test(kv-hand-over 600 ${kv} --members 5 --faults 9 --keys 500 --only kill,drain --break hand-over)
+memberd_add_slow_test(keep 300 ${CMAKE_COMMAND} -E env KEEP_FAULTS=50 KEEP_KEYS=5000 $<TARGET_FILE:member_tests> --gtest_filter=Keep.*)
+add_dependencies(slow_test_programs kv_store member_tests)
+
+memberd_add_model(handoff-model handoff_model)
+memberd_add_model(group-commit-model ${MEMBERD_PYTHON} ${here}/unit/group_commit_test.py --all)
+add_dependencies(slow_test_programs handoff_model)

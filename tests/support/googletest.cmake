@@ -1,0 +1,127 @@
+# The programs of GoogleTest, which take each SUBJECT/LABEL/*_test.cpp. There are four kinds: unit, sim, net and member. The last has the
+# label net too, but its tests are members themselves.
+#
+# A complete run uses one program of each kind, such as unit_tests, because each further program would compile the same templates again.
+# `tests/run SUBJECT` builds programs with that subject's tests alone, such as ring_unit_tests, which only `ctest -C subject` runs.
+set(subjects_of_members embedded sharding)
+
+function(memberd_find_tests result kind)
+  set(label ${kind})
+  set(subjects ${ARGN})
+  list(JOIN subjects_of_members "|" members)
+  if(kind STREQUAL "member")
+    set(label net)
+    list(FILTER subjects INCLUDE REGEX "^(${members})$")
+  elseif(kind STREQUAL "net")
+    list(FILTER subjects EXCLUDE REGEX "^(${members})$")
+  endif()
+  set(found "")
+  foreach(subject ${subjects})
+    file(GLOB sources CONFIGURE_DEPENDS ${subject}/${label}/*_test.cpp)
+    list(APPEND found ${sources})
+  endforeach()
+  list(SORT found COMPARE FILE_BASENAME)  # So a file keeps its place in the unity build when it moves to another subject.
+  set(${result} ${found} PARENT_SCOPE)
+endfunction()
+
+function(memberd_add_googletest program kind)
+  if(kind STREQUAL "member")  # As the programs of users, it links only what it needs to be a member.
+    add_executable(${program} ${ARGN} support/net/agent_process.cpp support/net/ports.cpp support/net/transport_node.cpp)
+    target_link_libraries(${program} PRIVATE memberd::testing memberd_options memberd_test_paths GTest::gtest GTest::gtest_main)
+    memberd_link_for_speed(${program})
+    add_dependencies(${program} memberd)
+    return()
+  endif()
+  file(GLOB support CONFIGURE_DEPENDS support/${kind}/*.cpp)
+  memberd_add_program(${program} ${ARGN} ${support})
+  target_link_libraries(${program} PRIVATE GTest::gtest GTest::gmock GTest::gtest_main)
+  if(kind STREQUAL "unit")
+    memberd_link_for_speed(${program} sim lease)
+    if(ARGN MATCHES "/growth_test\\.cpp")
+      target_sources(${program} PRIVATE bench/growth.cpp)
+    endif()
+    add_dependencies(${program} memberctl)  # It makes the manual page, and completes options in the shell.
+  elseif(kind STREQUAL "sim")
+    memberd_link_for_speed(${program} sim)
+  else()
+    add_dependencies(${program} memberd memberctl echo_peer view_follower failing_calls hanging_disk clock_ahead)
+  endif()
+endfunction()
+
+# This file replaces the global operator new. GCC would warn about a mismatch if it saw it together with its users.
+set_source_files_properties(support/unit/allocation_count.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+
+# Which tests of each kind run. Those of `alone` load the whole machine, or expect something of it within a second. So nothing else may
+# run beside them.
+set(alone "BusyMachine.*:Why.*")
+set(subjects_of_alone agent status)
+set(unit_filter "*")
+set(sim_filter "*")
+set(net_filter "-${alone}")
+set(member_filter "*")
+if(MEMBERD_SANITIZE)
+  set(unit_filter "-Growth.NothingThat*")  # It would measure the sanitizer.
+endif()
+if(MEMBERD_SANITIZE STREQUAL "thread")
+  set(member_filter "-ScarcityTest.*")  # With this sanitizer, members have no guards around libzmq.
+  # It makes a fork() of each vfork(), so no process waits as if for a disk.
+  string(APPEND net_filter ":MadeUpControlGroup.NamesWhoCantBeKilledAndWhatItWaitsFor:Survivors.AreKnownToAnotherRunUntilTheyEnd")
+endif()
+
+# memberd_add_groups(PROGRAM NAME COUNT FILTER LABELS label... [CONFIGURATIONS name] [PROPERTIES key value...])
+#
+# Runs the tests of a program in COUNT groups, each in one process: starting a process for each test would take longer than most tests.
+function(memberd_add_groups program name count filter)
+  cmake_parse_arguments(its "" "" "LABELS;CONFIGURATIONS;PROPERTIES" ${ARGN})
+  foreach(group RANGE 1 ${count})
+    math(EXPR index "${group} - 1")
+    set(test ${name}:${group}-of-${count})
+    set(command $<TARGET_FILE:${program}> --gtest_brief=1 --gtest_filter=${filter})
+    if("sim" IN_LIST its_LABELS)
+      list(PREPEND command nice)
+    endif()
+    add_test(NAME ${test} COMMAND ${command} CONFIGURATIONS ${its_CONFIGURATIONS})
+    set_tests_properties(${test} PROPERTIES LABELS "${its_LABELS}" TIMEOUT 600
+                                            ENVIRONMENT "GTEST_TOTAL_SHARDS=${count};GTEST_SHARD_INDEX=${index}" ${its_PROPERTIES})
+    if("sim" IN_LIST its_LABELS)
+      memberd_run_in_background(${test})
+    endif()
+  endforeach()
+endfunction()
+
+# The programs with the tests of all subjects.
+function(memberd_add_complete_googletests)
+  foreach(kind unit sim net member)
+    memberd_find_tests(sources ${kind} ${MEMBERD_SUBJECTS})
+    memberd_add_googletest(${kind}_tests ${kind} ${sources})
+  endforeach()
+  # Long ones begin early, so that none runs alone at the end.
+  memberd_add_groups(unit_tests unit 4 ${unit_filter} LABELS unit PROPERTIES COST 80)
+  memberd_add_groups(sim_tests sim 4 ${sim_filter} LABELS sim)
+  memberd_add_groups(net_tests net 8 ${net_filter} LABELS net PROPERTIES COST 100)
+  memberd_add_groups(member_tests member 2 ${member_filter} LABELS net PROPERTIES COST 60)
+  memberd_add_groups(net_tests net-alone 1 ${alone} LABELS net PROPERTIES RUN_SERIAL ON)
+endfunction()
+
+# The programs with the tests of one subject. Adds them to the list `subject_programs`.
+function(memberd_add_subject_googletests subject)
+  foreach(kind unit sim net member)
+    memberd_find_tests(sources ${kind} ${subject})
+    if(NOT sources)
+      continue()
+    endif()
+    set(program ${subject}_${kind}_tests)
+    memberd_add_googletest(${program} ${kind} ${sources})
+    # clang-tidy and clangd find these sources in the complete programs.
+    set_target_properties(${program} PROPERTIES EXCLUDE_FROM_ALL ON EXPORT_COMPILE_COMMANDS OFF)
+    add_dependencies(subject_${subject} ${program})
+    list(APPEND subject_programs ${program})
+    string(REPLACE member net label ${kind})
+    set(labels LABELS ${label} ${subject} CONFIGURATIONS subject)
+    memberd_add_groups(${program} ${kind}:${subject} 1 ${${kind}_filter} ${labels} PROPERTIES COST 100 TIMEOUT 1800)
+    if(kind STREQUAL "net" AND subject IN_LIST subjects_of_alone)
+      memberd_add_groups(${program} net-alone:${subject} 1 ${alone} ${labels} PROPERTIES RUN_SERIAL ON)
+    endif()
+  endforeach()
+  set(subject_programs ${subject_programs} PARENT_SCOPE)
+endfunction()
