@@ -2,6 +2,7 @@
 # Decides whether a run of ctest has passed. tests/run sources this file, and defines `say`, `fail`, `contained` and `around`.
 
 may_skip=yes
+configuration=() # options of ctest that decide which tests exist
 repeated=()
 skipped=()
 
@@ -53,9 +54,9 @@ judge_results() {
     check_safety "$1"
     say "repeating the failed tests, one at a time"
     mapfile -t failed < <(cut -d: -f2- "$list")
-    if ! contained "${around[@]}" ctest --preset "$1" --rerun-failed -j 1; then
+    if ! contained "${around[@]}" ctest --preset "$1" "${configuration[@]}" --rerun-failed -j 1; then
         check_reports_and_skips "$1"
-        fail "tests failed. To run one again: ${around[*]} ctest --preset $1 -R NAME, or build/$1/bin/unit_tests --gtest_filter=NAME."
+        fail "tests failed. To run one again: ${around[*]} ctest --preset $1 ${configuration[*]} -R NAME"
     fi
     repeated+=("${failed[@]/%/ ($1)}")
     check_reports_and_skips "$1"
