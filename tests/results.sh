@@ -43,6 +43,13 @@ check_safety() {
     ((${#names[@]} == 0)) || fail "a safety check failed in ${names[*]}, which no repeat can excuse. $logs/LastTest.log has the output."
 }
 
+# Fails if a test with the label `unit` or `sim` has failed. Those are deterministic, so a second result would be a bug.
+check_deterministic() {
+    local names
+    mapfile -t names < <(cut -d: -f2- "build/$1/Testing/Temporary/LastTestsFailed.log" | grep -E '^(unit|sim):')
+    ((${#names[@]} == 0)) || fail "${names[*]} failed. A unit or sim test is deterministic, so it isn't repeated."
+}
+
 # judge_results PRESET EXIT_CODE_OF_CTEST
 #
 # Tests with real agents need a machine that isn't overloaded. What fails twice, the second time alone, is a fault.
@@ -52,6 +59,7 @@ judge_results() {
     check_reports_and_skips "$1"
     [[ $2 != 0 ]] || return 0
     check_safety "$1"
+    check_deterministic "$1"
     say "repeating the failed tests, one at a time"
     mapfile -t failed < <(cut -d: -f2- "$list")
     if ! contained "${around[@]}" ctest --preset "$1" "${configuration[@]}" --rerun-failed -j 1; then

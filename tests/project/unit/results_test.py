@@ -61,6 +61,13 @@ class Results(unittest.TestCase):
         self.assertEqual(self.judge("true")[0], 0)
         self.assertEqual(self.judge(at_first("false")), REPEATED)
 
+    def test_a_failed_unit_or_sim_test_is_not_repeated(self):
+        for name in "unit:one", "sim:one":
+            (self.build / "CTestTestfile.cmake").write_text(f"add_test({name} /bin/sh one)\n")
+            (self.build / "again").unlink(missing_ok=True)
+            said = f"{name} failed. A unit or sim test is deterministic, so it isn't repeated."
+            self.assertEqual(self.judge(at_first("false")), (1, said))
+
     def test_a_failed_safety_check_is_not_repeated(self):
         self.assertEqual(self.judge(at_first(self.python("expect_safe(False, 'one holder')"))), UNSAFE)
 
