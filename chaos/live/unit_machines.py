@@ -1,13 +1,16 @@
 """Machines with systemd that run the server as a unit with `active`. Each has a container, with the network of its
 namespace."""
 
-import importlib.util
 import pathlib
 import signal
+import sys
 from typing import Any, Dict
 
 from cluster import ROOT
 from machines import SERVER, TAKEOVER, VIP, Machine
+
+sys.path.insert(0, str(ROOT))
+from tests.support.machines import Machine as SystemdMachine  # noqa: E402
 
 MEMBERD = """name = "{name}"
 cluster = "failover"
@@ -25,14 +28,6 @@ vip = "{VIP}/16@eth0"
 UNIT = """[Service]
 ExecStart=/bin/sh -c 'MEMBERD_TOKEN=$(date +%%s%%N) exec /usr/bin/python3 -S -E /srv/server {writes_to}'
 """
-
-
-def load_systems() -> Any:
-    """The module with machines for tests. Its name is taken here."""
-    spec = importlib.util.spec_from_file_location("system_machines", ROOT / "tests/support/machines.py")
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
 
 
 class Journal:
@@ -53,7 +48,7 @@ class UnitMachine(Machine):
         lock = pathlib.Path("/run/server-lock")
         lock.touch()
         hosts = "127.0.0.1 localhost\n"
-        self.system = load_systems().Machine(
+        self.system = SystemdMachine(
             pathlib.Path("/run/systems", name),
             name,
             addresses[name],

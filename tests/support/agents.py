@@ -31,6 +31,13 @@ def launch_agent(command, log=os.devnull):
     return agent
 
 
+def spawn_program(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL):
+    """Returns the process at once. It gets SIGTERM when the thread that has called this ends."""
+    return subprocess.Popen(
+        ["setpriv", "--pdeathsig", "TERM", *command], stdin=subprocess.DEVNULL, stdout=stdout, stderr=stderr, text=True
+    )
+
+
 def agent_command(program, root, name, port, seed_port, host="127.0.0.1"):
     """The agent's runtime directory is `root`/`name`."""
     return [
@@ -54,7 +61,7 @@ def start_agent(program, root, name, port, seed_port, host="127.0.0.1", options=
 
 
 class Node:
-    """An agent that a test starts, stops and queries. A subclass adds the programs and files of its test."""
+    """An agent that a test starts, stops and queries, and the programs that run under it."""
 
     def __init__(self, name, runtime_dir, command, memberctl=None, log=os.devnull):
         self.name, self.runtime_dir, self.command, self.memberctl, self.log = (
@@ -64,7 +71,7 @@ class Node:
             memberctl,
             pathlib.Path(log),
         )
-        self.agent = None
+        self.agent, self.programs = None, []
 
     def __enter__(self):
         self.start_agent()
@@ -90,6 +97,17 @@ class Node:
     def ctl(self, *words):
         return subprocess.run(self.ctl_command(*words), capture_output=True, text=True, timeout=120, check=False)
 
+    def run_under_agent(self, *words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
+        """Starts `memberctl run` with these words, and returns the process."""
+        self.programs.append(spawn_program(self.ctl_command("run", *words), stdout, stderr))
+        return self.programs[-1]
+
+    def end_programs(self):
+        for program in self.programs:
+            program.terminate()
+            program.communicate()
+        self.programs = []
+
     def ask(self, *words):
         return json.loads(self.ctl(*words, "--format", "json").stdout or "null")
 
@@ -108,4 +126,21 @@ class Node:
         return wait_until(
             lambda: next((one for one in self.instances(service)[:1] if wanted.items() <= one.items()), None),
             lambda: f"{sentence}: {self.instances(service)}\n{self.ctl('checks').stdout}\n{self.log.read_text()}",
+        )
+
+
+class NodeWithFiles(Node):
+    """An agent whose `folder` has its configuration file, its service files, its runtime directory and its log."""
+
+    def __init__(self, name, folder, memberd, memberctl, wrapper=()):
+        self.folder = pathlib.Path(folder)
+        self.config, self.files = self.folder / "memberd.toml", self.folder / "services"
+        self.files.mkdir(parents=True)
+        command = [*wrapper, memberd, "--config", self.config]
+        super().__init__(name, self.folder / "run", command, memberctl, self.folder / "log")
+
+    def configure(self, cluster, port, seed_port, more=""):
+        self.config.write_text(
+            f'name = "{self.name}"\ncluster = "{cluster}"\nbind = "127.0.0.1:{port}"\n'
+            f'join = ["127.0.0.1:{seed_port}"]\nruntime_dir = "{self.runtime_dir}"\n{more}'
         )

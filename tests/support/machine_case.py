@@ -1,4 +1,4 @@
-"""A machine with systemd, for tests: a container whose file system is that of this machine, with all changes in memory.
+"""Tests that share one machine of machines.py, which has no network but loopback.
 
 Needs root and the Debian packages systemd-container and iproute2.
 """
@@ -26,7 +26,7 @@ class MachineCase(unittest.TestCase):
             raise AssertionError("this needs root")
         folder = mount_folder()
         cls.addClassCleanup(remove_folder, folder)
-        machine = BareMachine(folder / "store-1", "store-1")
+        machine = cls.machine = BareMachine(folder / "store-1", "store-1")
         cls.root = machine.root
         cls.prepare()
         cls.addClassCleanup(machine.power_off)
@@ -56,25 +56,15 @@ class MachineCase(unittest.TestCase):
 
     @classmethod
     def inside(cls, *words):
-        return ["nsenter", "--target", cls.init, "--all", "--", *words]
+        return cls.machine.inside(*words)
 
     @classmethod
     def run_inside(cls, *words):
-        return subprocess.run(
-            cls.inside(*words),
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            check=False,
-        )
+        return subprocess.CompletedProcess(words, *cls.machine.run(*words))
 
     @classmethod
     def do(cls, *words):
-        done = cls.run_inside(*words)
-        if done.returncode != 0:
-            raise AssertionError(f"{' '.join(words)} ends with {done.returncode}:\n{done.stdout}")
-        return done.stdout
+        return cls.machine.must(*words)
 
     @classmethod
     def until(cls, condition, what):
@@ -86,5 +76,4 @@ class MachineCase(unittest.TestCase):
         )
 
     def log(self, unit):
-        self.run_inside("journalctl", "--sync")  # The journal may lag behind the unit.
-        return self.do("journalctl", "--no-pager", "--output=cat", "--unit", unit)
+        return self.machine.log(unit)

@@ -225,8 +225,11 @@ class Container:
         self.init = None
         run("find", *self.groups, "-depth", "-type", "d", "-exec", "rmdir", "{}", ";")
 
+    def inside(self, *command):
+        return ["nsenter", "--target", self.init, "--all", "--", *command]
+
     def run(self, *command):
-        return run("nsenter", "--target", self.init, "--all", "--", *command)
+        return run(*self.inside(*command))
 
     def must(self, *command):
         code, output = self.run(*command)

@@ -15,7 +15,7 @@ import time
 import traceback
 import urllib.request
 
-from tests.support.agents import Node, free_ports
+from tests.support.agents import NodeWithFiles, free_ports
 from tests.support.waits import wait_until
 
 WITH_PARENT = ["setpriv", "--pdeathsig", "KILL"]
@@ -25,20 +25,14 @@ PATIENCE_S = 90
 until = functools.partial(wait_until, limit_s=PATIENCE_S, pause_s=0.5)
 
 
-class Machine(Node):
+class Machine(NodeWithFiles):
     def __init__(self, town, name, settings):
-        self.town, self.folder, self.http = town, town.folder / name, town.ports.pop()
-        self.files, self.config, self.run = self.folder / "services", self.folder / "memberd.toml", self.folder / "run"
-        super().__init__(name, self.run, [town.memberd, "--config", self.config], town.memberctl)
-        self.files.mkdir(parents=True)
+        super().__init__(name, town.folder / name, town.memberd, town.memberctl)
+        self.town, self.run, self.http = town, self.runtime_dir, town.ports.pop()
         port = town.ports.pop()
         town.seed = town.seed or port
-        self.config.write_text(
-            f'name = "{name}"\ncluster = "{town.folder.name}"\nbind = "127.0.0.1:{port}"\n'
-            f'join = ["127.0.0.1:{town.seed}"]\n'
-            f'runtime_dir = "{self.run}"\ndata_dir = "{self.folder}/data"\nhttp = "127.0.0.1:{self.http}"\n'
-            f"{settings(self)}"
-        )
+        more = f'data_dir = "{self.folder}/data"\nhttp = "127.0.0.1:{self.http}"\n{settings(self)}'
+        self.configure(town.folder.name, port, town.seed, more)
         self.start()
 
     def start(self):

@@ -1,4 +1,4 @@
-"""A machine for tests in Python: an agent and programs that start and stop together, as by a reboot."""
+"""An agent and a web server that start and stop together, as by a reboot."""
 
 import subprocess
 import sys
@@ -26,7 +26,7 @@ class NodeWithWebServer(Node):
 
     def __init__(self, tools, root, name, port, seed, web_port):
         memberctl, memberd = tools
-        self.port, self.web_port, self.programs = port, web_port, []
+        self.port, self.web_port = port, web_port
         super().__init__(
             name,
             f"{root}/{name}",
@@ -46,23 +46,12 @@ class NodeWithWebServer(Node):
         """Applies from the next start."""
         self.command[self.command.index("--join") + 1] = f"127.0.0.1:{other.port}"
 
-    @staticmethod
-    def begin(command):
-        return subprocess.Popen(
-            ["setpriv", "--pdeathsig", "TERM", *command],
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-            text=True,
-        )
-
     def run(self, service, *words):
-        self.programs.append(self.begin(self.ctl_command("run", "--service", service, *words)))
+        self.run_under_agent("--service", service, *words, stdout=subprocess.PIPE)
 
     def stop(self):
         """Everything ends in the order of systemd. The runtime directory doesn't survive a reboot."""
-        for program in [*self.programs, self.agent]:
-            program.terminate()
-            program.communicate()
-        self.programs = []
+        self.end_programs()
+        self.agent.terminate()
+        self.agent.communicate()
         subprocess.run(["rm", "-rf", self.runtime_dir], check=True)

@@ -20,7 +20,7 @@ import msgpack
 import zmq
 
 from tests.support import SOURCES
-from tests.support.agents import Node, free_ports
+from tests.support.agents import NodeWithFiles, free_ports
 from tests.support.queries import NO_ERROR, NXDOMAIN, SERVFAIL, ask_http, read_dns, send_dns
 from tests.support.releases import extract
 from tests.support.waits import wait_until
@@ -38,23 +38,21 @@ while True:
 """
 
 
-class Machine(Node):
+class Machine(NodeWithFiles):
     def __init__(self, root, name, seed=None):
-        self.folder = root / name
+        super().__init__(name, root / name, MEMBERD, MEMBERCTL, ["env", f"NOTIFY_SOCKET={root / name}/notify"])
         self.port, http, dns, consul = free_ports(4)
         self.http, self.dns, self.consul = (HERE, http), (HERE, dns), (HERE, consul)
-        (self.folder / "services").mkdir(parents=True)
-        self.config = self.folder / "memberd.toml"
-        self.config.write_text(
-            f'name = "{name}"\ncluster = "prod"\nbind = "{HERE}:{self.port}"\njoin = ["{HERE}:{(seed or self).port}"]\n'
-            f'runtime_dir = "{self.folder}/run"\ndata_dir = "{self.folder}/data"\nhttp = "{HERE}:{http}"\n'
-            f'dns = "{HERE}:{dns}"\nconsul = "{HERE}:{consul}"\nconsul_register = true\n'
+        self.configure(
+            "prod",
+            self.port,
+            (seed or self).port,
+            f'data_dir = "{self.folder}/data"\nhttp = "{HERE}:{http}"\n'
+            f'dns = "{HERE}:{dns}"\nconsul = "{HERE}:{consul}"\nconsul_register = true\n',
         )
         self.systemd = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
         self.systemd.bind(str(self.folder / "notify"))
         self.systemd.settimeout(60)
-        command = ["env", f"NOTIFY_SOCKET={self.folder}/notify", MEMBERD, "--config", self.config]
-        super().__init__(name, self.folder / "run", command, MEMBERCTL, self.folder / "log")
 
     def __exit__(self, *error):
         super().__exit__(*error)

@@ -17,6 +17,7 @@ import tempfile
 
 from tests.support.agents import launch_agent
 from tests.support.commands import expect
+from tests.support.namespaces import NetworkNamespace
 from tests.support.waits import wait_until
 
 MAY_USE_LOW_PORTS = ["--inh-caps", "+net_bind_service", "--ambient-caps", "+net_bind_service"]
@@ -26,7 +27,7 @@ class Lab:
     """Machines on one network. `ash` is this one."""
 
     def __init__(self, root, programs):
-        self.root, self.started, self.pids = pathlib.Path(root), [], {}
+        self.root, self.started, self.machines = pathlib.Path(root), [], {}
         # Copies, where every user may run them.
         self.memberd, self.memberctl = (shutil.copy(program, root) for program in programs)
         commands = (
@@ -39,25 +40,10 @@ class Lab:
         return self.started[-1]
 
     def machine(self, name, address):
-        here = os.readlink("/proc/self/ns/net")
-        pid = self.pids[name] = self.begin("unshare", "--net", "sleep", "600").pid
-        wait_until(lambda: os.readlink(f"/proc/{pid}/ns/net") != here, f"{name} has a network")
-        subprocess.run(
-            ["ip", "link", "add", name, "type", "veth", "peer", "name", "eth0", "netns", str(pid)], check=True
-        )
-        subprocess.run(["ip", "link", "set", name, "master", "br0", "up"], check=True)
-        subprocess.run(
-            [
-                *self.on(name),
-                "sh",
-                "-c",
-                f"ip address add {address}/24 dev eth0; ip link set eth0 up; ip link set lo up",
-            ],
-            check=True,
-        )
+        self.machines[name] = NetworkNamespace(name, address, "br0")
 
     def on(self, name):
-        return ["nsenter", "-t", str(self.pids[name]), "-n", "--"] if name in self.pids else []
+        return self.machines[name].inside if name in self.machines else []
 
     def agent(self, name, address, *options, rights=()):
         """An agent of an ordinary user."""
@@ -87,10 +73,9 @@ class Lab:
         return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False).stdout
 
     def stop(self):
-        # The kernel would remove the interfaces too, but later: the next check needs their names at once.
-        for name in self.pids:
-            subprocess.run(["ip", "link", "delete", name], check=True)
-        self.pids = {}
+        for machine in self.machines.values():
+            machine.close()
+        self.machines = {}
         for process in reversed(self.started):
             process.kill()
             process.wait()

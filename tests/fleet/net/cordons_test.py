@@ -11,7 +11,7 @@ import sys
 import tempfile
 import time
 
-from tests.support.agents import free_ports
+from tests.support.agents import free_ports, spawn_program
 from tests.support.commands import expect
 from tests.support.etcd import FakeEtcd
 from tests.support.waits import wait_until
@@ -98,7 +98,7 @@ def check_end(machines):
     # Both at once, and then the machine itself ends it.
     for machine, reason in ((ash, "one"), (birch, "two")):
         order = ["maintenance", "on", "--member", "cedar", "--for", "1h", "--reason", reason]
-        machine.begin(machine.ctl_command(*order))
+        spawn_program(machine.ctl_command(*order))
     expect_out(machines, "cedar", "one of the two counts")
     time.sleep(1)
     tags = {machine.member("cedar")["tags"]["maintenance"] for machine in machines}

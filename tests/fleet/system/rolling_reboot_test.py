@@ -18,7 +18,7 @@ import tempfile
 import threading
 import time
 
-from tests.support.agents import free_ports
+from tests.support.agents import free_ports, spawn_program
 from tests.support.commands import expect
 from tests.support.waits import wait_until
 from tests.support.web_node import NodeWithWebServer
@@ -128,7 +128,7 @@ def main():
                 "web",
             ],
         ):
-            process = NodeWithWebServer.begin(command)
+            process = spawn_program(command)
             stack.callback(process.wait)
             stack.callback(process.kill)
 

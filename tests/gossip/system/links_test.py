@@ -15,7 +15,8 @@ import tempfile
 import time
 
 from tests.support.agents import spawn_agent
-from tests.support.commands import expect
+from tests.support.commands import expect, must
+from tests.support.namespaces import NetworkNamespace
 from tests.support.waits import wait_until
 
 import memberd
@@ -30,30 +31,14 @@ class Lab:
         self.machines, self.agents, self.clusters = {}, {}, {}
 
     def on(self, name, *command):
-        done = subprocess.run(
-            ["nsenter", "-t", str(self.machines[name].pid), "-n", "--", *command], capture_output=True, text=True
-        )
-        expect(done.returncode == 0, f"{' '.join(command)} works on {name}: {done.stderr}")
-        return done.stdout
+        return must(*self.machines[name].inside, *command)
 
     def start(self):
-        here = os.readlink("/proc/self/ns/net")
         subprocess.run("ip link set lo up; ip link add br0 type bridge; ip link set br0 up", shell=True, check=True)
         for number, name in enumerate(self.names, 1):
-            machine = self.machines[name] = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "sleep", "600"]
-            )
-            wait_until(lambda: os.readlink(f"/proc/{machine.pid}/ns/net") != here, f"{name} has a network")
-            subprocess.run(
-                ["ip", "link", "add", name, "type", "veth", "peer", "name", "eth0", "netns", str(machine.pid)],
-                check=True,
-            )
-            subprocess.run(["ip", "link", "set", name, "master", "br0", "up"], check=True)
-            self.on(
-                name, "sh", "-c", f"ip address add 10.88.0.{number}/24 dev eth0; ip link set eth0 up; ip link set lo up"
-            )
+            machine = self.machines[name] = NetworkNamespace(name, f"10.88.0.{number}", "br0")
             self.agents[name] = spawn_agent(
-                ["nsenter", "-t", str(machine.pid), "-n", "--", self.memberd, "--name", name]
+                [*machine.inside, self.memberd, "--name", name]
                 + [
                     "--cluster",
                     "links",
@@ -80,9 +65,11 @@ class Lab:
     def stop(self):
         for cluster in self.clusters.values():
             cluster.close()
-        for process in [*self.agents.values(), *self.machines.values()]:
+        for process in self.agents.values():
             process.kill()
             process.wait()
+        for machine in self.machines.values():
+            machine.close()
 
     def cut(self, name, others):
         addresses = ", ".join(f"10.88.0.{self.names.index(other) + 1}" for other in others)

@@ -29,28 +29,14 @@ LISTEN_UDP = (
 )
 
 
-class NodeWithPrograms(Node):
-    """An agent, and programs that it knows."""
-
-    def __init__(self, root, host, port):
-        super().__init__("ash", f"{root}/ash", agent_command(MEMBERD, root, "ash", port, port, host), MEMBERCTL)
-        self.programs = []
-
-    def run(self, *words):
-        command = ["setpriv", "--pdeathsig", "TERM", *self.ctl_command("run", *words)]
-        self.programs.append(subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True))
-        return self.programs[-1]
-
-    def end(self):
-        for program in self.programs:
-            program.terminate()
-            program.communicate()
+def run(machine, *words):
+    return machine.run_under_agent(*words, stderr=subprocess.PIPE)
 
 
 def check_drain(machine, restart):
     well = pathlib.Path(machine.runtime_dir, "well")
     well.touch()
-    machine.run("--service", "web", "--check", f"test -e {well}", "--every", "100ms", "--", "sleep", "600")
+    run(machine, "--service", "web", "--check", f"test -e {well}", "--every", "100ms", "--", "sleep", "600")
     machine.wait_for("web", "it is registered", state="ready")
     machine.ctl("drain", "web", "--reason", "new disk")
     fails = "its check fails: exit code 1"
@@ -80,7 +66,7 @@ def check_drain_of_the_next_process(machine):
         if machine.programs[-1].poll() is None:
             machine.programs[-1].terminate()
             machine.programs[-1].wait()
-        machine.run("--service", "job", "--check", "true", "--", "sleep", "600")
+        run(machine, "--service", "job", "--check", "true", "--", "sleep", "600")
 
     restart()
     machine.wait_for("job", "it is registered", state="ready")
@@ -100,7 +86,7 @@ def check_tags(machine):
         for i in range(15)
     }
     tags = [word for key, value in rules.items() for word in ("--tag", f"{key}={value}")]
-    machine.run("--service", "shop", *tags, "--", "sleep", "600")
+    run(machine, "--service", "shop", *tags, "--", "sleep", "600")
     machine.wait_for("shop", "many long rules fit", tags=rules)
 
     more = [word for i in range(9) for word in ("--tag", f"k{i}={'x' * 500}")]
@@ -110,7 +96,7 @@ def check_tags(machine):
 
 def check_udp(machine):
     port = free_ports(1)[0]
-    machine.run("--service", f"dns:{port}", "--", sys.executable, "-c", LISTEN_UDP, "127.0.0.1", str(port))
+    run(machine, "--service", f"dns:{port}", "--", sys.executable, "-c", LISTEN_UDP, "127.0.0.1", str(port))
     machine.wait_for("dns", "a program that listens only on UDP is registered", state="ready", port=port)
 
 
@@ -120,13 +106,14 @@ def check_addresses(machine):
         ("all", "0.0.0.0", "10.9.0.1:5000"),
         ("own", "10.9.0.1", "10.9.0.1:5000"),
     ):
-        program = machine.run("--service", f"{service}:5000", "--", sys.executable, "-c", LISTEN, address, "5000")
+        program = run(machine, "--service", f"{service}:5000", "--", sys.executable, "-c", LISTEN, address, "5000")
         machine.wait_for(service, f"others get an address that answers, for {address}", state="ready", address=seen)
         program.terminate()
         program.wait()
     # Another program has the port already, at another address.
     with socket.create_server(("127.0.0.1", 5001)):
-        machine.run(
+        run(
+            machine,
             "--service",
             "late:5001",
             "--",
@@ -142,7 +129,7 @@ def check_addresses(machine):
         )
         instance = machine.wait_for("late", "it is registered", name="ash/late/1")
         expect(instance["address"] == "10.9.0.9:5001", f"only the program's own address counts: {instance}")
-    program = machine.run("--service", "local:5000", "--", sys.executable, "-c", LISTEN, "127.0.0.1", "5000")
+    program = run(machine, "--service", "local:5000", "--", sys.executable, "-c", LISTEN, "127.0.0.1", "5000")
     machine.wait_for(
         "local",
         "localhost is no address for others",
@@ -169,7 +156,7 @@ def main():
         use_own_network()
     host, port = "10.9.0.1" if has_addresses else "127.0.0.1", free_ports(1)[0]
     with tempfile.TemporaryDirectory(prefix="memberd-test-") as root:
-        machine = NodeWithPrograms(root, host, port)
+        machine = Node("ash", f"{root}/ash", agent_command(MEMBERD, root, "ash", port, port, host), MEMBERCTL)
         machine.start_agent()
 
         def restart(meanwhile):
@@ -187,7 +174,7 @@ def main():
                 check_drain_of_the_next_process(machine)
                 check_udp(machine)
         finally:
-            machine.end()
+            machine.end_programs()
             machine.stop_agent(signal.SIGKILL)
 
 

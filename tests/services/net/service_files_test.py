@@ -14,7 +14,7 @@ import tempfile
 import threading
 import time
 
-from tests.support.agents import Node, free_ports
+from tests.support.agents import NodeWithFiles, free_ports
 from tests.support.commands import expect
 from tests.support.waits import wait_until
 
@@ -38,24 +38,10 @@ class Health(http.server.BaseHTTPRequestHandler):
         pass
 
 
-class NodeWithFiles(Node):
-    """An agent with a configuration file and service files."""
-
+class Machine(NodeWithFiles):
     def __init__(self, root, name, port, seed):
-        self.folder = pathlib.Path(root, name)
-        self.files = self.folder / "etc/services"
-        self.files.mkdir(parents=True)
-        (self.folder / "etc/memberd.toml").write_text(
-            f'name = "{name}"\ncluster = "{root}"\nbind = "127.0.0.1:{port}"\njoin = ["127.0.0.1:{seed}"]\n'
-            f'runtime_dir = "{self.folder}/run"\n'
-        )
-        super().__init__(
-            name,
-            self.folder / "run",
-            [MEMBERD, "--config", self.folder / "etc/memberd.toml"],
-            MEMBERCTL,
-            self.folder / "log",
-        )
+        super().__init__(name, pathlib.Path(root, name), MEMBERD, MEMBERCTL)
+        self.configure(root, port, seed)
 
     def stop(self, number=signal.SIGTERM):
         """As systemd does: all processes get the signal."""
@@ -216,8 +202,8 @@ def main():
     ash_port, birch_port, db_port = free_ports(3)
     with tempfile.TemporaryDirectory(prefix="memberd-test-") as root:
         machine, other = (
-            NodeWithFiles(root, "ash", ash_port, birch_port),
-            NodeWithFiles(root, "birch", birch_port, ash_port),
+            Machine(root, "ash", ash_port, birch_port),
+            Machine(root, "birch", birch_port, ash_port),
         )
         machine.start_agent()
         other.start_agent()

@@ -50,6 +50,7 @@ from tests.support.agents import spawn_agent
 from tests.support.commands import must
 from tests.support.keep_client import KEYS, PROGRAM, call, settle, step_all
 from tests.support.machines import enter_own_world, until
+from tests.support.namespaces import NetworkNamespace
 from tests.support.postgres import Postgres
 from tests.support.safety import expect_safe
 
@@ -87,31 +88,7 @@ class Host:
 
     def __init__(self, number, folder, program, application):
         self.name, self.address, self.folder, self.application = f"m{number}", f"10.77.49.{number}", folder, application
-        self.namespace = subprocess.Popen(["unshare", "--net", "sleep", "infinity"])
-        until(
-            lambda: os.readlink(f"/proc/{self.namespace.pid}/ns/net") != os.readlink("/proc/self/ns/net"),
-            "a namespace",
-            10,
-        )
-        self.inside = ["nsenter", "--target", str(self.namespace.pid), "--net", "--"]
-        must(
-            "ip",
-            "link",
-            "add",
-            self.name,
-            "up",
-            "master",
-            "lan",
-            "type",
-            "veth",
-            "peer",
-            "name",
-            "eth0",
-            "netns",
-            self.namespace.pid,
-        )
-        for command in f"address add {self.address}/24 dev eth0", "link set eth0 up", "link set lo up":
-            must(*self.inside, "ip", *command.split())
+        self.inside = NetworkNamespace(self.name, self.address, "lan").inside
         self.agent = spawn_agent(
             [
                 *self.inside,
