@@ -1,8 +1,7 @@
-#!/usr/bin/env python3
 """Lets clients that were made for Consul follow a service of memberd, kills an instance, and prints how soon each one
 knew.
 
-    tests/servers/slow/consul_test.py MEMBERD
+    consul_test.py MEMBERD
 
 Gets the clients from the registries of their languages. Exit code 77 if a program is missing.
 """
@@ -12,17 +11,66 @@ from __future__ import annotations
 import json
 import os
 import pathlib
+import queue
 import shutil
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import urllib.request
 
-from follow_test import Example, expect, free_ports, serve, start_agent, wait_until
+from tests.support.agents import free_ports, start_agent
+from tests.support.commands import expect
+from tests.support.waits import wait_until
 
 CLIENTS = pathlib.Path(__file__).resolve().parent / "consul_clients"
 BOTH, ONE = "ready: 127.0.0.1:8001 127.0.0.1:8002", "ready: 127.0.0.1:8002"
+PATIENCE_S = 60
+# Offers the service `web` until it is killed.
+INSTANCE = """
+import json, socket, sys, time
+listener = socket.create_server(("127.0.0.1", int(sys.argv[2])))
+agent = socket.socket(socket.AF_UNIX)
+agent.connect(sys.argv[1])
+agent.sendall(json.dumps({"op": "serve", "service": "web", "port": int(sys.argv[2])}).encode() + b"\\n")
+print(agent.recv(1000), flush=True)
+time.sleep(1000)
+"""
+
+
+def start(*command):
+    return subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], stdout=subprocess.PIPE, text=True)
+
+
+def serve(root, port):
+    instance = start(sys.executable, "-c", INSTANCE, f"{root}/b/services.sock", str(port))
+    expect('"ok":true' in instance.stdout.readline(), "the instance is registered")
+    return instance
+
+
+class Client:
+    """A running client, and when it printed what."""
+
+    def __init__(self, command):
+        self.process, self.lines = start(*command), queue.Queue()
+        threading.Thread(target=self.read, daemon=True).start()
+
+    def read(self):
+        for line in self.process.stdout:
+            self.lines.put((time.monotonic(), line.strip()))
+
+    def saw(self, beginning):
+        """Waits for a line that begins like this. Returns when it came."""
+        seen = []
+        while True:
+            try:
+                at, line = self.lines.get(timeout=PATIENCE_S)
+            except queue.Empty:
+                sys.exit(f"FAILED: {self.process.args} printed {seen}, but not {beginning!r}")
+            seen.append(line)
+            if line.replace("[", "").replace("]", "").startswith(beginning):
+                return at
 
 
 def run(folder: str, *command: str) -> None:
@@ -172,8 +220,8 @@ def main() -> None:
             start_agent(sys.argv[1], root, "a", ports[0], ports[0], options=options),
             start_agent(sys.argv[1], root, "b", ports[1], ports[0]),
         ]
-        first, second = serve(root, 8001, "web"), serve(root, 8002, "web")
-        clients = {name: Example([*command, "web", consul]) for name, command in commands.items()}
+        first, second = serve(root, 8001), serve(root, 8002)
+        clients = {name: Client([*command, "web", consul]) for name, command in commands.items()}
         try:
             for client in clients.values():
                 client.saw(BOTH)
