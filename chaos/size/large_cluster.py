@@ -16,6 +16,9 @@ from typing import Any
 from feeder import CLUSTER, SEED, FeederProcess
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.append(str(ROOT))
+from tests.support.waits import poll  # noqa: E402
+
 FOLLOWERS = ROOT / "chaos/size/followers"
 INSIDE = "MEMBERD_LARGE_CLUSTER_OUTSIDE"
 
@@ -37,11 +40,8 @@ def enter_namespaces() -> None:
 
 
 def wait_for(condition: Callable[[], Any], what: str, limit_s: float = 300) -> None:
-    end = time.monotonic() + limit_s
-    while not condition():
-        if time.monotonic() > end:
-            raise TimeoutError(f"not within {limit_s} s: {what}")
-        time.sleep(0.25)
+    if not poll(condition, limit_s, pause_s=0.25):
+        raise TimeoutError(f"not within {limit_s} s: {what}")
 
 
 def cpu_s(pid: int) -> float:
