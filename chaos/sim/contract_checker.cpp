@@ -79,7 +79,7 @@ void ContractChecker::poll(Instant now, const Sights& sights, Violations& violat
 }
 
 // The time in which a member must be shown as gone that has been missed since `since`.
-Duration ContractChecker::time_to_detect(Instant since, const Sight& sight) const {
+Duration ContractChecker::time_to_detect(Instant since, std::size_t missed) const {
     std::size_t vanished = 0;
     std::size_t left = 0;
     for (const Member& member : members_) {
@@ -87,11 +87,7 @@ Duration ContractChecker::time_to_detect(Instant since, const Sight& sight) cons
         vanished +=
             member.gone_since != kNever && member.gone_since >= since - contract_.settled ? 1U : 0U;
     }
-    const auto is_missed = [this](const Sight::Listed& listed) {
-        return !is_gone(listed.state) && members_[listed.process].gone_since != kNever;
-    };
-    const auto missed = std::count_if(sight.members.begin(), sight.members.end(), is_missed);
-    vanished = std::max(vanished, static_cast<std::size_t>(missed));
+    vanished = std::max(vanished, missed);
     return contract_.settled +
            (vanished > left ? contract_.survivor_wait(vanished + left) : Duration::zero());
 }
@@ -102,6 +98,13 @@ void ContractChecker::check_listed(Instant now,
                                    Violations& violations) {
     std::vector<Instant> before = std::exchange(members_[observer].misses_since, {});
     std::vector<Instant>& misses_since = members_[observer].misses_since;
+    const auto is_missed = [this](const Sight::Listed& listed) {
+        return !is_gone(listed.state) && members_[listed.process].gone_since != kNever;
+    };
+    const auto missed = static_cast<std::size_t>(
+        std::count_if(sight.members.begin(), sight.members.end(), is_missed));
+    std::size_t& missed_most = members_[observer].missed_most;
+    missed_most = before.empty() ? missed : std::max(missed_most, missed);
     for (const Sight::Listed& listed : sight.members) {
         const Member& member = members_[listed.process];
         const Duration well = well_for(now, observer, listed.process);
@@ -120,7 +123,7 @@ void ContractChecker::check_listed(Instant now,
         misses_since.resize(members_.size(), kNever);
         const Instant since = misses_since[listed.process] =
             std::max(std::min(before[listed.process], now), member.gone_since);
-        if (now - since >= contract_.settled && now - since >= time_to_detect(since, sight)) {
+        if (now - since >= contract_.settled && now - since >= time_to_detect(since, missed_most)) {
             violations.add(
                 now, "G3",
                 fmt::format("{} has shown {} as alive for {:.1f} s, though it is {}",

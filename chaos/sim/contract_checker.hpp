@@ -87,6 +87,7 @@ class ContractChecker {
         Instant gone_since = kNever;  // stopped or cut off
         // While it is well: by process, since when it shows a gone member as alive.
         std::vector<Instant> misses_since;
+        std::size_t missed_most = 0;  // of such members at once, since it last had none
         Instant lacks_owners_since = kNever;
         // While it is on one side: by process, since when it shows a member outside it as alive.
         std::vector<Instant> shows_outsider_since;
@@ -94,7 +95,7 @@ class ContractChecker {
 
     // For how long both have been well; zero unless they are.
     [[nodiscard]] Duration well_for(Instant now, ProcessId a, ProcessId b) const;
-    [[nodiscard]] Duration time_to_detect(Instant since, const Sight& sight) const;
+    [[nodiscard]] Duration time_to_detect(Instant since, std::size_t missed) const;
     void check_listed(Instant now, ProcessId observer, const Sight& sight, Violations& violations);
     void check_side(Instant now, ProcessId observer, const Sight& sight, Violations& violations);
     // Empty if the rings have enough owners.

@@ -115,7 +115,12 @@ void ProbeChecker::judge(const EngineCall& call, bool is_calm, Violations& viola
         }
         pinged_at_.resize(std::max<std::size_t>(pinged_at_.size(), *address + 1), kNever);
         const Instant last = std::exchange(pinged_at_[*address], call.now);
-        if (last != kNever && call.now - last > 5 * period_ / 2) {
+        // A small group pings the members that it misses only now and then.
+        const auto runs_there = [&sent](const Ghost& ghost) {
+            return ghost.engine != nullptr && ghost.endpoint == sent.send->to;
+        };
+        if (last != kNever && call.now - last > 5 * period_ / 2 &&
+            std::any_of(call.ghosts.all().begin(), call.ghosts.all().end(), runs_there)) {
             violations.add(
                 call.now, "I13",
                 fmt::format("nobody has pinged {} for {:.2f} s in an idle cluster",

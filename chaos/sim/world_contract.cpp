@@ -93,6 +93,7 @@ void World::look_at_faults() {
                               process.restarting_run != 0, sides[id]});
     }
     checker_->on_conditions(now_, conditions);
+    look_at_programs();  // A link that flaps may be down at each regular look.
 }
 
 void World::look_at_views() {

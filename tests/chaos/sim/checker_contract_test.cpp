@@ -195,6 +195,17 @@ TEST_F(CheckerContract, AddsASoleSurvivorsWaitIfMostMembersVanish) {
     EXPECT_EQ(broken_after(1ms), "G3");
 }
 
+TEST_F(CheckerContract, GivesTheSameWaitToAMemberThatJoinsTheSurvivorsLater) {
+    for (const ProcessId member : {2U, 3U, 4U}) {
+        set(member, Stopped);
+    }
+    now += 1h;
+    EXPECT_EQ(broken_after(10s), "");
+    sight.members[2].state = sight.members[3].state = MemberState::Dead;
+    EXPECT_EQ(broken_after(50s - 1ms), "");
+    EXPECT_EQ(broken_after(1ms), "G3");
+}
+
 TEST_F(CheckerContract, ExcludesClonedNamesAndAnnouncedRestarts) {
     conditions[3].has_clone = true;
     conditions[4].has_announced_restart = true;
