@@ -44,6 +44,7 @@ bool Removal::must_wait(const Update& death) {
         }
         attempts_ = 0;
         is_removed_ = false;
+        is_awaited_ = false;
         held_incarnation_ = 0;
         is_asking_ = false;
         asked_at_ = kNever;
@@ -68,6 +69,17 @@ bool Removal::must_wait(const Update& death) {
 void Removal::wait_until(Instant next) {
     held_until_ = next;
     core_.timers.set(next, TimerKind::ReturnAttempt);
+}
+
+// Ends the pause, but attempts stay one probe period apart.
+void Removal::try_again_soon() {
+    if (!is_asking_) {
+        wait_until(std::min(held_until_, std::max(core_.now, asked_at_ + core_.timing.period)));
+    }
+}
+
+Duration Removal::unless_awaited(Duration pause) {
+    return std::exchange(is_awaited_, false) ? core_.timing.period : pause;
 }
 
 void Removal::on_request() {
@@ -117,7 +129,7 @@ void Removal::ask(Row peer, PingPurpose purpose, bool on_new_connection) {
 }
 
 void Removal::on_told(Row sender) {
-    if (held_until_ != kNever && !is_removed_ && asked_at_ < core_.now &&
+    if (held_until_ != kNever && asked_at_ < core_.now &&
         core_.open_pings.count(PingPurpose::Teller) < kProbes) {
         ask(sender, PingPurpose::Teller, false);
     }
@@ -125,8 +137,18 @@ void Removal::on_told(Row sender) {
 
 bool Removal::on_answer(Row from, const OpenPing& ping, bool considers_self_dead) {
     const bool is_of_attempt = ping.purpose == PingPurpose::Return && ping.sent == asked_at_;
-    if (held_until_ == kNever || core_.life.is_leaving() ||
-        (ping.sent <= asked_at_ && !is_of_attempt)) {
+    if (held_until_ == kNever || core_.life.is_leaving()) {
+        return false;
+    }
+    // A peer that has told this member of its death, but still considers it alive, waits for the
+    // refutation. After a long pause, that peer would declare a member dead that has long been
+    // well.
+    const bool is_teller = ping.purpose == PingPurpose::Teller;
+    if (is_teller && !considers_self_dead && asked_at_ != kNever) {
+        is_awaited_ = true;
+        try_again_soon();
+    }
+    if ((is_teller && is_removed_) || (ping.sent <= asked_at_ && !is_of_attempt)) {
         return false;
     }
     std::erase(alive_reporters_, from);
@@ -141,10 +163,9 @@ bool Removal::on_answer(Row from, const OpenPing& ping, bool considers_self_dead
         reachable_.push_back(from);
     }
     if (!is_asking_ && attempts_ > 0 && answer_count_ == 0) {
-        // No peer answered the last attempt, and one answers now: a partition has healed. So the
-        // backoff ends, but attempts stay one probe period apart.
+        // No peer answered the last attempt, and one answers now: a partition has healed.
         attempts_ = 1;
-        wait_until(std::min(held_until_, std::max(core_.now, asked_at_ + core_.timing.period)));
+        try_again_soon();
     }
     if (!is_asking_ || !is_of_attempt || core_.now > held_until_) {
         return false;
@@ -169,7 +190,7 @@ bool Removal::finish_attempt() {
         const Duration pause = std::min(core_.timing.membership.return_pause * (1 << doubled),
                                         core_.timing.membership.flapping.next);
         // Attempts to rejoin are at least one probe period apart, even if flap damping is off.
-        wait_until(asked_at_ + std::max(pause, core_.timing.period));
+        wait_until(asked_at_ + std::max(unless_awaited(pause), core_.timing.period));
         if (attempts_ == 2) {
             note_held(pause, false);
         }
@@ -191,7 +212,7 @@ bool Removal::finish_attempt() {
         return true;
     }
     attempts_ = 0;
-    wait_until(core_.now + hold);
+    wait_until(core_.now + unless_awaited(hold));
     note_held(hold, true);
     return false;
 }

@@ -61,6 +61,8 @@ class Removal {
     [[nodiscard]] bool has_steady_answers();
     void ask(Row peer, PingPurpose purpose, bool on_new_connection);
     void wait_until(Instant next);
+    void try_again_soon();
+    [[nodiscard]] Duration unless_awaited(Duration pause);
     void note_held(Duration pause, bool is_answered);
 
     Core& core_;
@@ -68,6 +70,7 @@ class Removal {
     Instant held_until_ = kNever;         // time of the next step to return; kNever if not away
     std::uint32_t held_incarnation_ = 0;  // the incarnation that was declared dead
     bool is_removed_ = false;             // the peers have confirmed that this member is dead
+    bool is_awaited_ = false;  // a peer will believe the death unless this member refutes it soon
     bool waits_to_be_reached_ = false;
     bool is_reached_ = false;  // a request has arrived since the start or the last return
     // The current attempt to return. While it waits for acks, held_until_ is their deadline.

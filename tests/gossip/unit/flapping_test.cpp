@@ -129,6 +129,41 @@ TEST_F(Flapping, ReturnsAsSoonAsAnybodyAnswersAgain) {
     EXPECT_EQ(incarnation(), 1U);
 }
 
+// p03 has missed the death, and would believe it when this member has long been well.
+TEST_F(Flapping, EndsItsPauseForAPeerThatWaitsForTheRefutation) {
+    for (int i = 0; i < 8; ++i) {
+        rig.peer("p0" + std::to_string(i)).loss = 0.8;
+    }
+    hear_of_own_death();
+    while (rig.engine.status(rig.now).held_for < 7s) {
+        ASSERT_EQ(incarnation(), 0U);
+        rig.run_for(100ms);
+    }
+    for (int i = 0; i < 8; ++i) {
+        rig.peer("p0" + std::to_string(i)).loss = 0;
+    }
+    rig.peer("p03").knows_of_removal = false;
+
+    hear_from_one();
+    rig.run_for(1s + kAnswers);
+
+    EXPECT_EQ(incarnation(), 1U);
+}
+
+TEST_F(Flapping, EndsItsDampingForSuchAPeerOnly) {
+    be_removed_and_return();
+    be_removed_again();
+    hear_from_one();
+    rig.run_for(5s);
+    ASSERT_EQ(incarnation(), 1U);
+    rig.peer("p03").knows_of_removal = false;
+
+    hear_from_one();
+    rig.run_for(kAnswers);
+
+    EXPECT_EQ(incarnation(), 2U);
+}
+
 // Half of the others are cut off. That is no fault of this member.
 TEST_F(Flapping, AsksThoseAgainThatHaveAnswered) {
     silence(4);

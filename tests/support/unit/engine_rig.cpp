@@ -307,7 +307,7 @@ void EngineRig::answer(const Sent& message) {
             Delivery delivery{now + peer->delay, {}};
             const std::uint32_t own = engine.self().claim.incarnation;
             std::vector<Said> said;
-            if (removed_at && own <= *removed_at) {
+            if (removed_at && own <= *removed_at && peer->knows_of_removal) {
                 said.push_back(about_self(MemberState::Dead, *removed_at));
             }
             Encoder encoder(delivery.bytes);

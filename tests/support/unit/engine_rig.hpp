@@ -39,7 +39,8 @@ struct Peer {
     bool answers = true;
     Duration delay = std::chrono::milliseconds(1);
     std::uint32_t next_ping_ms = 0;
-    double loss = 0;  // the share of its answers that get lost
+    double loss = 0;               // the share of its answers that get lost
+    bool knows_of_removal = true;  // see EngineRig::removed_at
 
     [[nodiscard]] Claim claim(MemberState state = MemberState::Alive,
                               std::uint32_t raised_by = 0) const {
