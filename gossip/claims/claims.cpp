@@ -217,13 +217,17 @@ void Claims::accept_alive(Row row, const Update& update) {
         return;  // The profile may have changed too, so the claim is useless without it.
     }
     const bool was_missing = core_.table[row].is_missing;
-    isolation_.show_again(row);
+    const bool restarted = update.claim.generation != core_.table[row].generation ||
+                           update.claim.instance != core_.table.claim(row).instance;
+    if (restarted) {
+        isolation_.show_restarted(row);
+    } else {
+        isolation_.show_again(row);
+    }
     const MemberState previous = core_.view.shown_state(row);
     const Record before = core_.table[row];
     core_.view.retain(before.profile);
     const bool other_content = before.profile != profile;
-    const bool restarted = update.claim.generation != before.generation ||
-                           update.claim.instance != core_.table.claim(row).instance;
     const bool was_gone = is_gone(before.state);
     const Instant since = before.state == MemberState::Alive ? before.since : core_.now;
     core_.view.set_claim(row, update.claim, profile, since);
@@ -363,12 +367,16 @@ void Claims::accept_left(Row row, const Update& update) {
     if (!adopt_profile(row, update, profile)) {
         return;
     }
-    isolation_.show_again(row);
     const MemberState previous = core_.view.shown_state(row);
+    const bool was_live = core_.table.is_live(row);  // A missing member is, but is shown as dead.
     core_.view.retain(core_.table[row].profile);
     core_.table.set_suspected(row, false);
     core_.view.set_claim(row, update.claim, profile, time_of(update));
     core_.queue.add(row, UpdateClass::Departure);
+    if (was_live) {
+        core_.neighbours.changed(row);
+        events_.push_back({MembershipEventKind::Departed, row});
+    }
     if (previous == MemberState::Dead) {
         // A claim that a dead member has left tells all members to forget it. Each keeps the
         // record, but no longer lists it (PROTOCOL.md, "How long to keep a record").
@@ -379,9 +387,7 @@ void Claims::accept_left(Row row, const Update& update) {
         return;
     }
     if (!is_gone(previous)) {
-        core_.neighbours.changed(row);
         core_.view.note_change(ChangeKind::State, row, previous);
-        events_.push_back({MembershipEventKind::Departed, row});
     } else if (core_.table[row].is_listed) {
         core_.view.note_change(ChangeKind::Updated, row, previous);  // A later run has left too.
     }

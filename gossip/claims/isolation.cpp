@@ -17,7 +17,8 @@ constexpr std::uint32_t kPeriodsBetweenCallsMax = 4;
 }  // namespace
 
 void Isolation::begin(std::span<const Row> members) {
-    is_on_ = true;
+    phase_ = Phase::Small;
+    may_have_healed_ = false;
     has_grown_ = false;
     quick_calls_ = 0;
     next_call_ = core_.now;
@@ -31,6 +32,18 @@ void Isolation::begin(std::span<const Row> members) {
 }
 
 void Isolation::show_again(Row member) {
+    may_have_healed_ = may_have_healed_ || core_.table[member].is_missing;
+    show_restarted(member);
+}
+
+// After the healing, only its new observers can judge a member that this member no longer pings.
+void Isolation::on_unobserved(Row member) {
+    if (phase_ == Phase::Off) {
+        show_again(member);
+    }
+}
+
+void Isolation::show_restarted(Row member) {
     if (!core_.table[member].is_missing) {
         return;
     }
@@ -38,7 +51,8 @@ void Isolation::show_again(Row member) {
     show_missing(member, false);
     core_.neighbours.changed(member);
     has_grown_ = true;
-    quick_calls_ = std::min(quick_calls_ + kQuickCallsForAnswer, kQuickCallsMax);
+    quick_calls_ =
+        std::max(quick_calls_, std::min(quick_calls_ + kQuickCallsForAnswer, kQuickCallsMax));
     next_call_ = std::min(next_call_, core_.now + core_.timing.period / kQuickCallsInPeriod);
 }
 
@@ -51,22 +65,33 @@ bool Isolation::on_message(Row sender) {
     }
     const bool is_news = std::exchange(has_grown_, false) || was_alone || sender == kNoRow;
     const std::size_t group = std::max(core_.table.in_rings(), 2U);
-    const bool ends = is_on_ && (core_.table.missing() == 0 ||
-                                 (is_news && group * kSmallGroupPart >= core_.table.live()));
-    if (ends) {
+    const bool is_large =
+        phase_ == Phase::Small &&
+        (core_.table.missing() == 0 || (is_news && group * kSmallGroupPart >= core_.table.live()));
+    if (is_large) {
+        observe_all();
+    }
+    if (phase_ == Phase::Grown && (may_have_healed_ || core_.table.missing() == 0)) {
         end();
     }
-    return ends;
+    return is_large;
+}
+
+// This member also pings each missing member once, to learn whether a partition has healed.
+void Isolation::observe_all() {
+    phase_ = Phase::Grown;
+    core_.table.set_rings_skip_missing(false);
+    core_.neighbours.invalidate();
+    quick_calls_ = core_.table.missing();
+    next_call_ = core_.now;
 }
 
 // This member shows all peers as alive again, except its subjects, which must first answer a ping.
 // The other peers have their own observers to report a death.
 void Isolation::end() {
-    is_on_ = false;
-    core_.table.set_rings_skip_missing(false);
+    phase_ = Phase::Off;
     std::vector<Row> subjects;
     find_subjects(core_.table, core_.self, static_cast<int>(core_.timing.ring_count), subjects);
-    core_.neighbours.invalidate();
     for (Row row = 0; row < core_.table.row_count(); ++row) {
         if (!is_among(subjects, row)) {
             show_again(row);
@@ -75,7 +100,7 @@ void Isolation::end() {
 }
 
 Row Isolation::advance() {
-    if (!is_on_ || core_.now < next_call_) {
+    if (core_.now < deadline()) {
         return kNoRow;
     }
     const Duration period = core_.timing.period;

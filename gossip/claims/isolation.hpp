@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <span>
 #include <vector>
 
@@ -27,30 +28,45 @@ class Isolation {
 
     // Shows these live members as dead. O(n).
     void begin(std::span<const Row> members);
+    // A missing member has turned up, and has run all the time. So a partition may have healed.
     void show_again(Row member);
+    // A missing member has started anew, which says nothing about the other missing ones.
+    void show_restarted(Row member);
+    // This member no longer observes the member.
+    void on_unobserved(Row member);
 
-    // A live or unknown member has sent a message. Returns true if that ends the isolation. O(n) if
-    // it does.
+    // A live or unknown member has sent a message. Returns true if the group has now ceased to be
+    // small. O(n) if it shows the missing members again.
     [[nodiscard]] bool on_message(Row sender);
 
     // The missing member to ping now, or kNoRow. Call this after each input, and at deadline().
     Row advance();
 
-    [[nodiscard]] Instant deadline() const { return is_on_ ? next_call_ : kNever; }
-
-    [[nodiscard]] bool is_on() const { return is_on_; }
+    [[nodiscard]] Instant deadline() const { return phase_ == Phase::Off ? kNever : next_call_; }
 
     // True if this member shows all others as dead.
-    [[nodiscard]] bool is_alone() const { return is_on_ && core_.table.in_rings() == 1; }
+    [[nodiscard]] bool is_alone() const {
+        return phase_ == Phase::Small && core_.table.in_rings() == 1;
+    }
 
   private:
+    enum class Phase : std::uint8_t {
+        Off,
+        Small,  // the observer rings leave the missing members out
+        // Only new or restarted members have made the group large. It now observes the missing
+        // members, and will declare their deaths, but still shows them as dead.
+        Grown,
+    };
+
+    void observe_all();
     void end();
     void show_missing(Row row, bool is_missing);
 
     Core& core_;
-    bool is_on_ = false;
-    bool has_grown_ = false;  // a missing member has been shown again since the last message
-    Row called_ = 0;          // the missing member that was pinged last
+    Phase phase_ = Phase::Off;
+    bool may_have_healed_ = false;  // a missing member has turned up without a restart
+    bool has_grown_ = false;        // a missing member has been shown again since the last message
+    Row called_ = 0;                // the missing member that was pinged last
     Instant next_call_;
     std::size_t quick_calls_ = 0;  // how many of the next pings don't wait their usual time
 };

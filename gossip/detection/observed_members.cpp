@@ -62,10 +62,7 @@ void ObservedMembers::refresh() {
     for (const Row member : observed_) {
         if (!is_among(observed, member)) {
             detector_.stop_observing(core_.now, member);
-            if (!isolation_.is_on()) {
-                // This member no longer pings the peer, so only its new observers can judge it.
-                isolation_.show_again(member);
-            }
+            isolation_.on_unobserved(member);
         }
     }
     for (const Row member : observed) {

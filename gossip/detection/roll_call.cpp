@@ -47,13 +47,22 @@ void RollCall::on_request_sent(Row member) {
     }
 }
 
+// A member of the group that has restarted is no further member. One in a crash loop would
+// otherwise keep the wait from ever ending.
+void RollCall::note_turned_up(Row member) {
+    const std::uint64_t run = core_.table.profile(member).instance;
+    if (tally_->first_runs.try_emplace(member, run).first->second == run) {
+        tally_->unsettled_at = core_.now;
+    }
+}
+
 void RollCall::on_answer(Row member) {
     if (!tally_ || !core_.table.is_in_rings(member)) {
         return;
     }
     if (mark_of(member) != Mark::Answered) {
         set_mark(member, Mark::Answered);
-        tally_->unsettled_at = core_.now;
+        note_turned_up(member);
         tally_->next_call = core_.now;  // If the partition has healed, further members answer too.
         return;
     }
@@ -82,7 +91,7 @@ void RollCall::on_indirect_ack(Row subject) {
 void RollCall::on_mentioned(Row subject) {
     if (tally_ && mark_of(subject) != Mark::Answered && mark_of(subject) != Mark::Mentioned) {
         set_mark(subject, Mark::Mentioned);
-        tally_->unsettled_at = core_.now;
+        note_turned_up(subject);
     }
 }
 

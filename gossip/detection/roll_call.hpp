@@ -11,6 +11,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -102,6 +103,7 @@ class RollCall {
         std::deque<Row> called;     // the latest ones
         Instant next_call;
         Instant unsettled_at;  // the end of the first pass, or a later sign of a further member
+        std::map<Row, std::uint64_t> first_runs;  // of those that have turned up: the boot id then
     };
 
     [[nodiscard]] Mark mark_of(Row member) const;
@@ -109,6 +111,7 @@ class RollCall {
     [[nodiscard]] std::vector<Row> unanswering_subjects() const;
     [[nodiscard]] bool do_most_refuse() const;
     [[nodiscard]] Duration call_gap() const;
+    void note_turned_up(Row member);
     void begin_if_due();
     Row next_to_call();
     std::vector<Row> mates_to_ask();

@@ -28,6 +28,12 @@ class SmallGroup : public ::testing::Test {
         }
     }
 
+    void power_off_from(Member first) {
+        for (Member member = first; member < kSize; ++member) {
+            cluster.power_off(member);
+        }
+    }
+
     void expect_only_the_rack_alive() {
         for (const Member member : {1U, 2U, 3U}) {
             EXPECT_EQ(cluster.status(member).dead, kSize - 3) << cluster.explain();
@@ -78,9 +84,7 @@ TEST_F(SmallGroup, HidesNoMemberWhileOneOfTheGroupReachesThem) {
 }
 
 TEST_F(SmallGroup, ShowsOnlyTheOneMachineThatComesBack) {
-    for (Member member = 3; member < kSize; ++member) {
-        cluster.power_off(member);
-    }
+    power_off_from(3);
     cluster.run_for(kWait);
     ASSERT_EQ(cluster.status(1).dead, kSize - 3);
     const std::uint64_t returns = cluster.history().returns;
@@ -91,6 +95,51 @@ TEST_F(SmallGroup, ShowsOnlyTheOneMachineThatComesBack) {
     EXPECT_EQ(cluster.state(1, 3), MemberState::Alive);
     EXPECT_EQ(cluster.status(1).dead, kSize - 4);
     EXPECT_LE(cluster.history().returns, returns + 3);
+}
+
+TEST_F(SmallGroup, ShowsNoStoppedMachineAsAliveWhenRestartsMakeTheGroupLarge) {
+    power_off_from(3);
+    cluster.run_for(kWait);
+
+    for (const Member member : {3U, 4U, 5U, 6U}) {
+        cluster.restart(member);
+    }
+
+    for (int step = 0; step < 400; ++step) {
+        cluster.run_for(250ms);
+        ASSERT_GE(cluster.status(1).dead, kSize - 7) << cluster.explain();
+    }
+    EXPECT_EQ(cluster.status(1).dead, kSize - 7);
+    EXPECT_EQ(cluster.status(6).dead, kSize - 7);
+    expect_sound(cluster);
+}
+
+TEST_F(SmallGroup, EndsItsWaitThoughOneOfItsMembersIsInACrashLoop) {
+    power_off_from(4);
+
+    for (int round = 0; round < 9; ++round) {
+        cluster.run_for(9s);
+        cluster.kill(3);
+        cluster.run_for(1s);
+        cluster.restart(3);
+    }
+
+    EXPECT_GE(cluster.status(1).dead, kSize - 4) << cluster.explain();
+}
+
+TEST_F(SmallGroup, ForgetsAMissingMemberEverywhereWithoutShowingItAsAlive) {
+    power_off_from(3);
+    cluster.run_for(kWait);
+    const std::uint64_t returns = cluster.history().returns;
+
+    for (Member member = 3; member < kSize; ++member) {
+        ASSERT_TRUE(cluster.forget(0, member));
+    }
+    cluster.run_for(10s);
+
+    EXPECT_EQ(cluster.history().returns, returns);
+    EXPECT_EQ(cluster.engine(1).members().size(), 3U) << cluster.explain();
+    expect_sound(cluster);
 }
 
 }  // namespace
