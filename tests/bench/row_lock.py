@@ -220,11 +220,8 @@ async def compare(where, latency, ways, loads, seconds, pids):
         print(f"| {where} | {latency:g} ms | {name} | {hold} | {lock} | {hop or '| |'} |", flush=True)
         counts.update(hold=len(hold.times), lock=len(lock.times) + (len(hop.times) if hop else 0))
         cells[name, latency, where] = (
-            f"{hold.percentile_ms(50) / lock.percentile_ms(50):.2f} times the latency"
-            if name == "one client"
-            else f"{hold.rate() / lock.rate():.1f} times the rate ({hold.rate():,.0f} to {lock.rate():,.0f}), "
-            f"p99 {hold.percentile_ms(99):.0f} to {lock.percentile_ms(99):.0f} ms"
-            + (f"; control {hop.rate() / lock.rate():.1f} times" if hop else "")
+            f"{hold.rate():,.0f} | {lock.rate():,.0f} | {hold.percentile_ms(99):,.1f} ms | "
+            f"{lock.percentile_ms(99):,.1f} ms |" + (f" {hop.rate():,.0f} |" if hop else " |")
         )
     return cells, counts
 
@@ -326,14 +323,14 @@ def main():
             agent.kill()
             agent.communicate()
     print(
-        "\n| `hold()` to FOR UPDATE | latency | in one process | through HTTP, three processes, any of them asked |\n"
-        "|---|---|---|---|"
+        "\n| requests | load | database latency | `hold()`, a second | row lock, a second | `hold()`, p99 "
+        f"| row lock, p99 | control, a second |\n{'|---' * 8}|"
     )
-    for name, latency in itertools.product(LOADS, options.latencies):
-        print(
-            f"| {name} | {latency:g} ms |",
-            *(f"{cells.get((name, latency, where), '')} |" for where in ("process", "http")),
-        )
+    for (where, title), name, latency in itertools.product(
+        [("process", "in one process"), ("http", "through HTTP")], LOADS, options.latencies
+    ):
+        if row := cells.get((name, latency, where)):
+            print(f"| {title} | {name} | {latency:g} ms | {row}")
 
 
 if __name__ == "__main__":
