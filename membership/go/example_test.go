@@ -1,3 +1,5 @@
+// Examples that the documentation of the package shows.
+
 package memberd_test
 
 import (

@@ -1,3 +1,5 @@
+// An agent that the tests play.
+
 package memberd
 
 import (

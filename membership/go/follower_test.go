@@ -1,3 +1,5 @@
+// Connect, the view, loops over changes, reconnections and Pick, against a fake agent.
+
 package memberd
 
 import (

@@ -1,3 +1,5 @@
+// Leader election, with a fake memberctl and with a real etcd.
+
 package memberd
 
 import (

@@ -1,3 +1,5 @@
+// Registrations, and real agents that crash, hang or start late.
+
 package memberd
 
 import (

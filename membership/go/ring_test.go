@@ -1,3 +1,5 @@
+// Owners, moves and the versions of a ring.
+
 package memberd
 
 import (

@@ -1,3 +1,4 @@
+// The thread that resolves host names for the agent, and its limits.
 #include "membership/os/resolver.hpp"
 
 #include <atomic>

@@ -1,3 +1,4 @@
+// How a starting agent finds its cluster: Bootstrap, InitialSync and `memberctl join`.
 #include "membership/member/bootstrap/bootstrap.hpp"
 
 #include <gmock/gmock.h>

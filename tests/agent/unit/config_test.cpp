@@ -1,3 +1,5 @@
+// The agent's settings: flags, the TOML file, defaults, errors and warnings. Each setting must be
+// in the manual and in the example file.
 #include "membership/config/config.hpp"
 
 #include <fstream>

@@ -1,3 +1,4 @@
+// When repeated starts count as a crash loop, in which a member owns no keys.
 #include "membership/member/core/crash_loop.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// Deadlines that last over restarts and changes of the wall clock, and the timeout of poll().
 #include "membership/os/deadline.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// How a member ends: by a leave or an announced restart, and how long it waits for handoffs.
 #include "membership/member/departure.hpp"
 
 #include <csignal>

@@ -1,3 +1,4 @@
+// The thread that saves the agent's files, when the disk is slow or fails.
 #include "membership/os/disk.hpp"
 
 #include <atomic>

@@ -1,3 +1,4 @@
+// Which events the changes of members, services, links and the ring become.
 #include "membership/member/core/event_recorder.hpp"
 
 #include <string>

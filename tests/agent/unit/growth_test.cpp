@@ -1,3 +1,4 @@
+// No cost that bench/growth.cpp measures may grow with the square of its size.
 #include "tests/bench/growth.hpp"
 
 #include <algorithm>

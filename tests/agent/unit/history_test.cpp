@@ -1,3 +1,4 @@
+// The past events that an agent keeps in memory and in events.jsonl.
 #include "membership/agent/api/history.hpp"
 
 #include <cstdlib>

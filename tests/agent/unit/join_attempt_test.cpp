@@ -1,3 +1,4 @@
+// When a `memberctl join` counts as refused by all its seeds.
 #include "membership/member/bootstrap/join_attempt.hpp"
 
 #include <vector>

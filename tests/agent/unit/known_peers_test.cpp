@@ -1,3 +1,4 @@
+// Which addresses of peers an agent saves, and when, to find its cluster after a restart.
 #include "membership/member/bootstrap/known_peers.hpp"
 
 #include <gtest/gtest.h>

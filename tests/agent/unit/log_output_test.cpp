@@ -1,3 +1,4 @@
+// The log's writer drops lines for a slow reader, and cuts long ones.
 #include "membership/os/log_output.hpp"
 
 #include <string>

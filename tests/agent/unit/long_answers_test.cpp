@@ -1,3 +1,4 @@
+// The agent's limits and refusals for `ring lookup` and `ring plan`.
 #include "membership/agent/api/long_answers.hpp"
 
 #include <gtest/gtest.h>

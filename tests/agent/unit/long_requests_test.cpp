@@ -1,3 +1,4 @@
+// A request about a service's ring is answered from that ring.
 #include "membership/agent/api/long_requests.hpp"
 
 #include <poll.h>

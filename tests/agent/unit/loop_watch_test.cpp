@@ -1,3 +1,4 @@
+// When the agent reports that an iteration of its loop was slow.
 #include "membership/agent/loop_watch.hpp"
 
 #include <gtest/gtest.h>

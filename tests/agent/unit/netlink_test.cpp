@@ -1,3 +1,4 @@
+// Lists from the kernel by netlink, such as that of the listening sockets.
 #include "membership/os/netlink.hpp"
 
 #include <linux/inet_diag.h>

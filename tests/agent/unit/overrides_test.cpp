@@ -1,3 +1,4 @@
+// Tags and seeds that were set by command override the configuration.
 #include "membership/member/core/overrides.hpp"
 
 #include <gtest/gtest.h>

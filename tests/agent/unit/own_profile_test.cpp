@@ -1,3 +1,4 @@
+// What a member announces about itself: tags, maintenance, and when it gives up its keys.
 #include "membership/member/core/own_profile.hpp"
 
 #include <gtest/gtest.h>

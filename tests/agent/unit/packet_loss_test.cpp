@@ -1,3 +1,4 @@
+// When an agent concludes that its own machine loses packets.
 #include "membership/os/packet_loss.hpp"
 
 #include <gtest/gtest.h>

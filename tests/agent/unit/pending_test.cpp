@@ -1,3 +1,4 @@
+// Requests that wait for a peer or a thread until their deadline.
 #include "membership/member/core/pending.hpp"
 
 #include <string>

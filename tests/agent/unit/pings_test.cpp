@@ -1,3 +1,4 @@
+// The agent's answer to the request `ping`.
 #include "membership/agent/api/pings.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// When an agent reports that no member reaches it, or that others have suspected it.
 #include "membership/member/core/reachability.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// When the refusals of its seeds make a new agent exit.
 #include "membership/member/bootstrap/refusals.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// When the agent saves a change, and what it answers if the disk fails.
 #include "membership/agent/state/saving.hpp"
 
 #include <cerrno>

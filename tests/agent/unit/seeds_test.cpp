@@ -1,3 +1,4 @@
+// When the names of seeds are resolved, and which addresses are kept.
 #include "membership/member/bootstrap/seeds.hpp"
 
 #include <vector>

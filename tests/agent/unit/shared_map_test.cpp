@@ -1,3 +1,4 @@
+// The sorted map whose copies share their records and know their differences.
 #include "membership/member/core/shared_map.hpp"
 
 #include <map>

@@ -1,3 +1,4 @@
+// The files of the data directory: what is saved and loaded, also if they are damaged.
 #include "membership/agent/state/state_file.hpp"
 
 #include <cerrno>

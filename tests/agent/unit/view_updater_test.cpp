@@ -1,3 +1,4 @@
+// When the agent computes a new ring, and what it logs about the changes of members.
 #include "membership/member/view_updater.hpp"
 
 #include <poll.h>

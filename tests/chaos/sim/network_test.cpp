@@ -1,3 +1,4 @@
+// The simulated network's datagrams and conditions: delay, loss, duplication, corruption and cuts.
 #include "chaos/sim/network.hpp"
 
 #include <algorithm>

@@ -1,3 +1,4 @@
+// How memberctl reads and writes times, durations and numbers.
 #include <cmath>
 #include <limits>
 

@@ -1,3 +1,4 @@
+// The help, the man page and the shell completion have every option of memberctl.
 #include <array>
 #include <cstdio>
 #include <fstream>

@@ -1,3 +1,5 @@
+// How memberctl reads the arguments of each command: defaults, limits and errors. Also the layout
+// of its help.
 #include <algorithm>
 #include <cctype>
 #include <chrono>

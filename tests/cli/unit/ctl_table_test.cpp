@@ -1,3 +1,4 @@
+// How memberctl aligns a table, and shrinks it to the terminal.
 #include <string>
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// How memberctl measures, cuts and wraps text, and replaces control characters.
 #include <string>
 
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-// What `memberctl run --each` reads in its file, and which lines it takes care of.
+// `memberctl run --each`: how it reads its file, and which machine runs each work item.
 #include <string>
 #include <vector>
 

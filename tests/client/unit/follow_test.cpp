@@ -1,3 +1,4 @@
+// How the C++ library applies snapshots and events to its view, and recovers from a gap.
 #include "membership/follow.hpp"
 
 #include <deque>

@@ -1,3 +1,4 @@
+// The messages of the local API: the limits of MessagePack, requests, replies and pages.
 #include "membership/local_protocol.hpp"
 
 #include <limits>

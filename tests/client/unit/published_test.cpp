@@ -1,3 +1,4 @@
+// A value that one thread replaces while others read it.
 #include "membership/published.hpp"
 
 #include <atomic>

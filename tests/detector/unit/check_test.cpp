@@ -1,3 +1,4 @@
+// What a failed internal check prints before it ends the process.
 #include "detector/base/check.hpp"
 
 #include <string>

@@ -1,3 +1,5 @@
+// The rule of the failure detector: probes, suspicions, accusations, the quorum and deaths. This
+// also covers probed_peers.cpp and accusations.cpp.
 #include "detector/failure_detector.hpp"
 
 #include <sstream>

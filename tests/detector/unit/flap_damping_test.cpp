@@ -1,3 +1,4 @@
+// How long a member that was removed repeatedly must wait.
 #include "detector/flap_damping.hpp"
 
 #include <gtest/gtest.h>

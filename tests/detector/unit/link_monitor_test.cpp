@@ -1,3 +1,4 @@
+// When a link counts as broken, and how often the links to used peers are probed.
 #include "detector/link_monitor.hpp"
 
 #include <map>

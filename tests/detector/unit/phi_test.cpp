@@ -1,3 +1,4 @@
+// The value of phi, and the required silence that follows from it.
 #include "detector/phi.hpp"
 
 #include <cmath>

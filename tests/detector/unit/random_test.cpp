@@ -1,3 +1,4 @@
+// The seeded random numbers of the engine and the simulator.
 #include "detector/base/random.hpp"
 
 #include <array>

@@ -1,3 +1,4 @@
+// Result and Status, which hold a value or an error.
 #include "detector/base/result.hpp"
 
 #include <memory>

@@ -1,3 +1,4 @@
+// The estimates of a peer's round trips, and the probe timeout that follows from them.
 #include "detector/round_trip.hpp"
 
 #include <cmath>

@@ -1,3 +1,4 @@
+// LocalHealth: when a member doubts its own health, and when it is alone.
 #include <chrono>
 #include <utility>
 

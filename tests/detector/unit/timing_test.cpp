@@ -1,3 +1,4 @@
+// The values of the timing profiles, and the order that they must keep.
 #include "detector/timing.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// The pool of child processes in which memsim runs its seeds: chaos/plan/worker_pool.hpp.
 #include "chaos/plan/worker_pool.hpp"
 
 #include <csignal>

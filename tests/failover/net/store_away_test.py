@@ -1,4 +1,4 @@
-"""What runs on one machine goes on while the store is away: with real agents, and a store that the test stops.
+"""A holder goes on during an outage of the lease store: with real agents, and a store that the test stops.
 
 store_away_test.py MEMBERCTL MEMBERD [--etcd]      --etcd uses a real etcd instead of the fake one
 """

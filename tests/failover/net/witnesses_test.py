@@ -1,4 +1,4 @@
-"""Real agents promise each other to let nobody take a slot, and keep that when they restart or stand still.
+"""Real agents as witnesses of a lease: they keep their promises when they restart or are paused.
 
 witnesses_test.py MEMBERD
 """

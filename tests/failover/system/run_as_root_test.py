@@ -1,4 +1,4 @@
-"""What `memberctl run` does with addresses, interfaces, mounts and processes.
+"""What `memberctl run` does with virtual IPs and their announcements, interfaces, mounts and control groups.
 
     run_as_root_test.py MEMBERCTL
 

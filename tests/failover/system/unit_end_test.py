@@ -1,4 +1,4 @@
-"""Ends units of a real systemd for sure, whatever they and systemd do.
+"""A failover unit's processes are ended under a real systemd, whatever they and systemd do.
 
     unit_end_test.py END_UNIT
 

@@ -1,4 +1,4 @@
-"""Units that machines with systemd run in turns, as `active` in a service file says.
+"""Failover of systemd units, as `active` in a service file asks for it.
 
     unit_failover_test.py BIN
 

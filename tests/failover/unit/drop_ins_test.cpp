@@ -1,4 +1,4 @@
-// What systemd is told about units that machines run in turns.
+// The drop-ins that keep systemd from starting a failover unit on a standby.
 #include "cli/failover/units/drop_ins.hpp"
 
 #include <string>

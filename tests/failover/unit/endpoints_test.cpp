@@ -1,4 +1,4 @@
-// Which machine of the store is asked next.
+// Which machine of etcd is asked next: cli/failover/store/etcd_gateway.hpp.
 #include <gtest/gtest.h>
 
 #include "cli/failover/store/etcd_gateway.hpp"

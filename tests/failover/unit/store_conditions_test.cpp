@@ -1,4 +1,5 @@
-// Each state of a machine of the store, and each command that speaks to it.
+// Each state of a machine of etcd, and each command that speaks to it: the gateway, the report of
+// `memberctl store`, and `store check`.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

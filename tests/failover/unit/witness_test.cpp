@@ -1,3 +1,4 @@
+// How a witness answers holders and candidates: the rules of membership/lease/witness.hpp.
 #include "membership/lease/witness.hpp"
 
 #include <gmock/gmock.h>

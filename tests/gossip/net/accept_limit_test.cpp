@@ -1,4 +1,4 @@
-// Tests that libzmq really calls the functions of this program, and what they do.
+// The interposed accept(): libzmq really calls it, and it closes connections beyond the limit.
 #include "gossip/zmq/accept_limit.hpp"
 
 #include <limits>

@@ -1,3 +1,4 @@
+// How a member finds the error of its wall clock, and announces it.
 #include "gossip/clocks.hpp"
 
 #include <gtest/gtest.h>

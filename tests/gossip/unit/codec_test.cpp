@@ -1,3 +1,5 @@
+// Messages are decoded as they were encoded, also with fields of later versions. The limits are in
+// codec_limits_test.cpp.
 #include "gossip/wire/codec.hpp"
 
 #include <iostream>

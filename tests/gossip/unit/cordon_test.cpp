@@ -1,3 +1,4 @@
+// The bytes of a cordon, which of two cordons wins, and what programs see of a cordoned member.
 #include "gossip/wire/cordon.hpp"
 
 #include <string>

@@ -1,3 +1,4 @@
+// How an address with a port is parsed and printed.
 #include "gossip/wire/endpoint.hpp"
 
 #include <gtest/gtest.h>

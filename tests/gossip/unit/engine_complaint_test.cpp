@@ -1,4 +1,4 @@
-// Complaints between members: the engine passes them on, and remembers who complained.
+// Outlier reports between members: the engine passes them on, and remembers who has sent them.
 #include <gtest/gtest.h>
 
 #include "tests/support/unit/engine_rig.hpp"

@@ -1,3 +1,4 @@
+// Which evidence the flight recorder keeps for `memberctl why`.
 #include "gossip/core/flight_recorder.hpp"
 
 #include <set>

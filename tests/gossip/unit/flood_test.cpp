@@ -1,4 +1,4 @@
-// How changes are passed on: to whom, in how many messages.
+// Dissemination: which members get an update, when, and in how many messages.
 #include <algorithm>
 #include <map>
 #include <set>

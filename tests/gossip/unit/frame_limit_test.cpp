@@ -1,3 +1,4 @@
+// The interposed recv() ends connections with endless messages, or with an old ZMTP greeting.
 #include "gossip/zmq/frame_limit.hpp"
 
 #include <algorithm>

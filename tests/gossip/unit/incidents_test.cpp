@@ -1,3 +1,4 @@
+// Which cause a member's failure is given, from the recorded evidence.
 #include "gossip/detection/incidents.hpp"
 
 #include <vector>

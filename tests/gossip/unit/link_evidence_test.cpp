@@ -1,4 +1,4 @@
-// A link that works one way only: said, and kept as evidence.
+// A link that breaks and recovers is reported, and kept as evidence for `memberctl why`.
 #include <gtest/gtest.h>
 
 #include "tests/support/unit/engine_rig.hpp"

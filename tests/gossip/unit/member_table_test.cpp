@@ -1,3 +1,5 @@
+// The member table as a data structure: lookups, counts, digests and memory. When a record is
+// forgotten is in claims_death_test.cpp.
 #include "gossip/table/member_table.hpp"
 
 #include <array>

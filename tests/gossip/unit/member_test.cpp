@@ -1,3 +1,4 @@
+// Which of two claims about a member wins: compare().
 #include "gossip/members/member.hpp"
 
 #include <algorithm>

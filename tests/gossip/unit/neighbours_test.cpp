@@ -1,3 +1,4 @@
+// A member's subjects and observers follow the changes of the member table.
 #include "gossip/core/neighbours.hpp"
 
 #include <string>

@@ -1,3 +1,4 @@
+// Which members observe which.
 #include "gossip/core/observers.hpp"
 
 #include <algorithm>

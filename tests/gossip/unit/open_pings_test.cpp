@@ -1,3 +1,4 @@
+// Which ack answers which ping.
 #include "gossip/core/open_pings.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,5 @@
+// The bytes and limits of a member's profile (wire/profile.cpp), and the pool that stores each
+// profile once.
 #include "gossip/table/profile_pool.hpp"
 
 #include <algorithm>

@@ -1,3 +1,4 @@
+// The memory of recent corrections, which keeps a member from repeating them at once.
 #include "gossip/table/recently_sent.hpp"
 
 #include <gtest/gtest.h>

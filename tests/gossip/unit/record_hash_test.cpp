@@ -1,3 +1,4 @@
+// The hash of a record, on which the digests of all members must agree.
 #include "gossip/table/record_hash.hpp"
 
 #include <set>

@@ -1,3 +1,4 @@
+// How many removed members are remembered, and for how long.
 #include "gossip/claims/removed_members.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// A member's list of service instances takes changes in any order. Also the limits of an instance.
 #include "gossip/members/service_list.hpp"
 
 #include <gtest/gtest.h>

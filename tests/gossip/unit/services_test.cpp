@@ -1,4 +1,4 @@
-// How members tell one another what they offer.
+// How the engine disseminates service instances, and their limits.
 #include "gossip/dissemination/services.hpp"
 
 #include <gtest/gtest.h>

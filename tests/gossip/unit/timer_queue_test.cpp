@@ -1,3 +1,4 @@
+// The order in which the engine's timers fire.
 #include "gossip/core/timer_queue.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,5 @@
+// The order of the queued updates, and which are dropped. How often they are sent is in
+// flood_test.cpp.
 #include "gossip/table/update_queue.hpp"
 
 #include <string>

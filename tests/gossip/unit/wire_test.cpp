@@ -1,3 +1,4 @@
+// The MessagePack reader and writer of wire/msgpack.hpp. Whole messages are in codec_test.cpp.
 #include <string>
 #include <utility>
 #include <vector>

@@ -1,3 +1,5 @@
+// The transport's table of connections: when one expires or is evicted, and which peers have
+// refused.
 #include <gtest/gtest.h>
 
 #include "gossip/zmq/connections.hpp"

@@ -1,4 +1,4 @@
-"""The programs in the package have Debian's hardening: PIE, a stack protector, fortified functions and full RELRO.
+"""The programs are compiled with Debian's hardening: PIE, a stack protector, fortified functions and full RELRO.
 
     hardening_test.py BUILD_DIR      a release build
 

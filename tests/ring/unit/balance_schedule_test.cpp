@@ -1,3 +1,4 @@
+// When a member with `even_shares` checks its share of the keys.
 #include "membership/member/weights/balance_schedule.hpp"
 
 #include <chrono>

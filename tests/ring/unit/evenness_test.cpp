@@ -1,3 +1,4 @@
+// The weights that bring each member near its fair share of the keys.
 #include "membership/ring/evenness.hpp"
 
 #include <algorithm>

@@ -1,3 +1,4 @@
+// A ring whose points are computed at the first lookup.
 #include "membership/balancer/lazy_ring.hpp"
 
 #include <array>

@@ -1,3 +1,4 @@
+// How many members may give up their keys, on the ring of the members and on that of a service.
 #include "membership/member/core/owner_floor.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// Which ranges of keys move between two rings, and the result of `ring plan`.
 #include <algorithm>
 #include <tuple>
 

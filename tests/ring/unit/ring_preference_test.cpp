@@ -1,3 +1,4 @@
+// The preference list of a key, with and without zones, and the choice with bounded load.
 #include <algorithm>
 #include <cmath>
 #include <map>

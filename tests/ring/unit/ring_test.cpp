@@ -1,3 +1,4 @@
+// The owner of a key, and the ring's digest.
 #include "membership/ring/ring.hpp"
 
 #include <algorithm>

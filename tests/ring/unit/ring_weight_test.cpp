@@ -1,3 +1,4 @@
+// How a weight is read and written, and how many virtual nodes it gives.
 #include <gtest/gtest.h>
 
 #include "gossip/members/ring_digest.hpp"

@@ -1,3 +1,4 @@
+// How a member corrects the weights that it announces, and keeps the corrections over a restart.
 #include "membership/member/weights/weight_balancer.hpp"
 
 #include <algorithm>

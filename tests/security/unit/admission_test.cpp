@@ -1,3 +1,5 @@
+// Three parts of gossip/zmq/: the rate of new connections from one address, which encryption key a
+// connection tries, and the errors that libzmq must not see.
 #include "gossip/zmq/admission.hpp"
 
 #include <cerrno>

@@ -1,3 +1,4 @@
+// The text of the secrets that `memberctl invite` and `export` print and `setup` reads.
 #include <gtest/gtest.h>
 
 #include "cli/commands/invitation.hpp"

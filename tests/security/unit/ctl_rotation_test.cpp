@@ -1,3 +1,4 @@
+// What `memberctl keys rotate` says about the progress of a rotation.
 #include <string>
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// The agent's side of an invitation: who may redeem it, how often, and for how long.
 #include "membership/agent/api/invitations.hpp"
 
 #include <algorithm>

@@ -1,3 +1,4 @@
+// The files of the encryption keys: generating, using and retiring keys, and their permissions.
 #include "membership/keyring/key_files.hpp"
 
 #include <cstdlib>

@@ -1,3 +1,4 @@
+// The files in which a member saves a key rotation: the next key and the roster.
 #include "membership/keyring/next_key.hpp"
 
 #include <chrono>

@@ -1,4 +1,4 @@
-// The HTTP server of a real agent, asked through a plain socket.
+// The HTTP and DNS servers of a real agent, asked through plain sockets.
 #include <algorithm>
 #include <netinet/in.h>
 #include <string>

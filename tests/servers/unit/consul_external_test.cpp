@@ -1,3 +1,4 @@
+// Nodes without an agent, which clients register in Consul's catalog.
 #include "membership/servers/consul/consul_external.hpp"
 
 #include <gmock/gmock.h>

@@ -1,3 +1,4 @@
+// The expressions of `?filter=` in Consul's API.
 #include "membership/servers/consul/consul_filter.hpp"
 
 #include <gmock/gmock.h>

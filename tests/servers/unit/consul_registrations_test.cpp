@@ -1,3 +1,5 @@
+// Services and checks that clients register through Consul's API: which fields are accepted, and
+// the service files that they become.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>

@@ -1,3 +1,4 @@
+// The reads of Consul's API: routes, documents and blocking queries.
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>
 

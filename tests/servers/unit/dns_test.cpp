@@ -1,3 +1,5 @@
+// The names and records of DNS answers. These tests open no socket, so they don't cover
+// dns_server.cpp.
 #include <algorithm>
 #include <array>
 #include <bit>

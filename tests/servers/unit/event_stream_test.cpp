@@ -1,3 +1,4 @@
+// The lines of the HTTP streams that follow the cluster or a service.
 #include "membership/servers/http/event_stream.hpp"
 
 #include <gmock/gmock.h>

@@ -1,3 +1,4 @@
+// How the HTTP server reads a request's path, query and host, and writes a document.
 #include "membership/servers/http/http_message.hpp"
 
 #include <map>

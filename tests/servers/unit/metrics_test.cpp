@@ -1,3 +1,4 @@
+// The names, labels and values of /metrics.
 #include "membership/servers/http/metrics.hpp"
 
 #include <set>

@@ -1,3 +1,4 @@
+// The routes below /v1/targets/, and how Prometheus servers share the targets.
 #include "membership/servers/http/prometheus_targets.hpp"
 
 #include <map>

@@ -1,4 +1,4 @@
-// Programs that offer services, and the agent's memory of them.
+// Registrations on services.sock: their life, refusals, drains, and what survives a restart.
 #include "membership/member/services/local_services.hpp"
 
 #include <algorithm>

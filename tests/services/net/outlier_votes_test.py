@@ -1,4 +1,4 @@
-"""An instance that fails for two machines, but not for the third, is sick for all: its own agent says so.
+"""An instance that fails for two machines, but not for the third, is ejected for all by its own agent.
 
 outlier_votes_test.py MEMBERD MEMBERCTL
 """

@@ -1,4 +1,4 @@
-"""What the cluster sees of programs under `memberctl run`.
+"""What the cluster sees of programs under `memberctl run`: drains, tags and addresses.
 
     run_service_test.py MEMBERD MEMBERCTL [--addresses]
 

@@ -1,4 +1,4 @@
-"""What the cluster sees of programs that don't know memberd, and that others start.
+"""Programs that service files describe: their pid files, HTTP and command checks, and edited or invalid files.
 
 service_files_test.py MEMBERD MEMBERCTL
 """

@@ -1,3 +1,4 @@
+// What a check that a program registers through a library may do.
 #include "cli/checks/offered_checks.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// An instance that is registered while the agent restarts isn't reported as too large.
 #include "membership/member/services/offers.hpp"
 
 #include <array>

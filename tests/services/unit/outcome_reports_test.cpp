@@ -1,3 +1,4 @@
+// What the agent does with the request outcomes that programs report.
 #include "membership/agent/api/outcome_reports.hpp"
 
 #include <gmock/gmock.h>

@@ -1,3 +1,5 @@
+// When the agent ejects an instance for its machine, and for how long. The ejection by one program
+// is in tests/client/unit/service_table_test.cpp.
 #include "membership/agent/services/outlier_ejection.hpp"
 
 #include <algorithm>

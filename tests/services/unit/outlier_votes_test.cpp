@@ -1,3 +1,4 @@
+// When the outlier reports of several members eject an instance for the whole cluster.
 #include "membership/member/services/outlier_votes.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// How long the failures and crashes of this machine's programs are reported.
 #include "membership/member/services/program_reports.hpp"
 
 #include <gtest/gtest.h>

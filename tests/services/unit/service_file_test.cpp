@@ -1,4 +1,4 @@
-// Service files as people write them.
+// Service files: their settings, checks and drivers, with the defaults and error messages.
 #include "cli/service_files/service_file.hpp"
 
 #include <map>

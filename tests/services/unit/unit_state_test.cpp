@@ -1,4 +1,4 @@
-// What follows from what systemd says of units that machines run in turns.
+// What systemd's answers about a unit mean, and when its restarts are a crash loop.
 #include "cli/systemd/unit_state.hpp"
 
 #include <map>

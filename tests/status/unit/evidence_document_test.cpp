@@ -1,3 +1,4 @@
+// The timeline that the agent makes for `memberctl why`.
 #include "membership/agent/api/evidence_document.hpp"
 
 #include <limits>

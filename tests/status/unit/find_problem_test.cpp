@@ -1,3 +1,4 @@
+// When programs are warned that the agent's view may be stale, and in which words.
 #include "membership/member/diagnosis/find_problem.hpp"
 
 #include <gtest/gtest.h>

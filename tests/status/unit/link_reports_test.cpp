@@ -1,3 +1,4 @@
+// How often a link that breaks and recovers is reported.
 #include "membership/member/diagnosis/link_reports.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// Whether a member sees the majority, and whether it has lost many members at once.
 #include "membership/member/diagnosis/quorum.hpp"
 
 #include <gtest/gtest.h>

@@ -1,3 +1,4 @@
+// When the agent logs and publishes doubts about its own view.
 #include "membership/member/diagnosis/self_check.hpp"
 
 #include <gmock/gmock.h>

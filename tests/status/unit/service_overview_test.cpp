@@ -1,3 +1,4 @@
+// What /v1/services says about the instances of dead members.
 #include "membership/agent/services/service_overview.hpp"
 
 #include <string>
