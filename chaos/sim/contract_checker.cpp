@@ -25,6 +25,7 @@ void ContractChecker::on_conditions(Instant now, const std::vector<Condition>& a
         const bool is_well = condition.standing == Standing::Well && !condition.has_clone;
         if (!is_well || condition.instance != member.condition.instance) {
             member.well_since = kNever;
+            member.lists_since.clear();
             member.misses_since.clear();
             member.lacks_owners_since = kNever;
         }
@@ -105,9 +106,14 @@ void ContractChecker::check_listed(Instant now,
         std::count_if(sight.members.begin(), sight.members.end(), is_missed));
     std::size_t& missed_most = members_[observer].missed_most;
     missed_most = before.empty() ? missed : std::max(missed_most, missed);
+    std::vector<Instant>& lists_since = members_[observer].lists_since;
+    lists_since.resize(members_.size(), kNever);
     for (const Sight::Listed& listed : sight.members) {
         const Member& member = members_[listed.process];
-        const Duration well = well_for(now, observer, listed.process);
+        // Until a machine has joined, it and the members aren't in one cluster.
+        lists_since[listed.process] = std::min(lists_since[listed.process], now);
+        const Duration well =
+            std::min(well_for(now, observer, listed.process), now - lists_since[listed.process]);
         if (listed.state == MemberState::Dead && listed.instance == member.condition.instance &&
             well >= contract_.settled) {
             violations.add(

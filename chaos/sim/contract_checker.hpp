@@ -85,6 +85,8 @@ class ContractChecker {
         Condition condition;
         Instant well_since = kNever;
         Instant gone_since = kNever;  // stopped or cut off
+        // While it is well: by process, since when it lists that member at all.
+        std::vector<Instant> lists_since;
         // While it is well: by process, since when it shows a gone member as alive.
         std::vector<Instant> misses_since;
         std::size_t missed_most = 0;  // of such members at once, since it last had none

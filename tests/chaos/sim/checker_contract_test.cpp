@@ -177,6 +177,16 @@ TEST_F(CheckerContract, ReportsAWellMemberThatIsShownAsDeadAfterThirtySeconds) {
     EXPECT_EQ(broken_after(1ms), "G2");
 }
 
+TEST_F(CheckerContract, CountsTheseThirtySecondsFromAJoin) {
+    Sight::Listed last = sight.members.back();
+    sight.members.pop_back();
+    EXPECT_EQ(broken_after(1h), "");
+    last.state = MemberState::Dead;
+    sight.members.push_back(last);
+    EXPECT_EQ(broken_after(30s - 1ms), "");
+    EXPECT_EQ(broken_after(1ms), "G2");
+}
+
 TEST_F(CheckerContract, ReportsACutOffMemberThatIsShownAsAliveForThirtySeconds) {
     set(4, Impaired);
     EXPECT_EQ(broken_after(60s), "");
