@@ -113,9 +113,12 @@ TEST(MadeUpControlGroup, IsEmptyWhenItIsRemovedButNotWhenItCantBeSeen) {
 // The kernel shows a process as if it waited for a disk while a copy uses its memory.
 void wait_as_for_a_disk() {
     ::prctl(PR_SET_NAME, "unkillable");
+    const pid_t parent = ::getpid();
     if (::vfork() == 0) {
         ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-        ::pause();
+        if (::getppid() == parent) {  // Otherwise the test has ended already, and no signal comes.
+            ::pause();
+        }
         ::_exit(0);
     }
 }
