@@ -1,10 +1,11 @@
-// G1 to G5: which members are well or cut off, and each rule from both sides of its bound.
+// G1 to G5: which members are well or cut off, and each rule from both sides of its bound. I16 too.
 #include <bit>
 #include <set>
 
 #include <gtest/gtest.h>
 
 #include "chaos/sim/contract_checker.hpp"
+#include "chaos/sim/told_checker.hpp"
 #include "detector/base/random.hpp"
 
 namespace memberd::sim {
@@ -240,6 +241,22 @@ TEST_F(CheckerContract, ReportsAServiceWithoutOwnerThatIsReadyOnAWellMember) {
     EXPECT_EQ(broken_after(60s), "");
     set(4, Well);
     EXPECT_EQ(broken_after(30s), "G4");
+}
+
+TEST(CheckerTold, ReportsAnAgentThatIsCutOffForTenSecondsAndTellsProgramsNothing) {
+    ToldChecker checker(timing_of(TimingProfile::Lan));
+    Violations violations;
+    const Instant start{1000s};
+    checker.poll(start, {{true, false}, {true, true}}, violations);
+    checker.poll(start + 10s, {{true, false}, {true, true}}, violations);
+    checker.poll(start + 11s, {{false, false}, {true, true}}, violations);
+    checker.poll(start + 12s, {{true, false}, {true, true}}, violations);
+    EXPECT_TRUE(violations.list().empty());
+
+    checker.poll(start + 22s + 1ms, {{true, false}, {true, true}}, violations);
+
+    ASSERT_EQ(violations.list().size(), 1U);
+    EXPECT_EQ(violations.list().front().invariant, "I16");
 }
 
 }  // namespace
