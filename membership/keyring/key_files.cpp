@@ -321,6 +321,59 @@ Error unknown_key(const std::string& directory, std::uint32_t id) {
                  fmt::format("there is no key {} in {}", key_id_text(id), directory)};
 }
 
+Result<UsableKeys> read_usable_keys(const std::string& directory, const std::string& intact_stamp) {
+    UsableKeys usable;
+    const auto ids = list_unretired_keys(directory, usable);
+    if (!ids) {
+        return ids.error();
+    }
+    const Result<ClusterKey> in_use = read_key_in_use(directory, *ids);
+    const auto next = in_use ? read_next_key(directory) : in_use.error();
+    if (!next) {
+        return next.error();
+    }
+    usable.next = *next;
+    // The stamp comes first, so that the next call notices a change during the read.
+    usable.roster_stamp = roster_stamp(directory);
+    if (usable.roster_stamp.empty() || usable.roster_stamp != intact_stamp) {
+        auto roster = read_roster(directory);
+        if (!roster) {
+            return roster.error();
+        }
+        usable.roster = *std::move(roster);
+    }
+    usable.can_change = access(directory.c_str(), W_OK | X_OK) == 0;
+
+    struct stat folder {};
+
+    const std::optional<uid_t> agent = agent_user();
+    usable.is_kept = !usable.can_change && agent && stat(directory.c_str(), &folder) == 0 &&
+                     folder.st_uid == *agent && folder.st_uid != geteuid();
+    std::vector<ClusterKey>& accepted = usable.keys.accepted;
+    accepted.push_back(*in_use);
+    for (const std::uint32_t id : *ids) {
+        if (id == in_use->id) {
+            continue;
+        }
+        if (accepted.size() == ClusterKeys::kAcceptedMax) {
+            usable.left_out.push_back(fmt::format("{} has {} keys, more than {}; remove old ones",
+                                                  directory, ids->size(),
+                                                  ClusterKeys::kAcceptedMax));
+            break;
+        }
+        if (const Result<ClusterKey> key = read_key(key_path(directory, id), id)) {
+            accepted.push_back(*key);
+        } else {
+            usable.left_out.push_back(key.error().text);
+        }
+    }
+    std::sort(accepted.begin(), accepted.end(),
+              [](const ClusterKey& a, const ClusterKey& b) { return a.id < b.id; });
+    usable.keys.in_use = static_cast<std::size_t>(
+        std::find(accepted.begin(), accepted.end(), *in_use) - accepted.begin());
+    return usable;
+}
+
 }  // namespace
 
 Result<KeyFolder> read_key_folder(const std::string& directory) {
@@ -456,48 +509,15 @@ Result<ClusterKeys> load_keys(const std::string& directory) {
 }
 
 Result<UsableKeys> load_usable_keys(const std::string& directory) {
-    UsableKeys usable;
-    const auto ids = list_unretired_keys(directory, usable);
-    if (!ids) {
-        return ids.error();
-    }
-    const Result<ClusterKey> in_use = read_key_in_use(directory, *ids);
-    const auto next = in_use ? read_next_key(directory) : in_use.error();
-    auto roster = next ? read_roster(directory) : next.error();
-    if (!roster) {
-        return roster.error();
-    }
-    usable.next = *next;
-    usable.roster = *std::move(roster);
-    usable.can_change = access(directory.c_str(), W_OK | X_OK) == 0;
+    return read_usable_keys(directory, "");
+}
 
-    struct stat folder {};
-
-    const std::optional<uid_t> agent = agent_user();
-    usable.is_kept = !usable.can_change && agent && stat(directory.c_str(), &folder) == 0 &&
-                     folder.st_uid == *agent && folder.st_uid != geteuid();
-    std::vector<ClusterKey>& accepted = usable.keys.accepted;
-    accepted.push_back(*in_use);
-    for (const std::uint32_t id : *ids) {
-        if (id == in_use->id) {
-            continue;
-        }
-        if (accepted.size() == ClusterKeys::kAcceptedMax) {
-            usable.left_out.push_back(fmt::format("{} has {} keys, more than {}; remove old ones",
-                                                  directory, ids->size(),
-                                                  ClusterKeys::kAcceptedMax));
-            break;
-        }
-        if (const Result<ClusterKey> key = read_key(key_path(directory, id), id)) {
-            accepted.push_back(*key);
-        } else {
-            usable.left_out.push_back(key.error().text);
-        }
+Result<UsableKeys> reload_usable_keys(const std::string& directory,
+                                      const std::string& intact_stamp) {
+    Result<UsableKeys> usable = read_usable_keys(directory, intact_stamp);
+    if (usable) {
+        usable->roster.reset();
     }
-    std::sort(accepted.begin(), accepted.end(),
-              [](const ClusterKey& a, const ClusterKey& b) { return a.id < b.id; });
-    usable.keys.in_use = static_cast<std::size_t>(
-        std::find(accepted.begin(), accepted.end(), *in_use) - accepted.begin());
     return usable;
 }
 

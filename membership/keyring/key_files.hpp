@@ -38,6 +38,7 @@ struct UsableKeys {
     bool is_kept = false;  // This process can't write the folder, but the machine's agent does.
     Retirements retired = {};
     std::optional<Roster> roster = {};  // nothing if there is no such file
+    std::string roster_stamp = {};      // of the file that was found intact
 
     [[nodiscard]] Keyring keyring() const { return {keys.id_in_use(), keys.ids(), next, retired}; }
 
@@ -49,6 +50,11 @@ struct UsableKeys {
 // can't reach is better than one that doesn't start. `retired`, `next` and `roster` must be intact,
 // because they say which keys and members to trust.
 Result<UsableKeys> load_usable_keys(const std::string& directory);
+
+// The same for a running member, which has its roster in memory: `roster` stays empty. That file
+// has a line for each member, so it is checked only if its stamp differs from `intact_stamp`.
+Result<UsableKeys> reload_usable_keys(const std::string& directory,
+                                      const std::string& intact_stamp);
 
 // Adds a new key, and makes the folder if it is missing. The first key is used at once, further
 // ones are only accepted. Returns the id.

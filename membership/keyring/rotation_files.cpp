@@ -3,6 +3,7 @@
 #include <cerrno>
 #include <cstddef>
 #include <sstream>
+#include <sys/stat.h>
 #include <system_error>
 #include <unistd.h>
 
@@ -124,6 +125,15 @@ Status write_roster(const std::string& directory, const Roster& roster) {
                             entry.is_ready ? "ready" : "waits", name);
     }
     return write_key_file(roster_path(directory), text);
+}
+
+std::string roster_stamp(const std::string& directory) {
+    struct stat file {};
+
+    return stat(roster_path(directory).c_str(), &file) != 0
+               ? ""
+               : fmt::format("{} {} {} {}.{}", file.st_dev, file.st_ino, file.st_size,
+                             file.st_ctim.tv_sec, file.st_ctim.tv_nsec);
 }
 
 Status save_keyring(const std::string& directory,

@@ -16,6 +16,8 @@ Result<Retirements> read_retirements(const std::string& directory);
 // Nothing if there is no such file.
 Result<std::optional<Roster>> read_roster(const std::string& directory);
 Status write_roster(const std::string& directory, const Roster& roster);
+// A text that changes with the file's content, owner and mode. Empty if there is no such file.
+std::string roster_stamp(const std::string& directory);
 
 // Changes the folder from `before` to `after`. `new_key` is the key that `after` adds, if any.
 //

@@ -96,7 +96,7 @@ KeysInUse::KeysInUse(AgentCore& core,
       transport_(transport),
       inbox_(std::move(inbox)),
       usable_(std::move(keys)),
-      rules_(core.config.name, usable_.roster),
+      rules_(core.config.name, std::exchange(usable_.roster, std::nullopt)),
       error_(fmt::format("{}", fmt::join(usable_.left_out, "; "))),
       next_check_(core.now + kKeyCheckInterval) {}
 
@@ -110,7 +110,7 @@ Status KeysInUse::read_again() {
     if (!core_.config.keys) {
         return Error{ErrorCode::Unsupported, "this agent was started without --keys"};
     }
-    Result<UsableKeys> usable = load_usable_keys(*core_.config.keys);
+    Result<UsableKeys> usable = reload_usable_keys(*core_.config.keys, "");
     if (!usable || !usable->left_out.empty()) {
         return usable ? Error{ErrorCode::BadInput, usable->left_out.front()} : usable.error();
     }
@@ -205,7 +205,7 @@ void KeysInUse::change(const Change& change, const Done& done) {
         Worker::do_apart([directory = *core_.config.keys, change, finish, inbox = inbox_] {
             const Status changed = change(directory);
             // `this` is only used in the loop.
-            inbox->put([finish, changed, usable = load_usable_keys(directory)] {
+            inbox->put([finish, changed, usable = reload_usable_keys(directory, "")] {
                 finish(changed, usable);
             });
         });
@@ -234,8 +234,9 @@ void KeysInUse::tick() {
         return;
     }
     next_check_ = core_.now + (usable_.can_change ? kKeyCheckInterval : kFollowInterval);
-    is_checking_ = Worker::do_apart([this, directory = *core_.config.keys, inbox = inbox_] {
-        inbox->put([this, usable = load_usable_keys(directory)] {
+    is_checking_ = Worker::do_apart([this, directory = *core_.config.keys,
+                                     stamp = usable_.roster_stamp, inbox = inbox_] {
+        inbox->put([this, usable = reload_usable_keys(directory, stamp)] {
             is_checking_ = false;
             report_key_files(usable);
             if (usable &&
@@ -263,6 +264,7 @@ void KeysInUse::report_key_files(const Result<UsableKeys>& usable) {
     profile_.set_key_trouble(usable ? "" : "can't read its key, so it could not start again");
     usable_.can_change = usable && usable->can_change;
     usable_.is_kept = usable && usable->is_kept;
+    usable_.roster_stamp = usable ? usable->roster_stamp : "";
     announce();
 }
 

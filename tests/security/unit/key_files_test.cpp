@@ -243,6 +243,20 @@ TEST_F(KeyFiles, AFolderMeansTheSameHoweverItsFilesWereSaved) {
     }
 }
 
+TEST_F(KeyFiles, ARunningMemberChecksTheRosterOnlyWhenItHasChanged) {
+    ASSERT_TRUE(generate_key(folder_));
+    ASSERT_TRUE(write_roster(folder_, {{"fir", {}}}));
+    const auto intact = reload_usable_keys(folder_, "");
+    ASSERT_TRUE(intact);
+    EXPECT_FALSE(intact->roster);
+    EXPECT_EQ(intact->roster_stamp, roster_stamp(folder_));
+
+    std::ofstream(folder_ + "/roster", std::ios::app) << "half a li";
+
+    EXPECT_FALSE(reload_usable_keys(folder_, intact->roster_stamp));
+    EXPECT_TRUE(reload_usable_keys(folder_, roster_stamp(folder_))) << "it doesn't read the file";
+}
+
 TEST_F(KeyFiles, ALineThatIsNotUnderstoodIsAnError) {
     ASSERT_TRUE(generate_key(folder_));
 
