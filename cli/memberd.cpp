@@ -263,6 +263,7 @@ void keep_capabilities_to_oneself() {
 // Libraries throw exceptions only when memory or threads run out.
 int main(int count, char** arguments) {
     try {
+        memberd::use_one_heap();
         memberd::wait_for_memory();
         memberd::open_standard_descriptors();
         memberd::keep_capabilities_to_oneself();

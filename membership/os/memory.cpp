@@ -47,6 +47,10 @@ bool has_lacked_memory() {
     return false;
 }
 
+void use_one_heap() {
+    ::mallopt(M_ARENA_MAX, 1);  // NOLINT(concurrency-mt-unsafe): there is only one thread yet
+}
+
 void HeapTrimmer::tick() {
     if (std::clock() - trimmed_at_ >= kTrimAfter) {
         ::malloc_trim(0);

@@ -13,6 +13,10 @@ void wait_for_memory();
 // Refills the reserve; call this periodically. Returns true if a shortage has just ended.
 bool has_lacked_memory();
 
+// Makes all threads allocate from one heap; call this before the first one starts. By default, each
+// thread has its own, whose free memory no other can use, and whose end HeapTrimmer can't return.
+void use_one_heap();
+
 // The allocator keeps the free pages between used ones, so a burst of events or a long answer would
 // leave the process large for ever.
 class HeapTrimmer {
