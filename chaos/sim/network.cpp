@@ -108,14 +108,17 @@ Network::Resolved& Network::resolved_of(PathId id) {
         return resolved_[0];
     }
     Path& path = paths_[id];
-    if (path.resolved_version != topology_.version()) {
+    // A process that has begun to listen since may have faults of its own.
+    const ProcessId to = listener(path.to);
+    if (path.resolved_version != topology_.version() || (to != kNone && to != path.resolved_for)) {
         path.resolved_version = topology_.version();
+        path.resolved_for = to;
         if (path.resolved == 0) {
             path.resolved = static_cast<std::uint32_t>(resolved_.size());
             resolved_.emplace_back();
         }
         Resolved& own = resolved_[path.resolved];
-        own.conditions = topology_.resolve(path.from, listener(path.to));
+        own.conditions = topology_.resolve(path.from, to);
         own.is_clean = own.conditions.is_clean();
     }
     return resolved_[path.resolved];

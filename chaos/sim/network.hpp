@@ -152,6 +152,7 @@ class Network {
         std::uint32_t position = 0;
         std::uint32_t resolved = 0;  // index into resolved_; 0: the default
         std::uint32_t resolved_version = 0;
+        ProcessId resolved_for = kNone;  // the listener at that time
     };
 
     // The conditions on a path, and the state of its bursts of loss.

@@ -37,6 +37,20 @@ TEST(Datagrams, ArriveAfterTheDelayAndAreAnsweredByToken) {
     EXPECT_EQ(rig.seen[1].token, 0U);
 }
 
+TEST(Datagrams, DontCrossAPartitionToAProcessThatHasRestarted) {
+    WireRig rig(TransportKind::Datagram);
+    rig.network.topology().set_group(1, 1);
+    rig.network.end(rig.now, 1, true);
+    rig.send(0, 1, 1);
+    rig.run_for(1s);
+    rig.network.listen(1, 2, 1);
+
+    rig.send(0, 1, 2);
+    rig.run_for(1s);
+
+    EXPECT_THAT(rig.seen, IsEmpty());
+}
+
 TEST(Datagrams, AreLostWithTheGivenProbability) {
     WireRig rig(TransportKind::Datagram);
     Conditions lossy = plain();
