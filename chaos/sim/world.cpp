@@ -189,6 +189,7 @@ void World::join(ProcessId id, std::span<const Endpoint> seeds) {
 void World::signal(ProcessId id, int number) {
     if (number == SIGUSR1) {
         running(id).restarting_run = running(id).run;
+        running(id).restart_known_at = kNever;
         has_new_fault_ = true;
     }
     awake(running(id)).member.departure.on_signal(number);

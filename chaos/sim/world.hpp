@@ -310,7 +310,8 @@ class World {
         SavedState disk;   // after the run has ended
         std::string name;  // of its latest run
         std::uint64_t instance = 0;
-        std::uint32_t restarting_run = 0;  // the run that was told to announce a restart
+        std::uint32_t restarting_run = 0;   // the run that was told to announce a restart
+        Instant restart_known_at = kNever;  // when a later run will have been well for 10 s
         std::uint64_t deaths_declared = 0;
         std::uint64_t changes = 0;
         Sight sight;

@@ -82,13 +82,18 @@ void World::look_at_faults() {
     const std::vector<Standing> standings = standings_of(speeds, links);
     const std::vector<std::uint64_t> sides = sides_of(
         speeds, links, [this](ProcessId a, ProcessId b) { return reaches(a, b) || reaches(b, a); });
+    const Duration trusted = Contract(options_.engine.timing).trusted;
     std::vector<Condition> conditions;
     for (ProcessId id = 0; id < processes_.size(); ++id) {
         Process& process = processes_[id];
-        // Until a later run is well, the members may not have heard of it, and wait.
-        if (standings[id] == Standing::Well && process.run > process.restarting_run) {
+        // Until a later run has been well for a while, the members may not have heard of it.
+        const bool is_back = standings[id] == Standing::Well && process.restarting_run != 0 &&
+                             process.run > process.restarting_run;
+        if (now_ >= process.restart_known_at) {
             process.restarting_run = 0;
         }
+        process.restart_known_at =
+            is_back ? std::min(process.restart_known_at, now_ + trusted) : kNever;
         conditions.push_back({standings[id], process.instance, bearers[process.name] > 1,
                               process.restarting_run != 0, sides[id]});
     }
