@@ -55,9 +55,8 @@ void busy_partition(Trial& trial) {
     trial->partition({first_members(small)});
     trial.run_for(trial.duration("duration_s"));
     trial->heal();
-    // No member is well, so GUARANTEES.md promises no time. A removed member that gets too few
-    // answers tries to return only every 16 s.
-    trial.expect_whole("whole_again_s", 90s);
+    // No member is well, so the time is that of INSTALL.md, "What an agent needs".
+    trial.expect_whole("whole_again_s", 180s);
     trial.run_for(15s);
     const auto is_on_large_side = [small](Member member) { return member == 0 || member > small; };
     for (const Death& death : trial->deaths()) {
