@@ -45,7 +45,7 @@ void bursts(Trial& trial) {
     trial.expect(trial->history().false_deaths_at_healthy() == 0,
                  "a member with good links was declared dead");
     trial->heal();
-    trial.expect_whole("whole_again_s", 10s);
+    trial.expect_whole("whole_again_s", Contract(trial->options().timing).settled);
 }
 
 constexpr std::array kDelaySettings{

@@ -8,6 +8,7 @@
 #include <fmt/core.h>
 
 #include "chaos/scenarios/scenario.hpp"
+#include "chaos/sim/contract_checker.hpp"
 
 namespace memberd::sim {
 namespace {
@@ -58,7 +59,7 @@ class BadLinks {
         trial_.add("key_returns_per_victim", each);
         trial_.expect(each <= 2.0, "members with bad links got their keys back too often");
         trial_->heal();
-        trial_.expect_whole("whole_again_s", 10s);
+        trial_.expect_whole("whole_again_s", Contract(trial_->options().timing).settled);
         trial_.expect(trial_->history().false_deaths_at_healthy() == 0,
                       "a healthy member was declared dead by another");
     }
