@@ -176,7 +176,11 @@ class HotUnits(unittest.TestCase):
         primary, first, _ = self.settled()
         processes = [self.process(machine) for machine in self.all]
         with self.losing_nothing():
-            primary.must("memberctl", "move", "redis", "--to", first.name)
+            # A holder that has just failed is in sync before it asks for the lease again.
+            self.expect(
+                "the move is accepted",
+                lambda: "doesn't wait" not in primary.run("memberctl", "move", "redis", "--to", first.name)[1],
+            )
             self.assertEqual(self.settled()[0], first)
             first.must("memberctl", "maintenance", "on")
             self.expect_takeover(first)

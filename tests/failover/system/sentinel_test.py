@@ -7,12 +7,15 @@ Needs root and the Debian packages systemd-container, etcd-server, iproute2, nft
 
 import pathlib
 import sys
+import time
 import unittest
 
 from tests.failover.system.redis_lab import Client, Writer, info
 from tests.failover.system.sentinel_lab import PASSWORD, VIP, sentinel_lab
 from tests.support.machines import enter_own_world, until
 from tests.support.scenario import run_scenarios
+
+PAUSE_S = 10  # of the recipe's `client pause`
 
 
 class Sentinel(unittest.TestCase):
@@ -74,9 +77,13 @@ class Sentinel(unittest.TestCase):
     def step_the_address_follows_a_planned_failover(self):
         old = self.lab.settled()
         writer = Writer(lambda: Client(VIP, PASSWORD, timeout_s=1))
+        pause_ends = time.monotonic() + PAUSE_S
         self.lab.fail_over(old)
         self.expect_writes_elsewhere(old)
-        self.assertEqual(writer.count_lost(Client(VIP, PASSWORD)), 0)
+        is_in_time = time.monotonic() < pause_ends
+        lost = writer.count_lost(Client(VIP, PASSWORD))
+        if is_in_time:  # Otherwise DATABASES.md admits a loss.
+            self.assertEqual(lost, 0)
 
 
 if __name__ == "__main__":
