@@ -166,11 +166,23 @@ class HotUnits(unittest.TestCase):
             self.expect("the agent forgets the instance", lambda: not first.ask("services", "redis"))
             self.expect("both replicas stay in sync", lambda: self.in_sync("sick") == {first.name, second.name})
             self.assertEqual(self.primary(), primary)
-        self.expect("the status has the reply", lambda: "MISCONF" in first.run("memberctl")[1])
         self.expect_takeover(primary)
+        self.expect("the status names the command", lambda: "ash: memberctl checks redis" in first.run("memberctl")[1])
+        self.expect("that shows the reply", lambda: "MISCONF" in primary.run("memberctl", "checks", "redis")[1])
         primary.must("chmod", "u+w", "/var/lib/redis")
         redis(primary.address)("SAVE")
         self.assertEqual(redis()("SET", "color", "blue"), "OK")
+
+    def step_the_status_has_the_reply_of_a_primary_that_refuses_writes(self):
+        primary, first, _ = self.settled()
+        self.expect("all is well", lambda: first.run("memberctl")[0] == 0)
+        self.addCleanup(primary.run, "chmod", "u+w", "/var/lib/redis")
+        primary.must("chmod", "a-w", "/var/lib/redis")
+        redis()("BGSAVE")
+        self.expect("the status has the reply", lambda: "MISCONF" in first.run("memberctl")[1])
+        primary.must("chmod", "u+w", "/var/lib/redis")
+        redis(primary.address)("SAVE")
+        self.expect("all is well again", lambda: first.run("memberctl")[0] == 0)
 
     def step_only_the_role_moves(self):
         primary, first, _ = self.settled()
