@@ -458,7 +458,7 @@ void Detection::answer_asker(const detector::Action& action) {
         return;
     }
     if (action.is_new && asker->silence >= core_.timing.membership.bridged_silence) {
-        partition_.note_reached_for_asker(action.subject);
+        partition_.note_reached_for_asker(action.subject, asker->at - asker->silence);
     }
     const Alive alive{core_.name_of(action.subject), core_.table.profile(action.subject).instance,
                       asker->sequence, to_wire_ms(action.age), action.is_new};

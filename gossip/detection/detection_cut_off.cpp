@@ -32,6 +32,9 @@ void Detection::call_roll() {
         send_ping_req(helper, step.subject, Duration::zero());
     }
     detector_.set_few_answers(roll_call_.has_few_answers());
+    if (roll_call_.has_few_answers()) {
+        partition_.note_cut_off();
+    }
     send_roll_call_ping(isolation_.advance());
 }
 

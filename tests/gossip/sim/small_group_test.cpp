@@ -62,6 +62,28 @@ TEST_F(SmallGroup, ShowsTheOthersAsDeadWithoutDeclaringTheirDeaths) {
     expect_sound(cluster);
 }
 
+TEST_F(SmallGroup, LearnsOfDeathsAsSoonAsTheOthersJustAfterTheHealing) {
+    cut_off({1, 2, 3});
+    cluster.run_for(20s);
+    cluster.heal();
+    cluster.run_for(6s);
+    const auto before = static_cast<std::ptrdiff_t>(cluster.deaths().size());
+
+    for (Member member = kSize / 2; member < kSize; ++member) {
+        cluster.kill(member);
+    }
+    cluster.run_for(10s);
+
+    Instant rack_knew = Instant::min();
+    Instant others_knew = Instant::min();
+    std::for_each(cluster.deaths().begin() + before, cluster.deaths().end(), [&](const Death& d) {
+        Instant& knew = d.observer >= 1 && d.observer <= 3 ? rack_knew : others_knew;
+        knew = std::max(knew, d.at);
+    });
+    EXPECT_EQ(cluster.status(1).dead, kSize / 2);
+    EXPECT_LT(rack_knew - others_knew, 500ms) << cluster.explain();
+}
+
 TEST_F(SmallGroup, KeepsAMemberThatAnswersOnlyAnotherOfTheGroup) {
     cut_off({1, 2, 3});
     cluster.cut(1, 2);
