@@ -1,11 +1,29 @@
 #include "membership/member/diagnosis/used_peers.hpp"
 
 #include <algorithm>
+#include <cstdlib>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 namespace memberd {
+namespace {
+
+// The engine spaces its probes by the number of live members that it had when it was last told.
+// Telling it reads all used members, so that waits until the number has changed by this part.
+constexpr int kLiveDriftPart = 16;
+
+bool is_live(const MemberInfo* member) {
+    return member != nullptr && member->is_on_ring();
+}
+
+// A member can die and return between two ticks. Then only the time of its state shows it.
+bool has_returned(const MemberInfo* known, const MemberInfo& member) {
+    return member.state == MemberState::Alive &&
+           (known == nullptr || known->id != member.id || known->since != member.since);
+}
+
+}  // namespace
 
 void UsedPeers::tick() {
     bool has_changed = std::erase_if(used_at_, [this](const auto& entry) {
@@ -26,6 +44,7 @@ void UsedPeers::tick() {
     if (has_changed) {
         seen_ = {};
         names_.clear();
+        live_ = 0;
     } else if (used_at_.empty()) {
         return;
     }
@@ -39,12 +58,14 @@ void UsedPeers::tick() {
         const bool offers = member != nullptr &&
                             std::any_of(member->services.begin(), member->services.end(), is_used);
         const bool is_news = offers ? names_.insert(name).second : names_.erase(name) > 0;
-        // The engine spaces its probes by the number of live members, so each join or death counts.
-        has_changed = has_changed || is_news || known == nullptr || member == nullptr ||
-                      known->id != member->id || known->is_on_ring() != member->is_on_ring();
+        live_ += (is_live(member) ? 1 : 0) - (is_live(known) ? 1 : 0);
+        // The engine itself drops a member that is gone, and must be told of it again.
+        has_changed =
+            has_changed || (is_news && is_live(member)) || (offers && has_returned(known, *member));
     };
     members.for_each_change(std::exchange(seen_, members), note);
-    if (has_changed) {
+    if (has_changed || std::abs(live_ - told_live_) * kLiveDriftPart > told_live_) {
+        told_live_ = live_;
         const std::vector<std::string_view> names(names_.begin(), names_.end());
         core_.engine.set_used_members(core_.now, names, core_.out);
     }

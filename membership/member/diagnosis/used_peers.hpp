@@ -28,6 +28,8 @@ class UsedPeers {
     std::map<std::string, Instant, std::less<>> used_at_;  // by service
     SharedMembers seen_;                                   // at the last tick()
     std::set<std::string> names_;  // of those in `seen_` that offer a used service
+    int live_ = 0;                 // of those in `seen_`
+    int told_live_ = 0;            // when the engine was last told
 };
 
 }  // namespace memberd

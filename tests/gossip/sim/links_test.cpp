@@ -104,6 +104,24 @@ TEST(Links, BothEndsLearnOfItThoughNeitherObservesTheOther) {
     expect_sound(cluster);
 }
 
+TEST(Links, AreStillProbedAfterAPeerHasDiedAndReturnedWithinASecond) {
+    for (Member peer = 1; peer < 20; peer += 2) {  // Each dies at another moment of the second.
+        Cluster cluster(serving_options(20));
+        cluster.world().use_service(0, kSimulatedService);
+        cluster.run_for(15s);
+        cluster.pause(peer);
+        ASSERT_TRUE(
+            cluster.run_until([&] { return cluster.state(0, peer) == MemberState::Dead; }, 10s));
+        cluster.resume(peer);
+        cluster.run_for(20s);
+
+        cluster.cut_one_way(0, peer);
+
+        EXPECT_TRUE(
+            cluster.run_until([&] { return shown_at(cluster, 0, peer).has_broken_link; }, 20s));
+    }
+}
+
 TEST(Links, OnlyAMemberWhoseProgramsUseAServiceSendsMorePingsAndAtMostTwoASecond) {
     Cluster cluster(serving_options(20));
     cluster.world().use_service(0, kSimulatedService);
