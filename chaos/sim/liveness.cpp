@@ -93,11 +93,16 @@ class Liveness {
         }
     }
 
-    // Flap damping may outlast the faults.
+    // Flap damping may outlast the faults, on the members' ring or only on that of a service.
     void await_owners() {
         const Duration limit = elapsed() + cluster_.options().timing.membership.flapping.next;
         const auto is_keyless = [this](Member member) {
-            return !cluster_.world().pool()[cluster_.engine(member).self().profile].has_weight;
+            const Engine& engine = cluster_.engine(member);
+            const std::vector<ServiceInstance> instances = engine.services(cluster_.name(member));
+            return !cluster_.world().pool()[engine.self().profile].has_weight ||
+                   std::any_of(instances.begin(), instances.end(), [](const ServiceInstance& one) {
+                       return one.weight_milli == 0 && one.request_weight() > 0;
+                   });
         };
         while (cluster_.violations().empty()) {
             const auto keyless = std::find_if(core_.begin(), core_.end(), is_keyless);

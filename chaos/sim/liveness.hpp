@@ -7,7 +7,7 @@
 //
 // L1 Completeness: no core member shows a member outside the core as alive or suspect.
 // L2 Convergence: all core members show the whole core as alive, none doubts itself, and their
-//     digests don't stay different. In the end, each owns keys again.
+//     digests don't stay different. In the end, each owns keys again, on every ring.
 // L3 Programs on all machines then see the same members, services and owners.
 // L5 Quiescence: nothing changes any more, no update waits to be sent, and the message rate is that
 //     of an idle cluster.
