@@ -122,8 +122,15 @@ def ask(port, room, text=None):
 
 
 def end_group(leader):
+    """Waits for the end, because a process shares its agent until then, and the next test joins with other options."""
+
+    def states():
+        threads = must("ps", "-eL", "-o", "pgid=,state=").splitlines()
+        return {state for group, state in map(str.split, threads) if int(group) == leader}
+
     with contextlib.suppress(ProcessLookupError):
         os.killpg(leader, signal.SIGKILL)
+    until(lambda: states() <= {"Z"}, states, LIMIT_S)
 
 
 class Guide(unittest.TestCase):
