@@ -60,6 +60,15 @@ def files(*patterns):
     return [SOURCES / name for name in names.stdout.splitlines() if (SOURCES / name).exists()]
 
 
+def missing_paths(page, tree):
+    """The source files and folders that a page names, and `tree` lacks. A path may leave out its first folders."""
+    text = re.sub("(?ms)^ *```.*?^ *```", "", page.read_text())
+    for path in re.findall(r"`([a-z_.][a-z\d_./-]*(?:/|\w\.(?:[ch]pp|py|go|cmake|sh|html)))`", text):
+        end = "/" + re.sub(r"^(\.\.?/)+", "", path) + ("" if path.endswith("/") else "\n")
+        if end not in tree and not path.startswith("build/"):
+            yield f"{page.relative_to(SOURCES)}: {path}"
+
+
 def promises(page):
     """The rows of a page's tables of promises."""
     tables = [table.splitlines() for table in re.findall(r"(?m)(?:^\|.*\n?)+", page.read_text())]
@@ -83,10 +92,18 @@ def end_to_end_tests():
 
 
 class Pages(unittest.TestCase):
+    maxDiff = None
+
     def test_links_in_the_sources_lead_somewhere(self):
         pages = files("*.md")
         self.assertIn(SOURCES / "README.md", pages)
         self.assertEqual([dead for page in pages for dead in dead_links(page)], [])
+
+    def test_each_path_in_a_map_of_the_code_exists(self):
+        tree = "".join(f"/{file.relative_to(SOURCES)}\n" for file in files())
+        maps = files("*README.md", "CONTRIBUTING.md", "docs/ARCHITECTURE.md")
+        self.assertIn(SOURCES / "membership/README.md", maps)
+        self.assertEqual("\n".join(path for page in maps for path in missing_paths(page, tree)), "")
 
     def test_links_in_the_package_lead_somewhere(self):
         pages = sorted(INSTALLED.glob("*.md"))
