@@ -102,11 +102,11 @@ void wait_until_shown(ClusterCore& core, const RegisteredInstance& registered, b
 // hand off its keys even if the program has copied its handle to a plain Registration.
 std::shared_ptr<HandoffDriver> driver_of(ClusterCore& core, const RegisteredInstance& registered) {
     std::unique_lock lock(core.mutex);
-    const auto drivers = core.drivers;
+    const auto tasks = core.tasks;
     lock.unlock();
-    for (const auto& each : drivers) {
-        if (auto driver = each.lock(); driver != nullptr && driver->drives(registered)) {
-            return driver;
+    for (const auto& each : tasks) {
+        if (const auto task = each.lock(); task != nullptr && task->drives(registered)) {
+            return std::static_pointer_cast<HandoffDriver>(task);
         }
     }
     return nullptr;

@@ -10,7 +10,6 @@
 
 #include "detector/base/random.hpp"
 #include "membership/balancer/inflight_table.hpp"
-#include "membership/client/handoff_driver.hpp"
 
 namespace memberd {
 namespace {
@@ -432,20 +431,20 @@ Status ClusterCore::report(std::function<void(const Batch&)> function) {
     });
 }
 
-Status ClusterCore::keep(const std::shared_ptr<HandoffDriver>& driver) {
+Status ClusterCore::add_task(const std::shared_ptr<ViewTask>& task) {
     begin();
     const std::lock_guard lock(mutex);
     if (is_stopping) {
         return Status();
     }
-    drivers.push_back(driver);
+    tasks.push_back(task);
     if (source->is_driven()) {
-        calls_.emplace_back([driver] { return [driver] { driver->run_once(); }; });
+        calls_.emplace_back([task] { return [task] { task->run_once(); }; });
         return Status();
     }
-    Result<Thread> keeping = Thread::start([this, driver] {
+    Result<Thread> running = Thread::start([this, task] {
         std::uint64_t seen = 0;
-        for (auto pause = std::optional(0ms); pause; pause = driver->run_once()) {
+        for (auto pause = std::optional(0ms); pause; pause = task->run_once()) {
             std::unique_lock waiting(mutex);
             changed.wait_for(waiting, *pause, [&] { return is_stopping || turns != seen; });
             if (is_stopping) {
@@ -454,10 +453,10 @@ Status ClusterCore::keep(const std::shared_ptr<HandoffDriver>& driver) {
             seen = turns;
         }
     });
-    if (!keeping) {
-        return keeping.error();
+    if (!running) {
+        return running.error();
     }
-    threads.push_back(*std::move(keeping));
+    threads.push_back(*std::move(running));
     return Status();
 }
 
@@ -569,14 +568,14 @@ const ServiceInstance* ClusterCore::shown(const RegisteredInstance& registered) 
 }
 
 void ClusterCore::stop() {
-    std::vector<std::weak_ptr<HandoffDriver>> keeping;
+    std::vector<std::weak_ptr<ViewTask>> running;
     {
         const std::lock_guard lock(mutex);
-        keeping = drivers;
+        running = tasks;
     }
-    for (const auto& each : keeping) {
-        if (const auto driver = each.lock()) {
-            driver->shutdown().on_cluster_destroyed();
+    for (const auto& each : running) {
+        if (const auto task = each.lock()) {
+            task->on_cluster_destroyed();
         }
     }
     std::vector<Thread> ending;

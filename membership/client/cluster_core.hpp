@@ -21,6 +21,7 @@
 #include "membership/client/absences.hpp"
 #include "membership/client/followed_service.hpp"
 #include "membership/client/source.hpp"
+#include "membership/client/view_task.hpp"
 #include "membership/follow.hpp"
 #include "membership/published.hpp"
 #include "membership/registrar.hpp"
@@ -28,7 +29,6 @@
 
 namespace memberd {
 
-class HandoffDriver;
 class MachineRequests;
 
 constexpr std::chrono::seconds kUpdateTimeout{1};
@@ -78,8 +78,8 @@ struct ClusterCore {
     // Calls the function with each batch of events.
     Status report(std::function<void(const Batch&)> function);
 
-    // Runs the driver after each change, and at the times that it asks for.
-    Status keep(const std::shared_ptr<HandoffDriver>& driver);
+    // Runs the task after each change, and at the times that it asks for.
+    Status add_task(const std::shared_ptr<ViewTask>& task);
 
     // Only if the source is driven: run_once() calls the function.
     void call_each_iteration(std::function<void()> function);
@@ -107,7 +107,7 @@ struct ClusterCore {
     std::shared_ptr<MachineRequests> machine;  // shared with the services; nullptr without an agent
     std::uint64_t changes = 0;                 // of any table, or of this process's own instances
     std::uint64_t turns = 0;                   // of the loop that reads the source
-    std::vector<std::weak_ptr<HandoffDriver>> drivers;
+    std::vector<std::weak_ptr<ViewTask>> tasks;
     // Any thread may read these: how often peers may have taken over this machine's keys, the id of
     // the agent's run, and until when this process may rely on owning its keys.
     std::atomic<std::uint64_t> returns = 0;

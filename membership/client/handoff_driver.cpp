@@ -88,7 +88,7 @@ HandoffDriver::HandoffDriver(std::shared_ptr<ClusterCore> core,
 
 Status HandoffDriver::start() {
     shutdown_.add_to_living();
-    Status started = core_->keep(shared_from_this());
+    Status started = core_->add_task(shared_from_this());
     if (started && !core_->source->is_driven()) {
         std::unique_lock lock(core_->mutex);
         core_->wait(lock, 2 * kAlone, [this] {

@@ -28,7 +28,7 @@
 
 namespace memberd {
 
-class HandoffDriver : public std::enable_shared_from_this<HandoffDriver> {
+class HandoffDriver final : public ViewTask, public std::enable_shared_from_this<HandoffDriver> {
   public:
     using Clock = std::chrono::steady_clock;
     using Milliseconds = std::chrono::milliseconds;
@@ -46,8 +46,9 @@ class HandoffDriver : public std::enable_shared_from_this<HandoffDriver> {
     // this instance has its keys.
     Status start();
 
-    // One iteration. Returns the longest wait before the next, or nothing if this was the last.
-    std::optional<Milliseconds> run_once();
+    std::optional<Milliseconds> run_once() override;
+
+    void on_cluster_destroyed() override { shutdown().on_cluster_destroyed(); }
 
     // Locks the key. Shard::read() passes `try_to_read` to read a cached value without the lock:
     // once that returns true, hold() returns an empty Held. `try_to_read` runs under the mutex, and
@@ -65,7 +66,7 @@ class HandoffDriver : public std::enable_shared_from_this<HandoffDriver> {
     [[nodiscard]] bool has(std::string_view key);
     [[nodiscard]] bool is_settled();
 
-    [[nodiscard]] bool drives(const RegisteredInstance& registered) const {
+    [[nodiscard]] bool drives(const RegisteredInstance& registered) const override {
         return registered_.get() == &registered;
     }
 

@@ -4,8 +4,6 @@
 #include <csignal>
 #include <utility>
 
-#include "membership/handoff/handoff_state.hpp"
-
 namespace memberd {
 namespace {
 
@@ -126,9 +124,7 @@ std::vector<ServiceInstance> Departure::handoff_instances() const {
 bool Departure::have_handed_over() const {
     const std::vector<ServiceInstance> all = handoff_instances();
     return std::all_of(all.begin(), all.end(), [this](const ServiceInstance& instance) {
-        const auto before = core_.rings_with_keys.find(instance_name("", instance));
-        return handoff::decode({instance.keys}).is_idle() &&
-               (before == core_.rings_with_keys.end() || before->second != instance.keys.ring);
+        return !core_.unfinished_handoffs.contains(instance_name("", instance));
     });
 }
 

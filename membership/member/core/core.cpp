@@ -56,12 +56,4 @@ AgentCore::AgentCore(Beginning beginning, ProfilePool& profiles)
              now),
       recorder(beginning.entropy.epoch, config.name) {}
 
-void AgentCore::note_reported_ring(const ServiceInstance& instance) {
-    if (instance.state == ServiceState::Ended || instance.keys.run == 0) {
-        rings_with_keys.erase(instance_name("", instance));
-    } else if (instance.weight_milli > 0) {
-        rings_with_keys[instance_name("", instance)] = instance.keys.ring;
-    }
-}
-
 }  // namespace memberd

@@ -10,8 +10,8 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -120,12 +120,8 @@ struct AgentCore {
 
     // This member is about to leave, and waits for its programs' handoffs; see departure.hpp.
     bool gives_up_keys = false;
-
-    // For each local instance that takes part in handoffs: the last ring that it reported while it
-    // had a weight. An idle report on that ring is stale, and doesn't prove that its handoff is
-    // done.
-    std::map<std::string, std::uint32_t> rings_with_keys;
-    void note_reported_ring(const ServiceInstance& instance);
+    // The local instances that still have keys to hand off, by instance_name() without a member.
+    std::set<std::string> unfinished_handoffs;
 
     Reach reach = Reach::Good;
     // Shared with the threads that answer programs.

@@ -137,7 +137,7 @@ void Offers::offer(const ServiceChanges& changes) {
         // Once this member has announced its leave or restart, or has lost its name, the gossip
         // engine refuses every change. Don't report that as the instance being too large.
         log(instance);
-        core_.note_reported_ring(instance);
+        handoffs_.on_instance_changed(instance);
         if (instance.state == ServiceState::Ended && instance.hold_ms == 0) {
             core_.engine.remove_service(core_.now, instance.service, instance.number, core_.out);
         } else if (!put(instance) && !core_.is_stopping && core_.failure.empty()) {

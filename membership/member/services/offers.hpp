@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "membership/member/core/core.hpp"
+#include "membership/member/services/handoff_progress.hpp"
 #include "membership/member/services/local_services.hpp"
 #include "membership/member/services/outlier_votes.hpp"
 
@@ -50,6 +51,7 @@ class Offers {
     AgentCore& core_;
     Instant decide_at_;  // when to decide again which instances are ejected, or lose their keys
     OutlierVotes votes_;
+    HandoffProgress handoffs_{core_};
 };
 
 }  // namespace memberd

@@ -5,6 +5,7 @@
 
 #include <gtest/gtest.h>
 
+#include "membership/member/services/handoff_progress.hpp"
 #include "tests/support/unit/core_rig.hpp"
 
 namespace memberd {
@@ -21,7 +22,7 @@ class DepartureTest : public ::testing::Test {
         game.service = "game";
         game.weight_milli = weight_milli;
         game.keys = keys;
-        rig.core.note_reported_ring(game);
+        handoffs.on_instance_changed(game);
         ASSERT_TRUE(rig.core.engine.put_service(rig.core.now, game, rig.core.out));
         departure.advance();
     }
@@ -29,6 +30,7 @@ class DepartureTest : public ::testing::Test {
     [[nodiscard]] MemberState state() const { return rig.core.engine.self().claim.state; }
 
     tests::CoreRig rig;
+    HandoffProgress handoffs{rig.core};
     ServiceNotifier systemd;
     Departure departure{rig.core, systemd};
 };
