@@ -1,10 +1,10 @@
 # Five libraries, each using only those before it:
 #   memberd_client   what applications link; installed as memberd::client
 #   memberd_lease    the rules of leases
-#   memberd_machine  os/, keyring/ and config/, for both programs
+#   memberd_machine  os/, addons/keys/files/ and config/, for both programs
 #   memberd_member   one member of the cluster, for agents and for programs that join(); memberd_testing simulates it
 #   memberd_agent    a member that serves the programs of its machine, with its servers for HTTP, DNS and clients of Consul
-file(GLOB MEMBERD_CLIENT_SOURCES CONFIGURE_DEPENDS base/*.cpp ring/*.cpp local_api/*.cpp view/*.cpp balancer/*.cpp handoff/*.cpp client/*.cpp)
+file(GLOB MEMBERD_CLIENT_SOURCES CONFIGURE_DEPENDS base/*.cpp ring/*.cpp local_api/*.cpp view/*.cpp client/*/*.cpp client/*.cpp)
 
 # memberd_client is installed without the other libraries, so it includes the few files of theirs that it needs.
 #
@@ -55,14 +55,15 @@ const char* const memberd::kProgramVersion = "@MEMBERD_VERSION@";
 ]])
 set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/version.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
-file(GLOB MEMBERD_MACHINE_SOURCES CONFIGURE_DEPENDS os/*.cpp keyring/*.cpp config/*.cpp)
+file(GLOB MEMBERD_MACHINE_SOURCES CONFIGURE_DEPENDS os/*.cpp addons/keys/files/*.cpp config/*.cpp)
 add_library(memberd_machine STATIC ${MEMBERD_MACHINE_SOURCES} ${CMAKE_CURRENT_BINARY_DIR}/version.cpp)
 target_link_libraries(memberd_machine PUBLIC memberd_client memberd_transport)
 if(TARGET memberd_spdlog)
   target_compile_options(memberd_machine PUBLIC -include${CMAKE_CURRENT_SOURCE_DIR}/os/third_party/fmt_once.hpp)
 endif()
 
-file(GLOB MEMBERD_MEMBER_SOURCES CONFIGURE_DEPENDS member/*.cpp member/*/*.cpp)
+file(GLOB MEMBERD_MEMBER_SOURCES CONFIGURE_DEPENDS member/*.cpp member/*/*.cpp
+     addons/keys/rotation/*.cpp addons/services/registry/*.cpp embedded/*.cpp)
 add_library(memberd_member STATIC ${MEMBERD_MEMBER_SOURCES})
 target_link_libraries(memberd_member PUBLIC memberd_machine PRIVATE PkgConfig::XXHASH)
 
@@ -105,7 +106,7 @@ if(MEMBERD_SHARED_SPDLOG)
   target_link_libraries(memberd_join PUBLIC spdlog fmt)
 endif()
 # The same with a simulated network, for tests of such programs: installed as memberd::testing.
-add_library(memberd_testing STATIC testing/world.cpp)
+add_library(memberd_testing STATIC embedded/testing/world.cpp)
 add_library(memberd::testing ALIAS memberd_testing)
 set_target_properties(memberd_testing PROPERTIES EXPORT_NAME testing)
 target_link_libraries(memberd_testing PUBLIC memberd_join PRIVATE $<BUILD_INTERFACE:memberd_options>)
@@ -114,7 +115,7 @@ if(NOT PROJECT_IS_TOP_LEVEL)
 endif()
 
 # The tests simulate days of failover, so these rules are optimised in debug builds too.
-file(GLOB MEMBERD_LEASE_SOURCES CONFIGURE_DEPENDS lease/*.cpp)
+file(GLOB MEMBERD_LEASE_SOURCES CONFIGURE_DEPENDS addons/leases/rules/*.cpp)
 add_library(memberd_lease STATIC ${MEMBERD_LEASE_SOURCES})
 target_compile_options(memberd_lease PRIVATE $<$<CONFIG:Debug>:-O1>)
 target_link_libraries(memberd_lease PUBLIC memberd_client memberd_gossip)
@@ -124,6 +125,6 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS servers/http/page
 file(READ servers/http/page.html MEMBERD_PAGE)
 configure_file(servers/http/page.cpp.in page.cpp @ONLY)
 
-file(GLOB MEMBERD_AGENT_SOURCES CONFIGURE_DEPENDS agent/*.cpp agent/*/*.cpp servers/*.cpp servers/*/*.cpp)
+file(GLOB MEMBERD_AGENT_SOURCES CONFIGURE_DEPENDS addons/*/*.cpp agent/*.cpp agent/*/*.cpp servers/*.cpp servers/*/*.cpp)
 add_library(memberd_agent STATIC ${MEMBERD_AGENT_SOURCES} ${CMAKE_CURRENT_BINARY_DIR}/page.cpp)
 target_link_libraries(memberd_agent PUBLIC memberd_member memberd_lease PRIVATE PkgConfig::XXHASH ${LIBEVENT_EXTRA} ${LIBEVENT_CORE})

@@ -21,7 +21,8 @@ endforeach()
 install(DIRECTORY ${here}/compat/ DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/memberd)
 
 # The sources, for memberdConfig.cmake. A CMake project that has them as a subdirectory gets just the client library.
-foreach(folder base ring local_api view balancer handoff client compat/detector compat/gossip compat/membership)
+foreach(folder base ring local_api view client client/balancer client/handoff client/sharding client/subscription
+               compat/detector compat/gossip compat/membership)
   list(APPEND client_sources membership/${folder}/*.?pp)
 endforeach()
 foreach(pattern CMakeLists.txt membership/CMakeLists.txt membership/*.hpp ${client_sources} gossip/members/member.?pp

@@ -9,6 +9,7 @@ Rules
   order      A folder includes only itself and those before it: see ORDER, which names every folder of the product.
              chaos/ may include those up to the agent and the failover supervisor, and tests/ everything. Paths start
              with the folder. PYTHON_ORDER is the same for the imports of the Python library.
+             member/ and client/subscription/ include no add-on, handoff or shard.
   public     The top of membership/ has only headers, and all of them are installed.
   standard   detector/ includes only itself and the standard library.
   forbidden  The core (detector/, and gossip/ without zmq/) has no clock, unseeded random numbers, threads, sockets,
@@ -52,13 +53,14 @@ ORDER = [
     "gossip/zmq/replaced",
     *below("membership", "base ring"),
     "membership",
-    *below("membership", "local_api view balancer handoff client"),
-    *below("membership", "lease os/third_party os keyring config"),
-    *below("membership/member", "core bootstrap diagnosis weights services keyring"),
+    *below("membership", "local_api view"),
+    *below("membership/client", "balancer handoff subscription sharding"),
+    *below("membership", "client os/third_party os config"),
+    *below("membership/member", "core bootstrap diagnosis weights"),
     "membership/member",
-    "membership/member/embedded",
-    "membership/testing",
-    *below("membership/agent", "state services status api"),
+    *below("membership/addons", "keys/files keys/rotation keys services/registry services leases/rules leases status"),
+    *below("membership", "embedded embedded/testing"),
+    *below("membership/agent", "state events api"),
     "membership/agent",
     *below("membership/servers", "http dns consul"),
     "membership/servers",
@@ -73,6 +75,10 @@ MAY_INCLUDE = {folder: set(ORDER[: place + 1]) for place, folder in enumerate(OR
 # The client library is installed without the gossip engine.
 for layer in ORDER[ORDER.index("membership/base") : ORDER.index("membership/client") + 1]:
     MAY_INCLUDE[layer] -= set(ORDER[ORDER.index("gossip/wire") : ORDER.index("membership/base")])
+# The add-ons of the library precede these folders in ORDER, because the library is installed by itself.
+for layer in ORDER:
+    if layer.startswith(("membership/member", "membership/client/subscription", "membership/os", "membership/config")):
+        MAY_INCLUDE[layer] -= {"membership/client", *below("membership/client", "handoff sharding")}
 # These stand for their subfolders too, and no layer includes them.
 MAY_INCLUDE["membership/compat"] = MAY_INCLUDE["membership/examples"] = MAY_INCLUDE["membership"]
 MAY_INCLUDE["chaos"] = MAY_INCLUDE["membership/agent"] | {"chaos", "cli/failover/store", "cli/failover/supervisor"}
@@ -166,7 +172,7 @@ OWNED = [
         r"\bstd\s*::\s*o?fstream\b|\bO_TRUNC\b|\bcopy_file\s*\(|\bfopen\s*\(|\brename\s*\(",
         {
             "membership/os/atomic_file.cpp",
-            "membership/agent/api/history.cpp",
+            "membership/agent/events/history.cpp",
             "cli/failover/store_admin/installation.cpp",
             "cli/failover/process/watchdog_process.cpp",
             "cli/failover/units/runner.cpp",  # It renames the permission, and writes nothing.
@@ -176,14 +182,14 @@ OWNED = [
     (
         r"\bsystem_clock\s*::\s*now\b|\bCLOCK_REALTIME\b|\bgettimeofday\s*\(|\btime\s*\(\s*(?:nullptr|NULL|0)\s*\)",
         # The client library is installed without os/, and only dates the events that it adds.
-        {"membership/os/os_clock.cpp", "membership/client/backlogs.cpp", TSAN_HOOKS},
+        {"membership/os/os_clock.cpp", "membership/client/subscription/backlogs.cpp", TSAN_HOOKS},
         "people and NTP set the wall clock",
     ),
     (r"\bgetaddrinfo\s*\(|\bgethostbyname\w*\s*\(", {"membership/os/resolver.cpp"}, "a name may take half a minute"),
     # The client library is installed without os/.
     (
         r"\bgetifaddrs\s*\(|\bRTM_GETADDR\b",
-        {"membership/os/own_addresses.cpp", "membership/client/port_checks.cpp"},
+        {"membership/os/own_addresses.cpp", "membership/client/subscription/port_checks.cpp"},
         "an address may belong to another machine tomorrow",
     ),
     (r"\bNLM_F_DUMP\b", {"membership/os/netlink.cpp"}, "the kernel may report an error inside NLMSG_DONE"),

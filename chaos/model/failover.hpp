@@ -1,6 +1,6 @@
 // The rules of failover for two machines with one lease, reduced until a program can visit all
-// states. membership/lease/README.md explains the rules; failover_model.cpp looks for a state in
-// which both machines run the command.
+// states. membership/addons/leases/rules/README.md explains the rules; failover_model.cpp looks for
+// a state in which both machines run the command.
 //
 // Whoever changes a rule in the code changes it here too. Each function names the code that it
 // stands for.

@@ -5,8 +5,8 @@
 #include <string>
 #include <utility>
 
-#include "membership/lease/witness.hpp"
-#include "membership/lease/witness_messages.hpp"
+#include "membership/addons/leases/rules/witness.hpp"
+#include "membership/addons/leases/rules/witness_messages.hpp"
 
 namespace memberd::failover {
 

@@ -18,9 +18,9 @@
 #include <utility>
 
 #include "chaos/model/search.hpp"
-#include "membership/lease/fast_takeover.hpp"
-#include "membership/lease/lease_timing.hpp"
-#include "membership/lease/witness.hpp"
+#include "membership/addons/leases/rules/fast_takeover.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
+#include "membership/addons/leases/rules/witness.hpp"
 
 namespace memberd {
 

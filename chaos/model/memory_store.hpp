@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "membership/lease/store.hpp"
+#include "membership/addons/leases/rules/store.hpp"
 
 namespace memberd::failover {
 

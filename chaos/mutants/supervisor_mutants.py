@@ -6,8 +6,8 @@ CANDIDACY, PROGRAM, ROLE, SUPERVISOR_CPP, EVENTS, TERM, UPKEEP = (
     f"cli/failover/supervisor/{name}.cpp"
     for name in ("candidacy", "program", "role", "supervisor", "supervisor_events", "term", "upkeep")
 )
-MACHINE = "membership/lease/lease_machine.cpp"
-STANDBYS = "membership/lease/standbys.cpp"
+MACHINE = "membership/addons/leases/rules/lease_machine.cpp"
+STANDBYS = "membership/addons/leases/rules/standbys.cpp"
 
 SUPERVISOR = (
     mutant(

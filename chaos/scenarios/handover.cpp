@@ -9,7 +9,7 @@
 
 #include "chaos/scenarios/scenario.hpp"
 #include "detector/base/random.hpp"
-#include "membership/handoff/handoff.hpp"
+#include "membership/client/handoff/handoff.hpp"
 
 namespace memberd::sim {
 namespace {

@@ -9,8 +9,8 @@
 
 #include "cli/commands/services.hpp"
 #include "cli/terminal/session.hpp"
-#include "membership/lease/lease_name.hpp"
-#include "membership/lease/lease_record.hpp"
+#include "membership/addons/leases/rules/lease_name.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::ctl {

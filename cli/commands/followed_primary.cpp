@@ -4,7 +4,7 @@
 
 #include <fmt/format.h>
 
-#include "membership/agent/state/status_tags.hpp"
+#include "membership/addons/status/status_tags.hpp"
 
 namespace memberd::ctl {
 

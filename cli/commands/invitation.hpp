@@ -9,7 +9,7 @@
 #include "detector/base/result.hpp"
 #include "gossip/wire/endpoint.hpp"
 #include "gossip/zmq/cluster_keys.hpp"
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
 
 namespace memberd::ctl {
 

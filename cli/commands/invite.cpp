@@ -11,9 +11,9 @@
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
 #include "cli/terminal/user_name.hpp"
-#include "membership/agent/api/invitations.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
+#include "membership/addons/keys/invitations.hpp"
 #include "membership/config/ephemeral_tag.hpp"
-#include "membership/keyring/key_files.hpp"
 #include "membership/os/own_addresses.hpp"
 #include "membership/os/text_lines.hpp"
 

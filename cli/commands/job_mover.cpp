@@ -11,7 +11,7 @@
 #include "cli/failover/store_admin/run_store.hpp"
 #include "cli/terminal/document.hpp"
 #include "cli/terminal/session.hpp"
-#include "membership/lease/lease_machine.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::ctl {

@@ -12,7 +12,7 @@
 #include "cli/commands/invitation.hpp"
 #include "cli/failover/store/store_address.hpp"
 #include "detector/base/result.hpp"
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
 
 namespace memberd::ctl {
 

@@ -11,7 +11,7 @@
 #include "cli/failover/store_admin/certificates.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
 
 namespace memberd::ctl {
 namespace {

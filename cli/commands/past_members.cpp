@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "membership/agent/api/start_events.hpp"
+#include "membership/agent/events/start_events.hpp"
 
 namespace memberd::ctl {
 namespace {

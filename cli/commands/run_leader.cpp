@@ -18,8 +18,8 @@
 #include "cli/failover/units/wait_notes.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
-#include "membership/lease/lease_machine.hpp"
-#include "membership/lease/lease_name.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
+#include "membership/addons/leases/rules/lease_name.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::ctl {

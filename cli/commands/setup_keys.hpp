@@ -9,7 +9,7 @@
 #include "detector/base/result.hpp"
 #include "detector/base/time.hpp"
 #include "gossip/wire/endpoint.hpp"
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
 
 namespace memberd::ctl {
 

@@ -13,7 +13,7 @@
 #include "cli/terminal/settings_file.hpp"
 #include "cli/terminal/text.hpp"
 #include "gossip/wire/endpoint.hpp"
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
 #include "membership/local_api/reason_codes.hpp"
 #include "membership/os/child.hpp"
 

@@ -11,7 +11,7 @@
 #include "cli/terminal/help.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
-#include "membership/agent/status/fault.hpp"
+#include "membership/addons/status/fault.hpp"
 #include "membership/local_protocol.hpp"
 
 namespace memberd::ctl {

@@ -1,5 +1,5 @@
 // `memberctl` without a command: what is wrong now, the worst first, and what runs where. The agent
-// finds that out (membership/agent/status/); this prints it.
+// finds that out (membership/addons/status/); this prints it.
 #pragma once
 
 #include <string>

@@ -14,7 +14,7 @@
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
 #include "cli/terminal/user_name.hpp"
-#include "membership/lease/standbys.hpp"
+#include "membership/addons/leases/rules/standbys.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::ctl {

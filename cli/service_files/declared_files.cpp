@@ -8,7 +8,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "membership/agent/state/declarations.hpp"
+#include "membership/addons/status/declarations.hpp"
 
 namespace memberd::services {
 namespace {

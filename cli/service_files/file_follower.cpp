@@ -29,8 +29,8 @@
 #include "cli/service_files/service_program.hpp"
 #include "cli/systemd/crashes.hpp"
 #include "cli/systemd/systemd.hpp"
-#include "membership/agent/services/check_helper.hpp"
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
+#include "membership/addons/services/check_helper.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/text_lines.hpp"
 

@@ -7,8 +7,8 @@
 #include <nlohmann/json.hpp>
 
 #include "gossip/wire/msgpack.hpp"
+#include "membership/addons/services/registry/program_reports.hpp"
 #include "membership/local_api/reason_codes.hpp"
-#include "membership/member/services/program_reports.hpp"
 
 namespace memberd::services {
 namespace {

@@ -16,10 +16,10 @@
 #include "gossip/wire/endpoint.hpp"
 #include "gossip/wire/messages.hpp"
 #include "gossip/wire/service.hpp"
-#include "membership/agent/services/check_helper.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
+#include "membership/addons/services/check_helper.hpp"
 #include "membership/config/duration.hpp"
 #include "membership/config/toml_file.hpp"
-#include "membership/lease/lease_timing.hpp"
 #include "membership/os/text_lines.hpp"
 
 namespace memberd::services {

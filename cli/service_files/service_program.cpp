@@ -6,7 +6,7 @@
 #include <fmt/format.h>
 
 #include "cli/systemd/crashes.hpp"
-#include "membership/agent/services/consul_tags.hpp"
+#include "membership/addons/services/consul_tags.hpp"
 #include "membership/local_api/reason_codes.hpp"
 #include "membership/os/process_tree.hpp"
 

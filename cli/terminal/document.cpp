@@ -4,7 +4,7 @@
 #include <array>
 #include <charconv>
 
-#include "membership/agent/services/consul_tags.hpp"
+#include "membership/addons/services/consul_tags.hpp"
 #include "membership/config/ephemeral_tag.hpp"
 
 namespace memberd::ctl {

@@ -14,9 +14,9 @@
 #include "cli/service_files/offer.hpp"
 #include "cli/service_files/service_file.hpp"
 #include "cli/terminal/option_table.hpp"
+#include "membership/addons/leases/rules/lease_name.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
 #include "membership/config/duration.hpp"
-#include "membership/lease/lease_name.hpp"
-#include "membership/lease/lease_timing.hpp"
 
 namespace memberd::ctl {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "cli/terminal/find_agent.hpp"
 #include "detector/base/check.hpp"
-#include "membership/client/client_internals.hpp"
+#include "membership/client/subscription/client_internals.hpp"
 #include "membership/local_api/msgpack_tree.hpp"
 #include "membership/os/os_clock.hpp"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <map>
 
-#include "membership/balancer/eligibility.hpp"
+#include "membership/client/balancer/eligibility.hpp"
 
 namespace memberd::ctl {
 namespace {

@@ -1,5 +1,5 @@
 // The element of a profile with which a member takes part in key rotations.
-// membership/member/keyring/README.md has the rules.
+// membership/addons/keys/rotation/README.md has the rules.
 #pragma once
 
 #include <cstdint>

@@ -9,10 +9,10 @@
 #include <fmt/format.h>
 
 #include "gossip/zmq/accept_limit.hpp"
-#include "membership/agent/status/declaration_ledger.hpp"
+#include "membership/addons/keys/rotation/keys_in_use.hpp"
+#include "membership/addons/status/declaration_ledger.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/member/core/own_profile.hpp"
-#include "membership/member/keyring/keys_in_use.hpp"
 #include "membership/os/own_addresses.hpp"
 #include "membership/os/text_lines.hpp"
 #include "membership/os/worker.hpp"

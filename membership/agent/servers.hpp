@@ -6,8 +6,8 @@
 #include <memory>
 #include <string>
 
-#include "membership/agent/services/check_helper.hpp"
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/services/check_helper.hpp"
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/config/config.hpp"
 
 namespace memberd {

@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "detector/base/time.hpp"
+#include "membership/addons/status/snapshot.hpp"
+#include "membership/addons/status/status_keeper.hpp"
 #include "membership/agent/servers.hpp"
-#include "membership/agent/state/snapshot.hpp"
-#include "membership/agent/status/status_keeper.hpp"
 #include "membership/document.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/os/resolver.hpp"

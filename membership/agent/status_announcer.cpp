@@ -19,8 +19,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "membership/addons/status/service_status.hpp"
 #include "membership/agent/resources.hpp"
-#include "membership/agent/status/service_status.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/member/core/forget_member.hpp"
 #include "membership/os/atomic_file.hpp"

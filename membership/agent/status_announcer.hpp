@@ -10,14 +10,14 @@
 #include <utility>
 #include <vector>
 
+#include "membership/addons/services/offered_services.hpp"
+#include "membership/addons/status/held_vips.hpp"
+#include "membership/addons/status/key_groups.hpp"
+#include "membership/addons/status/status_keeper.hpp"
+#include "membership/addons/status/status_tags.hpp"
 #include "membership/agent/api/requests.hpp"
-#include "membership/agent/services/offered_services.hpp"
 #include "membership/agent/snapshot_maker.hpp"
 #include "membership/agent/state/saving.hpp"
-#include "membership/agent/state/status_tags.hpp"
-#include "membership/agent/status/held_vips.hpp"
-#include "membership/agent/status/key_groups.hpp"
-#include "membership/agent/status/status_keeper.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/member/core/own_profile.hpp"
 #include "membership/os/inbox.hpp"

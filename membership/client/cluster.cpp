@@ -6,10 +6,10 @@
 #include <utility>
 
 #include "membership/client.hpp"
-#include "membership/client/agent_source.hpp"
-#include "membership/client/cluster_core.hpp"
-#include "membership/client/handoff_driver.hpp"
-#include "membership/client/shard_entries.hpp"
+#include "membership/client/sharding/handoff_driver.hpp"
+#include "membership/client/sharding/shard_entries.hpp"
+#include "membership/client/subscription/agent_source.hpp"
+#include "membership/client/subscription/cluster_core.hpp"
 #include "membership/ring/assignment.hpp"
 #include "membership/shard.hpp"
 

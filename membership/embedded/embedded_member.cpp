@@ -1,4 +1,4 @@
-#include "membership/member/embedded/embedded_member.hpp"
+#include "membership/embedded/embedded_member.hpp"
 
 #include <algorithm>
 #include <csignal>

@@ -16,10 +16,10 @@
 #include <spdlog/logger.h>
 
 #include "gossip/wire/transport.hpp"
+#include "membership/addons/services/registry/offers.hpp"
 #include "membership/log_level.hpp"
 #include "membership/member/cluster_member.hpp"
 #include "membership/member/core/core.hpp"
-#include "membership/member/services/offers.hpp"
 #include "membership/os/inbox.hpp"
 
 namespace memberd {

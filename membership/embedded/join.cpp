@@ -4,10 +4,10 @@
 #include <utility>
 #include <vector>
 
-#include "membership/client/cluster_core.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
+#include "membership/client/subscription/cluster_core.hpp"
 #include "membership/cluster.hpp"
-#include "membership/keyring/key_files.hpp"
-#include "membership/member/embedded/joined_source.hpp"
+#include "membership/embedded/joined_source.hpp"
 #include "membership/world.hpp"
 
 namespace memberd {

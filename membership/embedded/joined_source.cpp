@@ -1,4 +1,4 @@
-#include "membership/member/embedded/joined_source.hpp"
+#include "membership/embedded/joined_source.hpp"
 
 #include <algorithm>
 #include <array>
@@ -16,10 +16,10 @@
 #include "gossip/joining/restart.hpp"
 #include "gossip/zmq/accept_limit.hpp"
 #include "gossip/zmq/transport.hpp"
+#include "membership/addons/keys/rotation/key_rotation.hpp"
+#include "membership/embedded/embedded_member.hpp"
 #include "membership/member/bootstrap/initial_sync.hpp"
 #include "membership/member/diagnosis/silent_seeds.hpp"
-#include "membership/member/embedded/embedded_member.hpp"
-#include "membership/member/keyring/key_rotation.hpp"
 #include "membership/os/own_addresses.hpp"
 #include "membership/os/resolver.hpp"
 

@@ -17,14 +17,14 @@
 #include <vector>
 
 #include "detector/base/result.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
 #include "membership/base/thread.hpp"
-#include "membership/client/source.hpp"
+#include "membership/client/subscription/source.hpp"
 #include "membership/config/config.hpp"
-#include "membership/keyring/key_files.hpp"
+#include "membership/embedded/embedded_member.hpp"
+#include "membership/embedded/loop_fd.hpp"
 #include "membership/log_level.hpp"
 #include "membership/member/core/service_uses.hpp"
-#include "membership/member/embedded/embedded_member.hpp"
-#include "membership/member/embedded/loop_fd.hpp"
 
 namespace memberd {
 

@@ -1,4 +1,4 @@
-#include "membership/member/embedded/loop_fd.hpp"
+#include "membership/embedded/loop_fd.hpp"
 
 #include <algorithm>
 #include <cstdint>

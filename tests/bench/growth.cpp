@@ -9,8 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "membership/agent/services/service_overview.hpp"
-#include "membership/agent/status/status.hpp"
+#include "membership/addons/status/status.hpp"
 #include "membership/moves.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/ring/assignment.hpp"
@@ -20,6 +19,7 @@
 #include "membership/servers/http/key_owners.hpp"
 #include "membership/servers/http/metrics.hpp"
 #include "membership/servers/http/prometheus_targets.hpp"
+#include "membership/servers/http/service_overview.hpp"
 #include "membership/service_table.hpp"
 #include "tests/support/paths.hpp"
 

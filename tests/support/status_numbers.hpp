@@ -7,7 +7,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
-#include "membership/agent/status/status_counter.hpp"
+#include "membership/addons/status/status_counter.hpp"
 
 namespace memberd {
 

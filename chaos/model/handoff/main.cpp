@@ -1,5 +1,5 @@
 // Checks the handoff protocol of Cluster::keep(): visits the states that three instances can reach,
-// and tests the invariants of membership/handoff/README.md in each.
+// and tests the invariants of membership/client/handoff/README.md in each.
 #include <algorithm>
 #include <array>
 #include <chrono>
@@ -18,7 +18,7 @@
 #include "chaos/model/handoff/world.hpp"
 #include "chaos/model/search.hpp"
 #include "detector/base/random.hpp"
-#include "membership/handoff/write_order.hpp"
+#include "membership/client/handoff/write_order.hpp"
 
 namespace memberd::handoff::model {
 namespace {

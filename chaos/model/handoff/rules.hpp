@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "membership/handoff/handoff.hpp"
+#include "membership/client/handoff/handoff.hpp"
 
 namespace memberd::handoff::model {
 

@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "gossip/members/service_instance.hpp"
-#include "membership/handoff/ring_epoch.hpp"
+#include "membership/client/handoff/ring_epoch.hpp"
 #include "membership/keys.hpp"
 
 namespace memberd::release_0_4_0 {

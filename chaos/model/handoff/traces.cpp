@@ -7,8 +7,8 @@
 
 #include "chaos/model/handoff/processes.hpp"
 #include "detector/base/random.hpp"
+#include "membership/client/handoff/write_order.hpp"
 #include "membership/document.hpp"
-#include "membership/handoff/write_order.hpp"
 
 namespace memberd::handoff::model {
 namespace {

@@ -1,6 +1,6 @@
 // Three machines, each with an agent and at most one process of a service; a database; and a client
-// that writes each key whenever a process would serve it. membership/handoff/README.md has the
-// invariants that this checks, and what it abstracts.
+// that writes each key whenever a process would serve it. membership/client/handoff/README.md has
+// the invariants that this checks, and what it abstracts.
 #pragma once
 
 #include <array>

@@ -1,4 +1,4 @@
-// The invariants K1 to K3 of membership/member/keyring/README.md.
+// The invariants K1 to K3 of membership/addons/keys/rotation/README.md.
 #pragma once
 
 #include <cstddef>

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "chaos/model/rotation/rules_0_4_0.hpp"
-#include "membership/member/keyring/rotation_rules.hpp"
+#include "membership/addons/keys/rotation/rotation_rules.hpp"
 
 namespace memberd::rotation_model {
 

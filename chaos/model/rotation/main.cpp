@@ -1,4 +1,4 @@
-// Checks the rules of key rotation: see membership/member/keyring/README.md.
+// Checks the rules of key rotation: see membership/addons/keys/rotation/README.md.
 //
 //     rotation_model            all scenarios
 //     rotation_model --quick    the small ones

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "membership/member/keyring/rotation_rules.hpp"
+#include "membership/addons/keys/rotation/rotation_rules.hpp"
 
 namespace memberd::rotation_model {
 

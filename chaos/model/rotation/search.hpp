@@ -1,5 +1,5 @@
 // Visits every state that three machines reach with a number of commands and faults, each at every
-// step, and checks the invariants of membership/member/keyring/README.md in each state.
+// step, and checks the invariants of membership/addons/keys/rotation/README.md in each state.
 #pragma once
 
 #include <string>

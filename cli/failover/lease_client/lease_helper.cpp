@@ -15,7 +15,7 @@
 #include "cli/failover/lease_client/application_output.hpp"
 #include "cli/failover/lease_client/links.hpp"
 #include "cli/service_files/agent_link.hpp"
-#include "membership/lease/lease_machine.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
 #include "membership/os/bound_socket.hpp"
 #include "membership/os/os_clock.hpp"
 

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "cli/failover/lease_client/links.hpp"
-#include "membership/lease/lease_machine.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
 
 namespace memberd::failover {
 

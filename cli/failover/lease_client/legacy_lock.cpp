@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "cli/terminal/session.hpp"
-#include "membership/lease/lease_name.hpp"
+#include "membership/addons/leases/rules/lease_name.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/spawn.hpp"
 

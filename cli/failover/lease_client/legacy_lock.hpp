@@ -9,8 +9,8 @@
 
 #include "cli/failover/store/store_address.hpp"
 #include "cli/failover/store/store_client.hpp"
-#include "membership/lease/lease_machine.hpp"
-#include "membership/lease/legacy_marker.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
+#include "membership/addons/leases/rules/legacy_marker.hpp"
 
 namespace memberd::ctl {
 

@@ -14,11 +14,11 @@
 
 #include "cli/failover/store/store_client.hpp"
 #include "detector/base/result.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
+#include "membership/addons/leases/rules/store.hpp"
+#include "membership/addons/leases/rules/witness_messages.hpp"
 #include "membership/base/thread.hpp"
-#include "membership/lease/lease_machine.hpp"
-#include "membership/lease/lease_timing.hpp"
-#include "membership/lease/store.hpp"
-#include "membership/lease/witness_messages.hpp"
 
 namespace memberd::failover {
 

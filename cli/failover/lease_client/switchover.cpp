@@ -9,9 +9,9 @@
 #include <fmt/format.h>
 
 #include "cli/terminal/session.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
 #include "membership/config/words.hpp"
-#include "membership/lease/lease_machine.hpp"
-#include "membership/lease/lease_record.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::ctl {

@@ -1,5 +1,5 @@
 // Finds where a service under a lease runs, and moves it to another member. The store carries the
-// request: lease/lease_record.hpp has the keys.
+// request: leases/rules/lease_record.hpp has the keys.
 #pragma once
 
 #include <cstdint>
@@ -14,8 +14,8 @@
 #include "cli/terminal/document.hpp"
 #include "detector/base/result.hpp"
 #include "detector/base/time.hpp"
-#include "membership/lease/lease_timing.hpp"
-#include "membership/lease/store.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
+#include "membership/addons/leases/rules/store.hpp"
 
 namespace memberd::ctl {
 

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "cli/failover/store/store_address.hpp"
-#include "membership/lease/store.hpp"
+#include "membership/addons/leases/rules/store.hpp"
 
 namespace memberd::failover {
 

@@ -14,7 +14,7 @@
 
 #include "cli/failover/store_admin/certificates.hpp"
 #include "cli/service_files/service_file.hpp"
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/child.hpp"
 #include "membership/os/own_addresses.hpp"

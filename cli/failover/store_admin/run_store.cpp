@@ -15,9 +15,9 @@
 #include "cli/terminal/document.hpp"
 #include "cli/terminal/find_agent.hpp"
 #include "cli/terminal/session.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
 #include "membership/client.hpp"
 #include "membership/config/own_services.hpp"
-#include "membership/lease/lease_record.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/spawn.hpp"
 

@@ -11,8 +11,8 @@
 
 #include "cli/failover/process/programs.hpp"
 #include "detector/base/time.hpp"
-#include "membership/lease/store.hpp"
-#include "membership/lease/witness_messages.hpp"
+#include "membership/addons/leases/rules/store.hpp"
+#include "membership/addons/leases/rules/witness_messages.hpp"
 
 namespace memberd::failover {
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "cli/failover/supervisor/actions.hpp"
-#include "membership/lease/lease_record.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
 
 namespace memberd::failover {
 

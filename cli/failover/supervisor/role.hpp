@@ -6,7 +6,7 @@
 #include <variant>
 
 #include "cli/failover/supervisor/actions.hpp"
-#include "membership/lease/lease_machine.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
 
 namespace memberd::failover {
 

@@ -19,7 +19,7 @@
 #include "cli/failover/supervisor/role.hpp"
 #include "cli/failover/supervisor/term.hpp"
 #include "cli/failover/supervisor/upkeep.hpp"
-#include "membership/lease/lease_machine.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
 
 namespace memberd::failover {
 

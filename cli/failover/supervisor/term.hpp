@@ -9,7 +9,7 @@
 
 #include "cli/failover/process/survivors.hpp"
 #include "cli/failover/supervisor/actions.hpp"
-#include "membership/lease/standbys.hpp"
+#include "membership/addons/leases/rules/standbys.hpp"
 
 namespace memberd::failover {
 

@@ -9,7 +9,7 @@
 #include "cli/failover/supervisor/program.hpp"
 #include "cli/failover/supervisor/repair.hpp"
 #include "cli/failover/supervisor/role.hpp"
-#include "membership/lease/lease_machine.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
 
 namespace memberd::failover {
 

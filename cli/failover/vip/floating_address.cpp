@@ -24,7 +24,7 @@
 #include <fmt/format.h>
 
 #include "cli/failover/vip/reset_connections.hpp"
-#include "membership/lease/lease_timing.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
 #include "membership/os/own_addresses.hpp"
 
 namespace memberd::failover {

@@ -6,7 +6,7 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "membership/agent/state/declarations.hpp"
+#include "membership/addons/status/declarations.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/os/text_lines.hpp"
 

@@ -2,7 +2,7 @@
 // all of them what FloatingAddress does for one, and reports the first problem.
 //
 // Each service has its own lease, so leases can't keep two services from holding the same virtual
-// IP. The agents detect that conflict: see membership/agent/status/held_vips.hpp.
+// IP. The agents detect that conflict: see membership/addons/status/held_vips.hpp.
 #pragma once
 
 #include <functional>

@@ -1,4 +1,4 @@
-#include "membership/agent/api/invitations.hpp"
+#include "membership/addons/keys/invitations.hpp"
 
 #include <algorithm>
 #include <cctype>

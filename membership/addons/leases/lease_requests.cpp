@@ -1,4 +1,4 @@
-#include "membership/agent/api/lease_requests.hpp"
+#include "membership/addons/leases/lease_requests.hpp"
 
 #include <algorithm>
 #include <limits>
@@ -7,7 +7,7 @@
 #include <fmt/format.h>
 
 #include "gossip/wire/msgpack.hpp"
-#include "membership/lease/lease_timing.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
 #include "membership/member/core/arguments.hpp"
 #include "membership/member_info.hpp"
 #include "membership/os/os_clock.hpp"

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "gossip/core/output.hpp"
-#include "membership/lease/witness.hpp"
+#include "membership/addons/leases/rules/witness.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/member/core/pending.hpp"
 

@@ -1,4 +1,4 @@
-#include "membership/agent/services/check_helper.hpp"
+#include "membership/addons/services/check_helper.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "membership/agent/services/consul_tags.hpp"
+#include "membership/addons/services/consul_tags.hpp"
 
 #include <algorithm>
 #include <array>

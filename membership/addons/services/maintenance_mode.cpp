@@ -1,4 +1,4 @@
-#include "membership/agent/api/maintenance_mode.hpp"
+#include "membership/addons/services/maintenance_mode.hpp"
 
 #include <chrono>
 #include <unistd.h>

@@ -11,7 +11,7 @@
 
 #include <string>
 
-#include "membership/agent/services/offered_services.hpp"
+#include "membership/addons/services/offered_services.hpp"
 #include "membership/member/cordons.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/member/core/own_profile.hpp"

@@ -1,13 +1,13 @@
-#include "membership/agent/services/offered_services.hpp"
+#include "membership/addons/services/offered_services.hpp"
 
 #include <utility>
 
 #include <fmt/format.h>
 
 #include "gossip/wire/messages.hpp"
+#include "membership/addons/services/registry/service_request.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/member/core/arguments.hpp"
-#include "membership/member/services/service_request.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/text_lines.hpp"
 #include "membership/service_document.hpp"

@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "membership/agent/services/check_helper.hpp"
+#include "membership/addons/services/check_helper.hpp"
+#include "membership/addons/services/registry/offers.hpp"
 #include "membership/member/core/core.hpp"
-#include "membership/member/services/offers.hpp"
 #include "membership/os/disk.hpp"
 
 namespace memberd {

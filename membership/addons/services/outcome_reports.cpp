@@ -1,12 +1,12 @@
-#include "membership/agent/api/outcome_reports.hpp"
+#include "membership/addons/services/outcome_reports.hpp"
 
 #include <algorithm>
 #include <map>
 #include <string>
 
 #include "gossip/wire/messages.hpp"
+#include "membership/addons/services/registry/instance_status.hpp"
 #include "membership/member/core/arguments.hpp"
-#include "membership/member/services/instance_status.hpp"
 
 namespace memberd {
 namespace {

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "detector/base/random.hpp"
-#include "membership/agent/services/outlier_ejection.hpp"
+#include "membership/addons/services/outlier_ejection.hpp"
 #include "membership/member/core/core.hpp"
 
 namespace memberd {

@@ -1,4 +1,4 @@
-#include "membership/agent/services/outlier_ejection.hpp"
+#include "membership/addons/services/outlier_ejection.hpp"
 
 #include <algorithm>
 

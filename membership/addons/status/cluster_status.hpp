@@ -4,9 +4,9 @@
 
 #include <vector>
 
-#include "membership/agent/status/fault.hpp"
-#include "membership/agent/status/service_status.hpp"
-#include "membership/agent/status/status.hpp"
+#include "membership/addons/status/fault.hpp"
+#include "membership/addons/status/service_status.hpp"
+#include "membership/addons/status/status.hpp"
 
 namespace memberd {
 

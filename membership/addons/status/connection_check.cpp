@@ -1,4 +1,4 @@
-#include "membership/agent/api/connection_check.hpp"
+#include "membership/addons/status/connection_check.hpp"
 
 #include <algorithm>
 #include <cerrno>

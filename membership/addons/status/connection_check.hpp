@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "gossip/zmq/connect_probe.hpp"
-#include "membership/agent/state/declarations.hpp"
+#include "membership/addons/status/declarations.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/member/core/pending.hpp"
 

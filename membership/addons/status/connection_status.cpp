@@ -1,4 +1,4 @@
-#include "membership/agent/status/connection_status.hpp"
+#include "membership/addons/status/connection_status.hpp"
 
 #include <map>
 #include <set>

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "membership/agent/status/fault.hpp"
-#include "membership/agent/status/status.hpp"
+#include "membership/addons/status/fault.hpp"
+#include "membership/addons/status/status.hpp"
 
 namespace memberd {
 

@@ -1,11 +1,11 @@
-#include "membership/agent/status/declaration_ledger.hpp"
+#include "membership/addons/status/declaration_ledger.hpp"
 
 #include <algorithm>
 #include <cstdint>
 
 #include <nlohmann/json.hpp>
 
-#include "membership/agent/status/status_index.hpp"
+#include "membership/addons/status/status_index.hpp"
 #include "membership/config/ephemeral_tag.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/local_protocol.hpp"

@@ -22,7 +22,7 @@
 #include <vector>
 
 #include "gossip/wire/endpoint.hpp"
-#include "membership/agent/state/declarations.hpp"
+#include "membership/addons/status/declarations.hpp"
 #include "membership/member/core/shared_view.hpp"
 #include "membership/os/os_clock.hpp"
 

@@ -1,4 +1,4 @@
-#include "membership/agent/state/declarations.hpp"
+#include "membership/addons/status/declarations.hpp"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "membership/agent/status/differences.hpp"
+#include "membership/addons/status/differences.hpp"
 
 #include <algorithm>
 #include <array>

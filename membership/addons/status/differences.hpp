@@ -3,8 +3,8 @@
 
 #include <vector>
 
-#include "membership/agent/status/fault.hpp"
-#include "membership/agent/status/service_status.hpp"
+#include "membership/addons/status/fault.hpp"
+#include "membership/addons/status/service_status.hpp"
 
 namespace memberd {
 

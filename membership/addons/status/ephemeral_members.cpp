@@ -1,4 +1,4 @@
-#include "membership/agent/status/ephemeral_members.hpp"
+#include "membership/addons/status/ephemeral_members.hpp"
 
 #include <algorithm>
 #include <string_view>

@@ -19,9 +19,9 @@
 #include <vector>
 
 #include "detector/base/time.hpp"
-#include "membership/agent/state/declarations.hpp"
-#include "membership/agent/state/snapshot.hpp"
-#include "membership/agent/status/status_index.hpp"
+#include "membership/addons/status/declarations.hpp"
+#include "membership/addons/status/snapshot.hpp"
+#include "membership/addons/status/status_index.hpp"
 #include "membership/member/core/shared_view.hpp"
 
 namespace memberd {

@@ -1,4 +1,4 @@
-#include "membership/agent/status/held_vips.hpp"
+#include "membership/addons/status/held_vips.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -6,9 +6,9 @@
 
 #include <nlohmann/json.hpp>
 
-#include "membership/agent/state/declarations.hpp"
-#include "membership/agent/state/status_tags.hpp"
-#include "membership/lease/lease_timing.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
+#include "membership/addons/status/declarations.hpp"
+#include "membership/addons/status/status_tags.hpp"
 
 namespace memberd {
 namespace {

@@ -1,4 +1,4 @@
-#include "membership/agent/status/key_groups.hpp"
+#include "membership/addons/status/key_groups.hpp"
 
 #include <algorithm>
 #include <iterator>

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 
 namespace memberd {
 

@@ -1,9 +1,9 @@
-#include "membership/agent/status/relays.hpp"
+#include "membership/addons/status/relays.hpp"
 
 #include <algorithm>
 #include <bit>
 
-#include "membership/agent/state/declarations.hpp"
+#include "membership/addons/status/declarations.hpp"
 #include "membership/ring/ring.hpp"
 
 namespace memberd {

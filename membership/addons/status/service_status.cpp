@@ -1,4 +1,4 @@
-#include "membership/agent/status/service_status.hpp"
+#include "membership/addons/status/service_status.hpp"
 
 #include <algorithm>
 #include <iterator>
@@ -9,9 +9,9 @@
 
 #include <fmt/format.h>
 
-#include "membership/agent/state/status_tags.hpp"
-#include "membership/agent/status/fault.hpp"
-#include "membership/client/port_checks.hpp"
+#include "membership/addons/status/fault.hpp"
+#include "membership/addons/status/status_tags.hpp"
+#include "membership/client/subscription/port_checks.hpp"
 #include "membership/config/own_services.hpp"
 #include "membership/config/words.hpp"
 #include "membership/instance.hpp"

@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "membership/agent/state/status_tags.hpp"
-#include "membership/agent/status/fault.hpp"
-#include "membership/agent/status/status.hpp"
+#include "membership/addons/status/fault.hpp"
+#include "membership/addons/status/status.hpp"
+#include "membership/addons/status/status_tags.hpp"
 #include "membership/local_api/reason_codes.hpp"
 
 namespace memberd {

@@ -1,4 +1,4 @@
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 
 #include <optional>
 

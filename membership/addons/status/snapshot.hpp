@@ -17,7 +17,7 @@
 
 #include "detector/base/time.hpp"
 #include "gossip/engine.hpp"
-#include "membership/agent/state/declarations.hpp"
+#include "membership/addons/status/declarations.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/member/bootstrap/initial_sync_state.hpp"
 #include "membership/member/core/event_recorder.hpp"

@@ -1,4 +1,4 @@
-#include "membership/agent/status/status.hpp"
+#include "membership/addons/status/status.hpp"
 
 #include <algorithm>
 #include <array>
@@ -13,12 +13,12 @@
 #include <fmt/format.h>
 
 #include "gossip/wire/link_tags.hpp"
-#include "membership/agent/status/cluster_status.hpp"
-#include "membership/agent/status/connection_status.hpp"
-#include "membership/agent/status/differences.hpp"
-#include "membership/agent/status/fault.hpp"
-#include "membership/agent/status/service_status.hpp"
-#include "membership/agent/status/store_status.hpp"
+#include "membership/addons/status/cluster_status.hpp"
+#include "membership/addons/status/connection_status.hpp"
+#include "membership/addons/status/differences.hpp"
+#include "membership/addons/status/fault.hpp"
+#include "membership/addons/status/service_status.hpp"
+#include "membership/addons/status/store_status.hpp"
 #include "membership/config/own_services.hpp"
 #include "membership/config/words.hpp"
 #include "membership/local_api/json_fields.hpp"

@@ -13,7 +13,7 @@
 #include <map>
 #include <string>
 
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/document.hpp"
 #include "membership/member/core/shared_view.hpp"
 #include "membership/os/os_clock.hpp"

@@ -1,10 +1,10 @@
-#include "membership/agent/status/status_counter.hpp"
+#include "membership/addons/status/status_counter.hpp"
 
 #include <algorithm>
 #include <memory>
 
-#include "membership/agent/status/status_index.hpp"
-#include "membership/client/port_checks.hpp"
+#include "membership/addons/status/status_index.hpp"
+#include "membership/client/subscription/port_checks.hpp"
 #include "membership/config/ephemeral_tag.hpp"
 #include "membership/config/own_services.hpp"
 #include "membership/member/core/own_profile.hpp"

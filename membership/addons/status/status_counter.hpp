@@ -9,7 +9,7 @@
 #include <mutex>
 #include <string>
 
-#include "membership/agent/status/cluster_status.hpp"
+#include "membership/addons/status/cluster_status.hpp"
 
 namespace memberd {
 

@@ -1,9 +1,9 @@
-#include "membership/agent/status/status_index.hpp"
+#include "membership/addons/status/status_index.hpp"
 
 #include <algorithm>
 #include <vector>
 
-#include "membership/agent/state/status_tags.hpp"
+#include "membership/addons/status/status_tags.hpp"
 #include "membership/config/own_services.hpp"
 
 namespace memberd {

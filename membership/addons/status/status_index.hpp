@@ -11,8 +11,8 @@
 #include <string>
 #include <string_view>
 
-#include "membership/agent/state/declarations.hpp"
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/declarations.hpp"
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/member/core/shared_view.hpp"
 
 namespace memberd {

@@ -1,12 +1,12 @@
-#include "membership/agent/status/status_keeper.hpp"
+#include "membership/addons/status/status_keeper.hpp"
 
 #include <algorithm>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "membership/agent/status/service_status.hpp"
-#include "membership/agent/status/store_status.hpp"
+#include "membership/addons/status/service_status.hpp"
+#include "membership/addons/status/store_status.hpp"
 #include "membership/config/ephemeral_tag.hpp"
 #include "membership/local_protocol.hpp"
 

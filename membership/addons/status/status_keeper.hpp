@@ -17,12 +17,12 @@
 #include <utility>
 #include <vector>
 
-#include "membership/agent/state/snapshot.hpp"
-#include "membership/agent/state/status_tags.hpp"
-#include "membership/agent/status/declaration_ledger.hpp"
-#include "membership/agent/status/ephemeral_members.hpp"
-#include "membership/agent/status/relays.hpp"
-#include "membership/agent/status/status_index.hpp"
+#include "membership/addons/status/declaration_ledger.hpp"
+#include "membership/addons/status/ephemeral_members.hpp"
+#include "membership/addons/status/relays.hpp"
+#include "membership/addons/status/snapshot.hpp"
+#include "membership/addons/status/status_index.hpp"
+#include "membership/addons/status/status_tags.hpp"
 
 namespace memberd {
 

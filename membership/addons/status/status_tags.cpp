@@ -1,4 +1,4 @@
-#include "membership/agent/state/status_tags.hpp"
+#include "membership/addons/status/status_tags.hpp"
 
 #include <algorithm>
 #include <array>
@@ -10,7 +10,7 @@
 
 #include "gossip/wire/messages.hpp"
 #include "gossip/wire/msgpack.hpp"
-#include "membership/agent/state/declarations.hpp"
+#include "membership/addons/status/declarations.hpp"
 
 namespace memberd {
 namespace {

@@ -13,9 +13,9 @@
 #include <vector>
 
 #include "gossip/members/member.hpp"
+#include "membership/addons/services/registry/program_reports.hpp"
 #include "membership/document.hpp"
 #include "membership/member/core/own_profile.hpp"
-#include "membership/member/services/program_reports.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd {

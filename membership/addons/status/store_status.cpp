@@ -1,4 +1,4 @@
-#include "membership/agent/status/store_status.hpp"
+#include "membership/addons/status/store_status.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -6,7 +6,7 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "membership/agent/state/status_tags.hpp"
+#include "membership/addons/status/status_tags.hpp"
 #include "membership/config/own_services.hpp"
 #include "membership/config/words.hpp"
 

@@ -7,8 +7,8 @@
 #include <optional>
 #include <string>
 
-#include "membership/agent/status/fault.hpp"
-#include "membership/agent/status/status.hpp"
+#include "membership/addons/status/fault.hpp"
+#include "membership/addons/status/status.hpp"
 
 namespace memberd {
 

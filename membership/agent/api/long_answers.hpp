@@ -10,8 +10,8 @@
 #include <string_view>
 #include <vector>
 
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/agent/api/member_writer.hpp"
-#include "membership/agent/state/snapshot.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/member/core/replies.hpp"
 #include "membership/member/core/shared_view.hpp"

@@ -4,9 +4,9 @@
 
 #include <fmt/format.h>
 
+#include "membership/addons/status/snapshot.hpp"
+#include "membership/addons/status/status.hpp"
 #include "membership/agent/state/documents.hpp"
-#include "membership/agent/state/snapshot.hpp"
-#include "membership/agent/status/status.hpp"
 #include "membership/member/core/arguments.hpp"
 #include "membership/service_ring.hpp"
 

@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/agent/api/long_answers.hpp"
-#include "membership/agent/state/snapshot.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/os/inbox.hpp"
 #include "membership/os/worker.hpp"

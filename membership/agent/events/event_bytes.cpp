@@ -1,4 +1,4 @@
-#include "membership/agent/api/event_bytes.hpp"
+#include "membership/agent/events/event_bytes.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "membership/agent/api/event_feed.hpp"
+#include "membership/agent/events/event_feed.hpp"
 
 #include <utility>
 

@@ -3,9 +3,9 @@
 
 #include <cstdint>
 
-#include "membership/agent/api/history.hpp"
-#include "membership/agent/api/publisher.hpp"
-#include "membership/agent/api/start_events.hpp"
+#include "membership/agent/events/history.hpp"
+#include "membership/agent/events/publisher.hpp"
+#include "membership/agent/events/start_events.hpp"
 #include "membership/member/core/core.hpp"
 
 namespace memberd {

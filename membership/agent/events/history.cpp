@@ -1,4 +1,4 @@
-#include "membership/agent/api/history.hpp"
+#include "membership/agent/events/history.hpp"
 
 #include <algorithm>
 #include <cerrno>

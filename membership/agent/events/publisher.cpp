@@ -1,4 +1,4 @@
-#include "membership/agent/api/publisher.hpp"
+#include "membership/agent/events/publisher.hpp"
 
 #include <algorithm>
 #include <iterator>
@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "gossip/zmq/cppzmq.hpp"
-#include "membership/agent/api/event_bytes.hpp"
+#include "membership/agent/events/event_bytes.hpp"
 #include "membership/local_protocol.hpp"
 
 namespace memberd {

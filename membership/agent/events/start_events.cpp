@@ -1,8 +1,8 @@
-#include "membership/agent/api/start_events.hpp"
+#include "membership/agent/events/start_events.hpp"
 
 #include <utility>
 
-#include "membership/agent/state/status_tags.hpp"
+#include "membership/addons/status/status_tags.hpp"
 
 namespace memberd {
 

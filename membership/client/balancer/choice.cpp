@@ -1,11 +1,11 @@
-#include "membership/balancer/choice.hpp"
+#include "membership/client/balancer/choice.hpp"
 
 #include <algorithm>
 #include <cstddef>
 #include <iterator>
 #include <utility>
 
-#include "membership/balancer/eligibility.hpp"
+#include "membership/client/balancer/eligibility.hpp"
 
 namespace memberd {
 namespace {

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "membership/balancer/instance_set.hpp"
-#include "membership/balancer/lazy_ring.hpp"
+#include "membership/client/balancer/instance_set.hpp"
+#include "membership/client/balancer/lazy_ring.hpp"
 
 namespace memberd {
 

@@ -1,4 +1,4 @@
-#include "membership/balancer/inflight_table.hpp"
+#include "membership/client/balancer/inflight_table.hpp"
 
 #include <algorithm>
 #include <cstdlib>

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <exception>
 
-#include "membership/balancer/inflight_table.hpp"
 #include "membership/base/thread.hpp"
+#include "membership/client/balancer/inflight_table.hpp"
 #include "membership/service_document.hpp"
 
 namespace memberd {

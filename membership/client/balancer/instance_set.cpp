@@ -1,4 +1,4 @@
-#include "membership/balancer/instance_set.hpp"
+#include "membership/client/balancer/instance_set.hpp"
 
 #include <algorithm>
 #include <set>

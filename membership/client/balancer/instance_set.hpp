@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "membership/balancer/lazy_ring.hpp"
 #include "membership/base/lazy.hpp"
 #include "membership/base/named_records.hpp"
+#include "membership/client/balancer/lazy_ring.hpp"
 #include "membership/instance.hpp"
 #include "membership/ring/ring.hpp"
 

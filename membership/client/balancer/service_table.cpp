@@ -7,9 +7,9 @@
 
 #include <nlohmann/json.hpp>
 
-#include "membership/balancer/choice.hpp"
-#include "membership/balancer/inflight_table.hpp"
-#include "membership/balancer/instance_set.hpp"
+#include "membership/client/balancer/choice.hpp"
+#include "membership/client/balancer/inflight_table.hpp"
+#include "membership/client/balancer/instance_set.hpp"
 #include "membership/ring/table.hpp"
 #include "membership/service_ring.hpp"
 

@@ -1,4 +1,4 @@
-#include "membership/handoff/absence_detector.hpp"
+#include "membership/client/handoff/absence_detector.hpp"
 
 #include <algorithm>
 

@@ -8,10 +8,10 @@
 
 #include <optional>
 
-#include "membership/handoff/service_view.hpp"
-#include "membership/handoff/session_state.hpp"
-#include "membership/handoff/time_limit.hpp"
-#include "membership/handoff/work_planner.hpp"
+#include "membership/client/handoff/service_view.hpp"
+#include "membership/client/handoff/session_state.hpp"
+#include "membership/client/handoff/time_limit.hpp"
+#include "membership/client/handoff/work_planner.hpp"
 
 namespace memberd::handoff {
 

@@ -1,4 +1,4 @@
-#include "membership/handoff/agreements.hpp"
+#include "membership/client/handoff/agreements.hpp"
 
 #include <algorithm>
 #include <set>

@@ -8,7 +8,7 @@
 #include <map>
 #include <string>
 
-#include "membership/handoff/session_state.hpp"
+#include "membership/client/handoff/session_state.hpp"
 
 namespace memberd::handoff {
 

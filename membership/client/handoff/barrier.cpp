@@ -1,4 +1,4 @@
-#include "membership/handoff/barrier.hpp"
+#include "membership/client/handoff/barrier.hpp"
 
 #include <algorithm>
 

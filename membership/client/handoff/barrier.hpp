@@ -5,8 +5,8 @@
 
 #include <string>
 
-#include "membership/handoff/notice.hpp"
-#include "membership/handoff/session_state.hpp"
+#include "membership/client/handoff/notice.hpp"
+#include "membership/client/handoff/session_state.hpp"
 
 namespace memberd::handoff {
 

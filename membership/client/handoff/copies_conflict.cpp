@@ -1,4 +1,4 @@
-#include "membership/handoff/copies_conflict.hpp"
+#include "membership/client/handoff/copies_conflict.hpp"
 
 namespace memberd::handoff {
 

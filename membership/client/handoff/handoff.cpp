@@ -1,10 +1,10 @@
-#include "membership/handoff/handoff.hpp"
+#include "membership/client/handoff/handoff.hpp"
 
 #include <algorithm>
 
-#include "membership/handoff/barrier.hpp"
-#include "membership/handoff/recovery.hpp"
-#include "membership/handoff/write_order.hpp"
+#include "membership/client/handoff/barrier.hpp"
+#include "membership/client/handoff/recovery.hpp"
+#include "membership/client/handoff/write_order.hpp"
 
 namespace memberd::handoff {
 namespace {

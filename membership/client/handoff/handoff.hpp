@@ -20,16 +20,16 @@
 #include <utility>
 #include <vector>
 
-#include "membership/handoff/absence_detector.hpp"
-#include "membership/handoff/agreements.hpp"
-#include "membership/handoff/copies_conflict.hpp"
-#include "membership/handoff/handoff_state.hpp"
-#include "membership/handoff/notice.hpp"
-#include "membership/handoff/service_view.hpp"
-#include "membership/handoff/session_state.hpp"
-#include "membership/handoff/time_limit.hpp"
-#include "membership/handoff/timeouts.hpp"
-#include "membership/handoff/work_planner.hpp"
+#include "membership/client/handoff/absence_detector.hpp"
+#include "membership/client/handoff/agreements.hpp"
+#include "membership/client/handoff/copies_conflict.hpp"
+#include "membership/client/handoff/handoff_state.hpp"
+#include "membership/client/handoff/notice.hpp"
+#include "membership/client/handoff/service_view.hpp"
+#include "membership/client/handoff/session_state.hpp"
+#include "membership/client/handoff/time_limit.hpp"
+#include "membership/client/handoff/timeouts.hpp"
+#include "membership/client/handoff/work_planner.hpp"
 
 namespace memberd::handoff {
 

@@ -1,4 +1,4 @@
-#include "membership/handoff/handoff_state.hpp"
+#include "membership/client/handoff/handoff_state.hpp"
 
 #include <algorithm>
 #include <array>

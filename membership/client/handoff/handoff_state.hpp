@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "gossip/members/service_instance.hpp"
-#include "membership/handoff/timeouts.hpp"
+#include "membership/client/handoff/timeouts.hpp"
 
 namespace memberd::handoff {
 

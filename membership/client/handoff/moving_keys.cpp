@@ -1,4 +1,4 @@
-#include "membership/handoff/moving_keys.hpp"
+#include "membership/client/handoff/moving_keys.hpp"
 
 #include <algorithm>
 #include <set>

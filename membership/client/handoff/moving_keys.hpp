@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "membership/handoff/ring_epoch.hpp"
+#include "membership/client/handoff/ring_epoch.hpp"
 #include "membership/keys.hpp"
 
 namespace memberd::handoff {

@@ -1,9 +1,9 @@
-#include "membership/handoff/recovery.hpp"
+#include "membership/client/handoff/recovery.hpp"
 
 #include <cstdint>
 #include <utility>
 
-#include "membership/handoff/barrier.hpp"
+#include "membership/client/handoff/barrier.hpp"
 
 namespace memberd::handoff {
 namespace {

@@ -3,9 +3,9 @@
 // README.md, "Whose state counts", has the rules.
 #pragma once
 
-#include "membership/handoff/agreements.hpp"
-#include "membership/handoff/notice.hpp"
-#include "membership/handoff/session_state.hpp"
+#include "membership/client/handoff/agreements.hpp"
+#include "membership/client/handoff/notice.hpp"
+#include "membership/client/handoff/session_state.hpp"
 
 namespace memberd::handoff {
 

@@ -1,4 +1,4 @@
-#include "membership/handoff/ring_epoch.hpp"
+#include "membership/client/handoff/ring_epoch.hpp"
 
 #include <algorithm>
 

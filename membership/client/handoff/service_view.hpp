@@ -5,8 +5,8 @@
 #include <memory>
 #include <string>
 
-#include "membership/handoff/handoff_state.hpp"
-#include "membership/handoff/ring_epoch.hpp"
+#include "membership/client/handoff/handoff_state.hpp"
+#include "membership/client/handoff/ring_epoch.hpp"
 
 namespace memberd::handoff {
 

@@ -1,4 +1,4 @@
-#include "membership/handoff/session_state.hpp"
+#include "membership/client/handoff/session_state.hpp"
 
 #include <algorithm>
 #include <set>

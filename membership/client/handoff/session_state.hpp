@@ -10,9 +10,9 @@
 #include <utility>
 #include <vector>
 
-#include "membership/handoff/handoff_state.hpp"
-#include "membership/handoff/moving_keys.hpp"
-#include "membership/handoff/ring_epoch.hpp"
+#include "membership/client/handoff/handoff_state.hpp"
+#include "membership/client/handoff/moving_keys.hpp"
+#include "membership/client/handoff/ring_epoch.hpp"
 
 namespace memberd::handoff {
 

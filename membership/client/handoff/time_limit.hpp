@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <cstdint>
 
-#include "membership/handoff/timeouts.hpp"
+#include "membership/client/handoff/timeouts.hpp"
 
 namespace memberd::handoff {
 

@@ -1,4 +1,4 @@
-#include "membership/handoff/work_planner.hpp"
+#include "membership/client/handoff/work_planner.hpp"
 
 #include <algorithm>
 #include <set>

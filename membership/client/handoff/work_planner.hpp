@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "membership/handoff/session_state.hpp"
+#include "membership/client/handoff/session_state.hpp"
 #include "membership/keys.hpp"
 
 namespace memberd::handoff {

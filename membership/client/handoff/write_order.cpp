@@ -1,4 +1,4 @@
-#include "membership/handoff/write_order.hpp"
+#include "membership/client/handoff/write_order.hpp"
 
 #include <algorithm>
 #include <chrono>

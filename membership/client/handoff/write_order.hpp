@@ -15,7 +15,7 @@
 #include <optional>
 #include <unordered_map>
 
-#include "membership/handoff/timeouts.hpp"
+#include "membership/client/handoff/timeouts.hpp"
 
 namespace memberd::handoff {
 

@@ -1,4 +1,4 @@
-#include "membership/client/handoff_driver.hpp"
+#include "membership/client/sharding/handoff_driver.hpp"
 
 #include <algorithm>
 #include <exception>

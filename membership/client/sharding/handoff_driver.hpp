@@ -18,12 +18,12 @@
 #include <utility>
 #include <vector>
 
-#include "membership/client/cluster_core.hpp"
-#include "membership/client/handoff_shutdown.hpp"
-#include "membership/client/hosting_warnings.hpp"
-#include "membership/client/key_locks.hpp"
-#include "membership/handoff/handoff.hpp"
-#include "membership/handoff/write_order.hpp"
+#include "membership/client/handoff/handoff.hpp"
+#include "membership/client/handoff/write_order.hpp"
+#include "membership/client/sharding/handoff_shutdown.hpp"
+#include "membership/client/sharding/hosting_warnings.hpp"
+#include "membership/client/sharding/key_locks.hpp"
+#include "membership/client/subscription/cluster_core.hpp"
 #include "membership/keeping.hpp"
 
 namespace memberd {

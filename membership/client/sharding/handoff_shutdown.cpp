@@ -1,4 +1,4 @@
-#include "membership/client/handoff_shutdown.hpp"
+#include "membership/client/sharding/handoff_shutdown.hpp"
 
 #include <csignal>
 #include <cstdio>
@@ -8,7 +8,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "membership/client/handoff_driver.hpp"
+#include "membership/client/sharding/handoff_driver.hpp"
 
 namespace memberd {
 namespace {

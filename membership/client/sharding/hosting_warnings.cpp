@@ -1,11 +1,11 @@
-#include "membership/client/hosting_warnings.hpp"
+#include "membership/client/sharding/hosting_warnings.hpp"
 
 #include <algorithm>
 #include <cstdio>
 #include <string>
 #include <unistd.h>
 
-#include "membership/client/port_checks.hpp"
+#include "membership/client/subscription/port_checks.hpp"
 
 namespace memberd {
 namespace {

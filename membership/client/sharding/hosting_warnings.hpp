@@ -6,7 +6,7 @@
 #include <string>
 #include <sys/types.h>
 
-#include "membership/client/cluster_core.hpp"
+#include "membership/client/subscription/cluster_core.hpp"
 #include "membership/keeping.hpp"
 
 namespace memberd {

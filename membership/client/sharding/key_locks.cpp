@@ -1,4 +1,4 @@
-#include "membership/client/key_locks.hpp"
+#include "membership/client/sharding/key_locks.hpp"
 
 namespace memberd {
 

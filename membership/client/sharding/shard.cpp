@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "membership/base/thread.hpp"
-#include "membership/client/cluster_core.hpp"
-#include "membership/client/handoff_driver.hpp"
-#include "membership/client/shard_entries.hpp"
+#include "membership/client/sharding/handoff_driver.hpp"
+#include "membership/client/sharding/shard_entries.hpp"
+#include "membership/client/subscription/cluster_core.hpp"
 
 namespace memberd {
 namespace {

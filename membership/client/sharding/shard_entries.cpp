@@ -1,10 +1,10 @@
-#include "membership/client/shard_entries.hpp"
+#include "membership/client/sharding/shard_entries.hpp"
 
 #include <algorithm>
 #include <exception>
 #include <utility>
 
-#include "membership/client/cluster_core.hpp"
+#include "membership/client/subscription/cluster_core.hpp"
 #include "membership/ring/table.hpp"
 
 namespace memberd {

@@ -1,4 +1,4 @@
-#include "membership/client/absences.hpp"
+#include "membership/client/subscription/absences.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "membership/client/agent_source.hpp"
+#include "membership/client/subscription/agent_source.hpp"
 
 namespace memberd {
 namespace {

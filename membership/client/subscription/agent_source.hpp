@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "membership/client.hpp"
-#include "membership/client/source.hpp"
+#include "membership/client/subscription/source.hpp"
 
 namespace memberd {
 

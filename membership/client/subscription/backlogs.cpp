@@ -1,4 +1,4 @@
-#include "membership/client/backlogs.hpp"
+#include "membership/client/subscription/backlogs.hpp"
 
 #include <algorithm>
 #include <array>

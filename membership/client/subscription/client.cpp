@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "detector/base/random.hpp"
-#include "membership/client/client_internals.hpp"
+#include "membership/client/subscription/client_internals.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/local_stream.hpp"
 #include "membership/local_api/page_joiner.hpp"

@@ -1,4 +1,4 @@
-#include "membership/client/cluster_core.hpp"
+#include "membership/client/subscription/cluster_core.hpp"
 
 #include <algorithm>
 #include <array>
@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "detector/base/random.hpp"
-#include "membership/balancer/inflight_table.hpp"
+#include "membership/client/balancer/inflight_table.hpp"
 
 namespace memberd {
 namespace {

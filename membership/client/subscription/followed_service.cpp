@@ -1,4 +1,4 @@
-#include "membership/client/followed_service.hpp"
+#include "membership/client/subscription/followed_service.hpp"
 
 #include <algorithm>
 

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "membership/client/backlogs.hpp"
+#include "membership/client/subscription/backlogs.hpp"
 #include "membership/published.hpp"
 #include "membership/service_table.hpp"
 

@@ -1,4 +1,4 @@
-#include "membership/client/port_checks.hpp"
+#include "membership/client/subscription/port_checks.hpp"
 
 #include <algorithm>
 #include <array>

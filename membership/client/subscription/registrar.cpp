@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "membership/base/thread.hpp"
-#include "membership/client/port_checks.hpp"
+#include "membership/client/subscription/port_checks.hpp"
 #include "membership/local_api/local_requests.hpp"
 #include "membership/local_protocol.hpp"
 

@@ -17,8 +17,8 @@
 #include "detector/base/random.hpp"
 #include "detector/timing.hpp"
 #include "gossip/joining/restart.hpp"
-#include "membership/client/cluster_core.hpp"
-#include "membership/member/embedded/embedded_member.hpp"
+#include "membership/client/subscription/cluster_core.hpp"
+#include "membership/embedded/embedded_member.hpp"
 
 namespace memberd {
 namespace {

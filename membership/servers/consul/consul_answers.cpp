@@ -7,7 +7,7 @@
 #include <nlohmann/json.hpp>
 #include <xxhash.h>
 
-#include "membership/agent/services/consul_tags.hpp"
+#include "membership/addons/services/consul_tags.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/servers/http/changed_instances.hpp"
 

@@ -13,7 +13,7 @@
 #include <memory>
 #include <string>
 
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/os/pace.hpp"
 #include "membership/servers/consul/consul_catalog.hpp"
 #include "membership/servers/consul/consul_questions.hpp"

@@ -8,7 +8,7 @@
 #include <memory>
 #include <string>
 
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/servers/consul/consul_answers.hpp"
 #include "membership/servers/consul/consul_registrations.hpp"
 #include "membership/servers/http/http_server.hpp"

@@ -7,8 +7,8 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "membership/agent/services/consul_tags.hpp"
-#include "membership/balancer/eligibility.hpp"
+#include "membership/addons/services/consul_tags.hpp"
+#include "membership/client/balancer/eligibility.hpp"
 #include "membership/servers/consul/consul_external.hpp"
 #include "membership/servers/http/http_message.hpp"
 

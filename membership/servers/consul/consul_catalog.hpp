@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/servers/consul/consul_service_index.hpp"
 
 namespace memberd::consul {

@@ -10,7 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "gossip/wire/endpoint.hpp"
-#include "membership/agent/services/check_helper.hpp"
+#include "membership/addons/services/check_helper.hpp"
 #include "membership/local_api/reason_codes.hpp"
 #include "membership/servers/consul/go_duration.hpp"
 

@@ -10,7 +10,7 @@
 #include <nlohmann/json.hpp>
 #include <xxhash.h>
 
-#include "membership/agent/services/consul_tags.hpp"
+#include "membership/addons/services/consul_tags.hpp"
 #include "membership/servers/consul/consul_checks.hpp"
 #include "membership/service_document.hpp"
 

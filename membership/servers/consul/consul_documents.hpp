@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/servers/consul/consul_catalog.hpp"
 #include "membership/servers/consul/consul_lists.hpp"
 

@@ -7,7 +7,7 @@
 
 #include <optional>
 
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/servers/consul/consul_catalog.hpp"
 #include "membership/servers/http/http_message.hpp"
 

@@ -9,7 +9,7 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "membership/agent/services/consul_tags.hpp"
+#include "membership/addons/services/consul_tags.hpp"
 #include "membership/servers/consul/consul_answers.hpp"
 #include "membership/servers/consul/consul_documents.hpp"
 #include "membership/servers/consul/consul_filter.hpp"

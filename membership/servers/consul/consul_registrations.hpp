@@ -1,10 +1,10 @@
 // Services and checks that clients register through Consul's API.
 //
 // Each service becomes a service file, so it survives restarts. The helper process that follows
-// such files runs its checks and tells the agent (membership/agent/services/check_helper.hpp). What
-// clients report themselves goes straight to the agent
-// (membership/member/services/client_reports.hpp). A check of the machine is a service without a
-// port.
+// such files runs its checks and tells the agent (membership/addons/services/check_helper.hpp).
+// What clients report themselves goes straight to the agent
+// (membership/addons/services/registry/client_reports.hpp). A check of the machine is a service
+// without a port.
 //
 // Any thread may call everything here. The functions may wait for the disk, the resolver or the
 // agent's loop, so the HTTP server calls them as HttpWork.
@@ -23,8 +23,8 @@
 
 #include "detector/base/result.hpp"
 #include "detector/base/time.hpp"
+#include "membership/addons/services/check_helper.hpp"
 #include "membership/agent/api/loopback_client.hpp"
-#include "membership/agent/services/check_helper.hpp"
 #include "membership/document.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/servers/consul/consul_folder.hpp"

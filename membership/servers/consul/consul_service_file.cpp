@@ -9,8 +9,8 @@
 #include <toml++/toml.h>
 
 #include "gossip/wire/messages.hpp"
-#include "membership/agent/services/check_helper.hpp"
-#include "membership/agent/services/consul_tags.hpp"
+#include "membership/addons/services/check_helper.hpp"
+#include "membership/addons/services/consul_tags.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/servers/consul/consul_checks.hpp"
 #include "membership/servers/http/http_message.hpp"

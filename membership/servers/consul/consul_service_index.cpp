@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "membership/agent/services/consul_tags.hpp"
+#include "membership/addons/services/consul_tags.hpp"
 #include "membership/servers/consul/consul_catalog.hpp"
 #include "membership/servers/http/http_message.hpp"
 

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 
 namespace memberd::consul {
 

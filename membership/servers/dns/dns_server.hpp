@@ -12,7 +12,7 @@
 
 #include "detector/base/random.hpp"
 #include "detector/base/result.hpp"
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/base/thread.hpp"
 #include "membership/os/bound_socket.hpp"
 #include "membership/servers/dns/dns_followers.hpp"

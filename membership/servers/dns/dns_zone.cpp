@@ -11,8 +11,8 @@
 #include <utility>
 
 #include "gossip/wire/endpoint.hpp"
-#include "membership/agent/services/consul_tags.hpp"
-#include "membership/balancer/eligibility.hpp"
+#include "membership/addons/services/consul_tags.hpp"
+#include "membership/client/balancer/eligibility.hpp"
 #include "membership/ring/ring.hpp"
 #include "membership/servers/dns/dns_message.hpp"
 #include "membership/service_document.hpp"

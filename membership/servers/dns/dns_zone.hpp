@@ -36,7 +36,7 @@
 #include <vector>
 
 #include "detector/base/random.hpp"
-#include "membership/balancer/eligibility.hpp"
+#include "membership/client/balancer/eligibility.hpp"
 #include "membership/member/bootstrap/initial_sync_state.hpp"
 #include "membership/member/core/service_uses.hpp"
 #include "membership/member/core/shared_view.hpp"

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "gossip/members/ring_digest.hpp"
-#include "membership/agent/state/snapshot.hpp"
-#include "membership/balancer/eligibility.hpp"
+#include "membership/addons/status/snapshot.hpp"
+#include "membership/client/balancer/eligibility.hpp"
 #include "membership/document.hpp"
 #include "membership/servers/http/http_server.hpp"
 

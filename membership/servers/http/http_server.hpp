@@ -18,7 +18,7 @@
 
 #include "detector/base/result.hpp"
 #include "gossip/wire/endpoint.hpp"
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/base/thread.hpp"
 #include "membership/os/inbox.hpp"
 #include "membership/os/worker.hpp"

@@ -8,7 +8,7 @@
 #include <mutex>
 #include <string>
 
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/document.hpp"
 #include "membership/member/core/shared_view.hpp"
 #include "membership/ring/ring.hpp"

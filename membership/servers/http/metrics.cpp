@@ -12,8 +12,8 @@
 
 #include <fmt/format.h>
 
-#include "membership/agent/state/declarations.hpp"
-#include "membership/agent/status/cluster_status.hpp"
+#include "membership/addons/status/cluster_status.hpp"
+#include "membership/addons/status/declarations.hpp"
 
 namespace memberd {
 namespace {

@@ -6,8 +6,8 @@
 
 #include <string>
 
-#include "membership/agent/state/snapshot.hpp"
-#include "membership/agent/status/status_counter.hpp"
+#include "membership/addons/status/snapshot.hpp"
+#include "membership/addons/status/status_counter.hpp"
 
 namespace memberd {
 

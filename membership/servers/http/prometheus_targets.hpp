@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <string>
 
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 #include "membership/view/service_share.hpp"
 
 namespace memberd {

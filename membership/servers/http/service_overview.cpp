@@ -1,4 +1,4 @@
-#include "membership/agent/services/service_overview.hpp"
+#include "membership/servers/http/service_overview.hpp"
 
 #include <map>
 #include <string>

@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <functional>
 
-#include "membership/agent/state/snapshot.hpp"
+#include "membership/addons/status/snapshot.hpp"
 
 namespace memberd {
 

@@ -8,9 +8,8 @@
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
-#include "membership/agent/services/consul_tags.hpp"
-#include "membership/agent/services/service_overview.hpp"
-#include "membership/agent/status/status.hpp"
+#include "membership/addons/services/consul_tags.hpp"
+#include "membership/addons/status/status.hpp"
 #include "membership/instance.hpp"
 #include "membership/local_api/reason_codes.hpp"
 #include "membership/local_protocol.hpp"
@@ -18,6 +17,7 @@
 #include "membership/servers/http/json_text.hpp"
 #include "membership/servers/http/metrics.hpp"
 #include "membership/servers/http/prometheus_targets.hpp"
+#include "membership/servers/http/service_overview.hpp"
 
 namespace memberd {
 namespace {

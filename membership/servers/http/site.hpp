@@ -11,9 +11,9 @@
 #include <string_view>
 
 #include "gossip/wire/endpoint.hpp"
+#include "membership/addons/status/snapshot.hpp"
+#include "membership/addons/status/status_counter.hpp"
 #include "membership/agent/api/loopback_client.hpp"
-#include "membership/agent/state/snapshot.hpp"
-#include "membership/agent/status/status_counter.hpp"
 #include "membership/servers/http/event_stream.hpp"
 #include "membership/servers/http/http_server.hpp"
 #include "membership/servers/http/key_owners.hpp"

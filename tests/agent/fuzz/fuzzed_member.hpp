@@ -15,7 +15,7 @@
 #include <spdlog/logger.h>
 
 #include "gossip/wire/codec.hpp"
-#include "membership/agent/api/event_bytes.hpp"
+#include "membership/agent/events/event_bytes.hpp"
 #include "membership/member/cluster_member.hpp"
 #include "tests/support/fuzz/expect.hpp"
 

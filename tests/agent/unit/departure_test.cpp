@@ -5,7 +5,7 @@
 
 #include <gtest/gtest.h>
 
-#include "membership/member/services/handoff_progress.hpp"
+#include "membership/addons/services/registry/handoff_progress.hpp"
 #include "tests/support/unit/core_rig.hpp"
 
 namespace memberd {

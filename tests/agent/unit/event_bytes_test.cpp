@@ -1,5 +1,5 @@
 // The direct encoder of events writes the same bytes as a Document does.
-#include "membership/agent/api/event_bytes.hpp"
+#include "membership/agent/events/event_bytes.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // The past events that an agent keeps in memory and in events.jsonl.
-#include "membership/agent/api/history.hpp"
+#include "membership/agent/events/history.hpp"
 
 #include <cstdlib>
 #include <filesystem>

@@ -1,6 +1,6 @@
 // All ways to a service leave out what this machine can't reach. Outlier ejection takes at most
 // half.
-#include "membership/balancer/eligibility.hpp"
+#include "membership/client/balancer/eligibility.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

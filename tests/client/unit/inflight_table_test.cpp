@@ -1,6 +1,6 @@
 // What the programs of a machine tell each other about their requests in flight. Each table here is
 // that of another program.
-#include "membership/balancer/inflight_table.hpp"
+#include "membership/client/balancer/inflight_table.hpp"
 
 #include <filesystem>
 #include <fstream>

@@ -12,10 +12,10 @@
 
 #include <gtest/gtest.h>
 
+#include "membership/addons/keys/files/key_files.hpp"
+#include "membership/addons/keys/files/rotation_files.hpp"
 #include "membership/cluster.hpp"
 #include "membership/follow.hpp"
-#include "membership/keyring/key_files.hpp"
-#include "membership/keyring/rotation_files.hpp"
 #include "tests/support/net/agent_process.hpp"
 #include "tests/support/net/ports.hpp"
 

@@ -5,8 +5,8 @@
 
 #include <gtest/gtest.h>
 
+#include "membership/addons/keys/files/key_files.hpp"
 #include "membership/cluster.hpp"
-#include "membership/keyring/key_files.hpp"
 #include "membership/os/own_addresses.hpp"
 #include "membership/world.hpp"
 #include "tests/support/net/agent_process.hpp"

@@ -3,7 +3,7 @@
 
 #include "cli/failover/lease_client/switchover.hpp"
 #include "cli/terminal/document.hpp"
-#include "membership/lease/lease_machine.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
 
 namespace memberd::ctl {
 namespace {

@@ -1,6 +1,6 @@
-// Who may run: the rules of membership/lease/lease_machine.hpp, with a clock and a store of the
-// test's own.
-#include "membership/lease/lease_machine.hpp"
+// Who may run: the rules of membership/addons/leases/rules/lease_machine.hpp, with a clock and a
+// store of the test's own.
+#include "membership/addons/leases/rules/lease_machine.hpp"
 
 #include <optional>
 #include <set>
@@ -12,7 +12,7 @@
 
 #include "chaos/model/memory_store.hpp"
 #include "cli/failover/store/store_client.hpp"
-#include "membership/lease/lease_validity.hpp"
+#include "membership/addons/leases/rules/lease_validity.hpp"
 
 namespace memberd::failover {
 namespace {

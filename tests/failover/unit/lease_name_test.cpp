@@ -1,5 +1,5 @@
 // What people call locks, what the store calls them, and how older versions are kept out.
-#include "membership/lease/lease_name.hpp"
+#include "membership/addons/leases/rules/lease_name.hpp"
 
 #include <set>
 #include <string>
@@ -7,8 +7,8 @@
 #include <gtest/gtest.h>
 
 #include "chaos/model/memory_store.hpp"
-#include "membership/lease/lease_machine.hpp"
-#include "membership/lease/legacy_marker.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
+#include "membership/addons/leases/rules/legacy_marker.hpp"
 
 namespace memberd::failover {
 namespace {

@@ -1,5 +1,5 @@
 // The agent's part in leases: it answers as a witness, or passes a question on to another member.
-#include "membership/agent/api/lease_requests.hpp"
+#include "membership/addons/leases/lease_requests.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
-// Two never run at once: the rules of membership/lease/lease_machine.hpp in a world where
-// everything goes wrong.
+// Two never run at once: the rules of membership/addons/leases/rules/lease_machine.hpp in a world
+// where everything goes wrong.
 //
 // Messages are slow or lost, and writes happen late. Clocks differ. Supervisors and agents freeze
 // and restart. The store is away for a while, or only some machines reach it. A bucket may also
@@ -25,7 +25,7 @@
 #include "chaos/model/memory_store.hpp"
 #include "cli/failover/store/store_client.hpp"
 #include "detector/base/random.hpp"
-#include "membership/lease/lease_machine.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
 #include "tests/support/rounds.hpp"
 
 namespace memberd::failover {

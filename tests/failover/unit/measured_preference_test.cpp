@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "membership/lease/standbys.hpp"
+#include "membership/addons/leases/rules/standbys.hpp"
 #include "tests/support/unit/failover_town.hpp"
 
 namespace memberd::failover {

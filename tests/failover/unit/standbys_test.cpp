@@ -1,6 +1,6 @@
-// Which standby takes over, and the end of the active role: membership/lease/standbys.hpp, and the
-// supervisor's part in it.
-#include "membership/lease/standbys.hpp"
+// Which standby takes over, and the end of the active role:
+// membership/addons/leases/rules/standbys.hpp, and the supervisor's part in it.
+#include "membership/addons/leases/rules/standbys.hpp"
 
 #include <algorithm>
 #include <csignal>

@@ -1,5 +1,6 @@
-// How a witness answers holders and candidates: the rules of membership/lease/witness.hpp.
-#include "membership/lease/witness.hpp"
+// How a witness answers holders and candidates: the rules of
+// membership/addons/leases/rules/witness.hpp.
+#include "membership/addons/leases/rules/witness.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

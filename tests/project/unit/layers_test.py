@@ -46,6 +46,11 @@ BROKEN = [
     ("order", "detector must not include gossip/table.hpp", "detector/a.hpp", '#include "gossip/table.hpp"\n'),
     ("order", "gossip must not include membership/view.hpp", "gossip/a.cpp", '  #  include "membership/view.hpp"\n'),
     ("order", "membership/client must not include cli/x.hpp", "membership/client/a.cpp", "#include <cli/x.hpp>\n"),
+    *(
+        ("order", f"must not include membership/{add_on}/x.hpp", file, f'#include "membership/{add_on}/x.hpp"\n')
+        for file in ("membership/member/core/a.cpp", "membership/client/subscription/a.cpp")
+        for add_on in ("addons/leases/rules", "addons/keys/files", "client/handoff", "client/sharding")
+    ),
     ("order", "cli must not include chaos/sim/world.hpp", "cli/a.cpp", '#include "chaos/sim/world.hpp"\n'),
     ("order", "membership must not include tests/x.hpp", "membership/b.hpp", '#include "tests/x.hpp"\n'),
     (

@@ -1,5 +1,5 @@
 // A ring whose points are computed at the first lookup.
-#include "membership/balancer/lazy_ring.hpp"
+#include "membership/client/balancer/lazy_ring.hpp"
 
 #include <array>
 #include <thread>

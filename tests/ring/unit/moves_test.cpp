@@ -1,4 +1,4 @@
-// The moves that serve() reports to an instance: membership/handoff/moves.cpp.
+// The moves that serve() reports to an instance: membership/client/handoff/moves.cpp.
 #include "membership/moves.hpp"
 
 #include <algorithm>

@@ -8,9 +8,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "membership/keyring/key_files.hpp"
-#include "membership/keyring/rotation_files.hpp"
-#include "membership/member/keyring/rotation_rules.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
+#include "membership/addons/keys/files/rotation_files.hpp"
+#include "membership/addons/keys/rotation/rotation_rules.hpp"
 #include "tests/support/net/agent_process.hpp"
 #include "tests/support/net/program.hpp"
 

@@ -15,7 +15,7 @@
 #include "gossip/zmq/cppzmq.hpp"
 #include "gossip/zmq/frame_limit.hpp"
 #include "gossip/zmq/socket_address.hpp"
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
 #include "tests/support/net/agent_process.hpp"
 
 namespace memberd::test {

@@ -1,5 +1,5 @@
 // The agent's side of an invitation: who may redeem it, how often, and for how long.
-#include "membership/agent/api/invitations.hpp"
+#include "membership/addons/keys/invitations.hpp"
 
 #include <algorithm>
 

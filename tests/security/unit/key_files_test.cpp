@@ -1,5 +1,5 @@
 // The files of the encryption keys: generating, using and retiring keys, and their permissions.
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
 
 #include <cstdlib>
 #include <filesystem>
@@ -13,7 +13,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "membership/keyring/rotation_files.hpp"
+#include "membership/addons/keys/files/rotation_files.hpp"
 
 namespace memberd {
 namespace {

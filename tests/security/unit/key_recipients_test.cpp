@@ -1,5 +1,5 @@
 // Simulates how a new key spreads by the product's own choice of recipients.
-#include "membership/member/keyring/key_recipients.hpp"
+#include "membership/addons/keys/rotation/key_recipients.hpp"
 
 #include <algorithm>
 #include <cstddef>
@@ -9,7 +9,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "membership/member/keyring/rotation_rules.hpp"
+#include "membership/addons/keys/rotation/rotation_rules.hpp"
 
 namespace memberd {
 namespace {

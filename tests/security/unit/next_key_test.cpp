@@ -1,5 +1,5 @@
 // The files in which a member saves a key rotation: the next key and the roster.
-#include "membership/keyring/next_key.hpp"
+#include "membership/addons/keys/files/next_key.hpp"
 
 #include <chrono>
 #include <filesystem>
@@ -10,7 +10,7 @@
 
 #include <gtest/gtest.h>
 
-#include "membership/keyring/rotation_files.hpp"
+#include "membership/addons/keys/files/rotation_files.hpp"
 
 namespace memberd {
 namespace {

@@ -1,6 +1,6 @@
 // chaos/model/rotation checks how the rules work together. These tests are for what it leaves out:
 // members that can't take a key, strangers that lie, limits, and the wire.
-#include "membership/member/keyring/rotation_rules.hpp"
+#include "membership/addons/keys/rotation/rotation_rules.hpp"
 
 #include <algorithm>
 

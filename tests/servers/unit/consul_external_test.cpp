@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/service_files/service_file.hpp"
-#include "membership/agent/services/consul_tags.hpp"
+#include "membership/addons/services/consul_tags.hpp"
 #include "membership/servers/consul/consul_checks.hpp"
 #include "membership/servers/consul/consul_documents.hpp"
 #include "membership/servers/consul/consul_service_file.hpp"

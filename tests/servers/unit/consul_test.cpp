@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 #include <nlohmann/json.hpp>
 
-#include "membership/agent/services/consul_tags.hpp"
+#include "membership/addons/services/consul_tags.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/servers/consul/consul_api.hpp"
 #include "membership/servers/consul/consul_documents.hpp"

@@ -1,5 +1,5 @@
 // Registrations on services.sock: their life, refusals, drains, and what survives a restart.
-#include "membership/member/services/local_services.hpp"
+#include "membership/addons/services/registry/local_services.hpp"
 
 #include <algorithm>
 #include <csignal>

@@ -1,5 +1,5 @@
 // What other members see of an instance: the rules of services/instance_status.hpp.
-#include "membership/member/services/instance_status.hpp"
+#include "membership/addons/services/registry/instance_status.hpp"
 
 #include <algorithm>
 

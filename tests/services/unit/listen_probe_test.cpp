@@ -1,5 +1,5 @@
 // Programs that listen somewhere, not yet, or never, and what other members see of them.
-#include "membership/member/services/listen_probe.hpp"
+#include "membership/addons/services/registry/listen_probe.hpp"
 
 #include <algorithm>
 #include <arpa/inet.h>

@@ -1,5 +1,5 @@
 // An instance that is registered while the agent restarts isn't reported as too large.
-#include "membership/member/services/offers.hpp"
+#include "membership/addons/services/registry/offers.hpp"
 
 #include <array>
 #include <sys/socket.h>

@@ -1,11 +1,11 @@
 // What the agent does with the request outcomes that programs report.
-#include "membership/agent/api/outcome_reports.hpp"
+#include "membership/addons/services/outcome_reports.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "gossip/wire/codec.hpp"
-#include "membership/balancer/eligibility.hpp"
+#include "membership/client/balancer/eligibility.hpp"
 #include "tests/support/unit/core_rig.hpp"
 
 namespace memberd {

@@ -1,6 +1,6 @@
 // When the agent ejects an instance for its machine, and for how long. The ejection by one program
 // is in tests/client/unit/service_table_test.cpp.
-#include "membership/agent/services/outlier_ejection.hpp"
+#include "membership/addons/services/outlier_ejection.hpp"
 
 #include <algorithm>
 #include <functional>

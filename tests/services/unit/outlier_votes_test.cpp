@@ -1,9 +1,9 @@
 // When the outlier reports of several members eject an instance for the whole cluster.
-#include "membership/member/services/outlier_votes.hpp"
+#include "membership/addons/services/registry/outlier_votes.hpp"
 
 #include <gtest/gtest.h>
 
-#include "membership/member/services/instance_status.hpp"
+#include "membership/addons/services/registry/instance_status.hpp"
 #include "tests/support/unit/service_samples.hpp"
 
 namespace memberd {

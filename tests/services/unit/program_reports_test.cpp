@@ -1,5 +1,5 @@
 // How long the failures and crashes of this machine's programs are reported.
-#include "membership/member/services/program_reports.hpp"
+#include "membership/addons/services/registry/program_reports.hpp"
 
 #include <gtest/gtest.h>
 

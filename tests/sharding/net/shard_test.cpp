@@ -12,7 +12,7 @@
 
 #include <gtest/gtest.h>
 
-#include "membership/client/shard_entries.hpp"
+#include "membership/client/sharding/shard_entries.hpp"
 #include "membership/world.hpp"
 #include "tests/sharding/net/chat_database.hpp"
 #include "tests/support/net/agent_process.hpp"

@@ -9,8 +9,8 @@
 
 #include <gtest/gtest.h>
 
-#include "membership/handoff/handoff.hpp"
-#include "membership/handoff/write_order.hpp"
+#include "membership/client/handoff/handoff.hpp"
+#include "membership/client/handoff/write_order.hpp"
 
 namespace memberd::handoff {
 namespace {

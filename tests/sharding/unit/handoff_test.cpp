@@ -4,7 +4,7 @@
 //
 // MEMBERD_HANDOVERS=300 plays so many games of each kind, MEMBERD_HANDOVER=17 only the one with
 // this seed.
-#include "membership/handoff/handoff.hpp"
+#include "membership/client/handoff/handoff.hpp"
 
 #include <algorithm>
 #include <functional>

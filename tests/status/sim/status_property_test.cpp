@@ -14,8 +14,8 @@
 #include <nlohmann/json.hpp>
 
 #include "detector/base/random.hpp"
-#include "membership/agent/status/cluster_status.hpp"
-#include "membership/agent/status/status_keeper.hpp"
+#include "membership/addons/status/cluster_status.hpp"
+#include "membership/addons/status/status_keeper.hpp"
 #include "tests/support/rounds.hpp"
 #include "tests/support/sim/cluster_case.hpp"
 #include "tests/support/status_numbers.hpp"

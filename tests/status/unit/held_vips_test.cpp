@@ -1,5 +1,5 @@
 // For how long an agent lists the virtual IP of a member that is gone.
-#include "membership/agent/status/held_vips.hpp"
+#include "membership/addons/status/held_vips.hpp"
 
 #include <chrono>
 #include <string>
@@ -7,7 +7,7 @@
 
 #include <gtest/gtest.h>
 
-#include "membership/agent/state/status_tags.hpp"
+#include "membership/addons/status/status_tags.hpp"
 
 namespace memberd {
 namespace {

@@ -1,5 +1,5 @@
 // What /v1/services says about the instances of dead members.
-#include "membership/agent/services/service_overview.hpp"
+#include "membership/servers/http/service_overview.hpp"
 
 #include <string>
 #include <utility>

@@ -1,5 +1,5 @@
 // What one agent keeps and announces. status/sim/status_property_test.cpp has whole clusters.
-#include "membership/agent/status/status_keeper.hpp"
+#include "membership/addons/status/status_keeper.hpp"
 
 #include <algorithm>
 #include <memory>

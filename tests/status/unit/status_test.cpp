@@ -1,6 +1,6 @@
 // What `memberctl` says without a command: the faults that the agent finds in what it knows, and
 // how they are printed. Each situation is one that people on call meet.
-#include "membership/agent/status/status.hpp"
+#include "membership/addons/status/status.hpp"
 
 #include <memory>
 #include <string>
@@ -11,7 +11,7 @@
 #include <gtest/gtest.h>
 
 #include "cli/commands/status.hpp"
-#include "membership/agent/state/status_tags.hpp"
+#include "membership/addons/status/status_tags.hpp"
 #include "membership/instance.hpp"
 #include "tests/support/status_numbers.hpp"
 #include "tests/support/unit/service_samples.hpp"

@@ -1,4 +1,4 @@
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
 
 #include <algorithm>
 #include <array>
@@ -17,7 +17,7 @@
 
 #include <fmt/format.h>
 
-#include "membership/keyring/rotation_files.hpp"
+#include "membership/addons/keys/files/rotation_files.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/runtime_dir.hpp"
 #include "membership/os/untrusted_folder.hpp"

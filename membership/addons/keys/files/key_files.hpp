@@ -18,7 +18,7 @@
 
 #include "detector/base/result.hpp"
 #include "gossip/zmq/cluster_keys.hpp"
-#include "membership/keyring/keyring.hpp"
+#include "membership/addons/keys/files/keyring.hpp"
 #include "membership/os/text_lines.hpp"
 
 namespace memberd {

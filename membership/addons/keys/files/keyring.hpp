@@ -1,5 +1,5 @@
 // What a member keeps in its folder of keys for key rotations, without the secrets.
-// membership/member/keyring/README.md has the rules that use it.
+// membership/addons/keys/rotation/README.md has the rules that use it.
 #pragma once
 
 #include <algorithm>
@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "membership/keyring/next_key.hpp"
+#include "membership/addons/keys/files/next_key.hpp"
 
 namespace memberd {
 

@@ -1,4 +1,4 @@
-#include "membership/keyring/next_key.hpp"
+#include "membership/addons/keys/files/next_key.hpp"
 
 #include <cerrno>
 #include <charconv>
@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "gossip/zmq/cluster_keys.hpp"
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
 
 namespace memberd {
 namespace {

@@ -1,4 +1,4 @@
-#include "membership/keyring/rotation_files.hpp"
+#include "membership/addons/keys/files/rotation_files.hpp"
 
 #include <cerrno>
 #include <cstddef>
@@ -9,7 +9,7 @@
 
 #include <fmt/format.h>
 
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
 
 namespace memberd {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "detector/base/result.hpp"
 #include "gossip/zmq/cluster_keys.hpp"
-#include "membership/keyring/keyring.hpp"
+#include "membership/addons/keys/files/keyring.hpp"
 
 namespace memberd {
 

@@ -1,4 +1,4 @@
-#include "membership/member/keyring/key_recipients.hpp"
+#include "membership/addons/keys/rotation/key_recipients.hpp"
 
 #include <algorithm>
 #include <set>

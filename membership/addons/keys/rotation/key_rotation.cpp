@@ -1,13 +1,13 @@
-#include "membership/member/keyring/key_rotation.hpp"
+#include "membership/addons/keys/rotation/key_rotation.hpp"
 
 #include <algorithm>
 #include <utility>
 
 #include <fmt/format.h>
 
-#include "membership/keyring/rotation_files.hpp"
+#include "membership/addons/keys/files/rotation_files.hpp"
+#include "membership/addons/keys/rotation/key_recipients.hpp"
 #include "membership/member/core/arguments.hpp"
-#include "membership/member/keyring/key_recipients.hpp"
 #include "membership/os/worker.hpp"
 
 namespace memberd {

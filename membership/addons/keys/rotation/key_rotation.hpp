@@ -12,9 +12,9 @@
 
 #include "detector/base/random.hpp"
 #include "gossip/core/output.hpp"
+#include "membership/addons/keys/rotation/keys_in_use.hpp"
+#include "membership/addons/keys/rotation/rotation_rules.hpp"
 #include "membership/member/core/core.hpp"
-#include "membership/member/keyring/keys_in_use.hpp"
-#include "membership/member/keyring/rotation_rules.hpp"
 #include "membership/os/pace.hpp"
 
 namespace memberd {

@@ -1,4 +1,4 @@
-#include "membership/member/keyring/keys_in_use.hpp"
+#include "membership/addons/keys/rotation/keys_in_use.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -7,8 +7,8 @@
 #include <fmt/ranges.h>
 
 #include "gossip/zmq/frame_limit.hpp"
+#include "membership/addons/keys/files/rotation_files.hpp"
 #include "membership/config/ephemeral_tag.hpp"
-#include "membership/keyring/rotation_files.hpp"
 #include "membership/os/worker.hpp"
 
 namespace memberd {

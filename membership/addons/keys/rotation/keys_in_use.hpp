@@ -11,11 +11,11 @@
 #include "detector/base/result.hpp"
 #include "gossip/zmq/cluster_keys.hpp"
 #include "gossip/zmq/transport.hpp"
-#include "membership/keyring/key_files.hpp"
+#include "membership/addons/keys/files/key_files.hpp"
+#include "membership/addons/keys/rotation/rotation_rules.hpp"
 #include "membership/member/bootstrap/bootstrap.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/member/core/own_profile.hpp"
-#include "membership/member/keyring/rotation_rules.hpp"
 #include "membership/os/inbox.hpp"
 
 namespace memberd {

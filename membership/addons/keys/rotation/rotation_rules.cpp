@@ -1,4 +1,4 @@
-#include "membership/member/keyring/rotation_rules.hpp"
+#include "membership/addons/keys/rotation/rotation_rules.hpp"
 
 #include <algorithm>
 #include <iterator>

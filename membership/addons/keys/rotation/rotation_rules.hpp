@@ -17,7 +17,7 @@
 #include "gossip/members/member.hpp"
 #include "gossip/wire/endpoint.hpp"
 #include "gossip/wire/keyring_report.hpp"
-#include "membership/keyring/keyring.hpp"
+#include "membership/addons/keys/files/keyring.hpp"
 
 namespace memberd {
 

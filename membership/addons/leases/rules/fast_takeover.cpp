@@ -1,4 +1,4 @@
-#include "membership/lease/fast_takeover.hpp"
+#include "membership/addons/leases/rules/fast_takeover.hpp"
 
 #include <algorithm>
 #include <functional>
@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "membership/lease/lease_timing.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
 
 namespace memberd::failover {
 namespace {

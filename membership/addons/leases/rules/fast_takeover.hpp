@@ -14,8 +14,8 @@
 #include <string>
 
 #include "detector/base/time.hpp"
-#include "membership/lease/lease_record.hpp"
-#include "membership/lease/witnesses.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/addons/leases/rules/witnesses.hpp"
 
 namespace memberd {
 struct ModelInspector;  // of chaos/model/fast_takeover_model.cpp, which must tell states apart

@@ -1,4 +1,4 @@
-#include "membership/lease/lease_candidate.hpp"
+#include "membership/addons/leases/rules/lease_candidate.hpp"
 
 #include <algorithm>
 #include <functional>

@@ -8,9 +8,9 @@
 #include <string>
 #include <utility>
 
-#include "membership/lease/fast_takeover.hpp"
-#include "membership/lease/lease_view.hpp"
-#include "membership/lease/witnesses.hpp"
+#include "membership/addons/leases/rules/fast_takeover.hpp"
+#include "membership/addons/leases/rules/lease_view.hpp"
+#include "membership/addons/leases/rules/witnesses.hpp"
 
 namespace memberd::failover {
 

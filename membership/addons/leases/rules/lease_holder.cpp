@@ -1,4 +1,4 @@
-#include "membership/lease/lease_holder.hpp"
+#include "membership/addons/leases/rules/lease_holder.hpp"
 
 #include <algorithm>
 #include <chrono>

@@ -1,4 +1,4 @@
-#include "membership/lease/lease_machine.hpp"
+#include "membership/addons/leases/rules/lease_machine.hpp"
 
 #include <algorithm>
 #include <array>

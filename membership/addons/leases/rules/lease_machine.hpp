@@ -22,15 +22,15 @@
 #include <vector>
 
 #include "detector/base/time.hpp"
-#include "membership/lease/lease_candidate.hpp"
-#include "membership/lease/lease_holder.hpp"
-#include "membership/lease/lease_timing.hpp"
-#include "membership/lease/lease_view.hpp"
-#include "membership/lease/question_schedule.hpp"
-#include "membership/lease/store.hpp"
-#include "membership/lease/store_sync.hpp"
-#include "membership/lease/witness_messages.hpp"
-#include "membership/lease/witnesses.hpp"
+#include "membership/addons/leases/rules/lease_candidate.hpp"
+#include "membership/addons/leases/rules/lease_holder.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
+#include "membership/addons/leases/rules/lease_view.hpp"
+#include "membership/addons/leases/rules/question_schedule.hpp"
+#include "membership/addons/leases/rules/store.hpp"
+#include "membership/addons/leases/rules/store_sync.hpp"
+#include "membership/addons/leases/rules/witness_messages.hpp"
+#include "membership/addons/leases/rules/witnesses.hpp"
 
 namespace memberd::failover {
 

@@ -1,4 +1,4 @@
-#include "membership/lease/lease_name.hpp"
+#include "membership/addons/leases/rules/lease_name.hpp"
 
 #include <algorithm>
 #include <charconv>

@@ -1,4 +1,4 @@
-#include "membership/lease/lease_record.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
 
 #include <algorithm>
 #include <array>

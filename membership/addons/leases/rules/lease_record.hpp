@@ -27,7 +27,7 @@
 #include <vector>
 
 #include "detector/base/time.hpp"
-#include "membership/lease/store.hpp"
+#include "membership/addons/leases/rules/store.hpp"
 
 namespace memberd::failover {
 

@@ -1,4 +1,4 @@
-#include "membership/lease/lease_validity.hpp"
+#include "membership/addons/leases/rules/lease_validity.hpp"
 
 #include <algorithm>
 #include <iterator>

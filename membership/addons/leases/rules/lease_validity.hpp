@@ -12,11 +12,11 @@
 #include <vector>
 
 #include "detector/base/time.hpp"
-#include "membership/lease/fast_takeover.hpp"
-#include "membership/lease/lease_record.hpp"
-#include "membership/lease/lease_timing.hpp"
-#include "membership/lease/store.hpp"
-#include "membership/lease/witnesses.hpp"
+#include "membership/addons/leases/rules/fast_takeover.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
+#include "membership/addons/leases/rules/store.hpp"
+#include "membership/addons/leases/rules/witnesses.hpp"
 
 namespace memberd::failover {
 

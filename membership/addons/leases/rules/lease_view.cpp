@@ -1,4 +1,4 @@
-#include "membership/lease/lease_view.hpp"
+#include "membership/addons/leases/rules/lease_view.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -8,10 +8,10 @@
 #include <optional>
 #include <string>
 
-#include "membership/lease/lease_record.hpp"
-#include "membership/lease/lease_timing.hpp"
-#include "membership/lease/standbys.hpp"
-#include "membership/lease/store.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
+#include "membership/addons/leases/rules/standbys.hpp"
+#include "membership/addons/leases/rules/store.hpp"
 
 namespace memberd::failover {
 

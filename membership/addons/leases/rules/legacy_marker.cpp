@@ -1,8 +1,8 @@
-#include "membership/lease/legacy_marker.hpp"
+#include "membership/addons/leases/rules/legacy_marker.hpp"
 
 #include <algorithm>
 
-#include "membership/lease/lease_record.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
 
 namespace memberd::failover {
 namespace {

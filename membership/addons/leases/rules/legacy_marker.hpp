@@ -14,7 +14,7 @@
 #include <optional>
 #include <string>
 
-#include "membership/lease/store.hpp"
+#include "membership/addons/leases/rules/store.hpp"
 
 namespace memberd::failover {
 

@@ -1,4 +1,4 @@
-#include "membership/lease/question_schedule.hpp"
+#include "membership/addons/leases/rules/question_schedule.hpp"
 
 #include <algorithm>
 #include <chrono>

@@ -1,4 +1,4 @@
-#include "membership/lease/standbys.hpp"
+#include "membership/addons/leases/rules/standbys.hpp"
 
 #include <algorithm>
 #include <array>

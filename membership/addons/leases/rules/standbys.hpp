@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "detector/base/time.hpp"
-#include "membership/lease/lease_record.hpp"
-#include "membership/lease/store.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/addons/leases/rules/store.hpp"
 
 namespace memberd::failover {
 

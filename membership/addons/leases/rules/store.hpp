@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "membership/lease/lease_timing.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
 
 namespace memberd::failover {
 

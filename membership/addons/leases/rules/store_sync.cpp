@@ -1,4 +1,4 @@
-#include "membership/lease/store_sync.hpp"
+#include "membership/addons/leases/rules/store_sync.hpp"
 
 #include <chrono>
 #include <utility>

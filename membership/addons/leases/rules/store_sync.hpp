@@ -10,8 +10,8 @@
 #include <string>
 
 #include "detector/base/time.hpp"
-#include "membership/lease/lease_view.hpp"
-#include "membership/lease/store.hpp"
+#include "membership/addons/leases/rules/lease_view.hpp"
+#include "membership/addons/leases/rules/store.hpp"
 
 namespace memberd::failover {
 

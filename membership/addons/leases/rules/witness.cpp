@@ -1,9 +1,9 @@
-#include "membership/lease/witness.hpp"
+#include "membership/addons/leases/rules/witness.hpp"
 
 #include <algorithm>
 
-#include "membership/lease/lease_timing.hpp"
-#include "membership/lease/witness_messages.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
+#include "membership/addons/leases/rules/witness_messages.hpp"
 
 namespace memberd {
 namespace {

@@ -1,9 +1,9 @@
-#include "membership/lease/witnesses.hpp"
+#include "membership/addons/leases/rules/witnesses.hpp"
 
 #include <algorithm>
 #include <utility>
 
-#include "membership/lease/lease_timing.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
 
 namespace memberd::failover {
 namespace {

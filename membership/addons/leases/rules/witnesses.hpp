@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "detector/base/time.hpp"
-#include "membership/lease/lease_record.hpp"
-#include "membership/lease/witness_messages.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/addons/leases/rules/witness_messages.hpp"
 
 namespace memberd::failover {
 

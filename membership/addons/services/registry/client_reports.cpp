@@ -1,11 +1,11 @@
-#include "membership/member/services/client_reports.hpp"
+#include "membership/addons/services/registry/client_reports.hpp"
 
 #include <utility>
 
 #include <nlohmann/json.hpp>
 
+#include "membership/addons/services/registry/service_request.hpp"
 #include "membership/local_api/json_fields.hpp"
-#include "membership/member/services/service_request.hpp"
 
 namespace memberd {
 namespace {

@@ -1,6 +1,6 @@
-#include "membership/member/services/handoff_progress.hpp"
+#include "membership/addons/services/registry/handoff_progress.hpp"
 
-#include "membership/handoff/handoff_state.hpp"
+#include "membership/client/handoff/handoff_state.hpp"
 
 namespace memberd {
 

@@ -1,4 +1,4 @@
-#include "membership/member/services/instance_status.hpp"
+#include "membership/addons/services/registry/instance_status.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "membership/member/services/instance_table.hpp"
+#include "membership/addons/services/registry/instance_table.hpp"
 
 #include <algorithm>
 #include <set>

@@ -9,9 +9,9 @@
 #include <utility>
 #include <vector>
 
+#include "membership/addons/services/registry/registered_service.hpp"
 #include "membership/member/core/shared_view.hpp"
 #include "membership/member/core/weight_corrections.hpp"
-#include "membership/member/services/registered_service.hpp"
 
 namespace memberd {
 

@@ -1,4 +1,4 @@
-#include "membership/member/services/listen_probe.hpp"
+#include "membership/addons/services/registry/listen_probe.hpp"
 
 #include <algorithm>
 #include <iterator>

@@ -26,7 +26,7 @@
 
 #include "detector/base/time.hpp"
 #include "gossip/wire/endpoint.hpp"
-#include "membership/member/services/registered_service.hpp"
+#include "membership/addons/services/registry/registered_service.hpp"
 #include "membership/os/listening_sockets.hpp"
 #include "membership/os/own_addresses.hpp"
 

@@ -1,4 +1,4 @@
-#include "membership/member/services/local_services.hpp"
+#include "membership/addons/services/registry/local_services.hpp"
 
 #include <algorithm>
 #include <map>
@@ -9,9 +9,9 @@
 
 #include "gossip/wire/messages.hpp"
 #include "gossip/wire/service.hpp"
+#include "membership/addons/services/registry/service_request.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/local_api/reason_codes.hpp"
-#include "membership/member/services/service_request.hpp"
 #include "membership/service_document.hpp"
 
 namespace memberd {

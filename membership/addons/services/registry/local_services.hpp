@@ -26,15 +26,15 @@
 #include "detector/base/time.hpp"
 #include "gossip/members/service_instance.hpp"
 #include "gossip/wire/endpoint.hpp"
+#include "membership/addons/services/registry/client_reports.hpp"
+#include "membership/addons/services/registry/instance_status.hpp"
+#include "membership/addons/services/registry/instance_table.hpp"
+#include "membership/addons/services/registry/listen_probe.hpp"
+#include "membership/addons/services/registry/program_reports.hpp"
+#include "membership/addons/services/registry/refused_services.hpp"
+#include "membership/addons/services/registry/service_socket.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/member/core/weight_corrections.hpp"
-#include "membership/member/services/client_reports.hpp"
-#include "membership/member/services/instance_status.hpp"
-#include "membership/member/services/instance_table.hpp"
-#include "membership/member/services/listen_probe.hpp"
-#include "membership/member/services/program_reports.hpp"
-#include "membership/member/services/refused_services.hpp"
-#include "membership/member/services/service_socket.hpp"
 
 namespace memberd {
 

@@ -1,4 +1,4 @@
-#include "membership/member/services/offers.hpp"
+#include "membership/addons/services/registry/offers.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -6,10 +6,10 @@
 #include <utility>
 #include <vector>
 
+#include "membership/addons/services/registry/handoff_progress.hpp"
+#include "membership/addons/services/registry/local_services.hpp"
+#include "membership/addons/services/registry/outlier_votes.hpp"
 #include "membership/member/core/core.hpp"
-#include "membership/member/services/handoff_progress.hpp"
-#include "membership/member/services/local_services.hpp"
-#include "membership/member/services/outlier_votes.hpp"
 
 namespace memberd {
 

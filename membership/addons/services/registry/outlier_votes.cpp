@@ -1,4 +1,4 @@
-#include "membership/member/services/outlier_votes.hpp"
+#include "membership/addons/services/registry/outlier_votes.hpp"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "membership/member/services/program_reports.hpp"
+#include "membership/addons/services/registry/program_reports.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -7,7 +7,7 @@
 
 #include "gossip/wire/messages.hpp"
 #include "gossip/wire/msgpack.hpp"
-#include "membership/member/services/service_request.hpp"
+#include "membership/addons/services/registry/service_request.hpp"
 #include "membership/msgpack_scan.hpp"
 
 namespace memberd {

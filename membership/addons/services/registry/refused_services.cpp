@@ -1,11 +1,11 @@
-#include "membership/member/services/refused_services.hpp"
+#include "membership/addons/services/registry/refused_services.hpp"
 
 #include <algorithm>
 
 #include <fmt/format.h>
 
+#include "membership/addons/services/registry/service_request.hpp"
 #include "membership/member/core/arguments.hpp"
-#include "membership/member/services/service_request.hpp"
 
 namespace memberd {
 namespace {

@@ -1,11 +1,11 @@
-#include "membership/member/services/registered_service.hpp"
+#include "membership/addons/services/registry/registered_service.hpp"
 
 #include <algorithm>
 #include <string>
 #include <utility>
 
 #include "gossip/wire/service.hpp"
-#include "membership/member/services/service_request.hpp"
+#include "membership/addons/services/registry/service_request.hpp"
 #include "membership/service_document.hpp"
 
 namespace memberd {

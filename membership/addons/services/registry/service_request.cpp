@@ -1,4 +1,4 @@
-#include "membership/member/services/service_request.hpp"
+#include "membership/addons/services/registry/service_request.hpp"
 
 #include <algorithm>
 #include <array>

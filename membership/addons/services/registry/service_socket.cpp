@@ -1,4 +1,4 @@
-#include "membership/member/services/service_socket.hpp"
+#include "membership/addons/services/registry/service_socket.hpp"
 
 #include <algorithm>
 #include <array>

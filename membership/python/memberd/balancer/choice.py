@@ -1,4 +1,4 @@
-"""The instances that pick() chooses from. The same rules as membership/balancer/choice.cpp.
+"""The instances that pick() chooses from. The same rules as membership/client/balancer/choice.cpp.
 
 Nothing here changes once it is made, so threads and a forked child need no lock. A change makes a new value, with work
 in Python only for the instances that it affects.

@@ -1,1 +1,1 @@
-"""The rules of the handoff, as in membership/handoff. They have no thread, clock or connection."""
+"""The rules of the handoff, as in membership/client/handoff. They have no thread, clock or connection."""

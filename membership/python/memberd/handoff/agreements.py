@@ -1,4 +1,4 @@
-"""The rings on which an instance has agreed with its peers, as in membership/handoff/agreements.hpp.
+"""The rings on which an instance has agreed with its peers, as in membership/client/handoff/agreements.hpp.
 
 After an absence or a network partition, they decide which instance keeps its state and which discards it.
 """

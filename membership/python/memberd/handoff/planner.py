@@ -1,6 +1,6 @@
 """Chooses the keys and the sources of the next callback, and records what that callback has done.
 
-As membership/handoff/work_planner.hpp.
+As membership/client/handoff/work_planner.hpp.
 """
 
 from __future__ import annotations

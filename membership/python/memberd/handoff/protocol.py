@@ -1,6 +1,6 @@
 """The handoff protocol of one instance of Cluster.keep(): which keys it may serve, and which callback is due.
 
-Has no thread, clock or connection. This is the class Handoff of membership/handoff, function by function. The comments
+Has no thread, clock or connection. This is the class Handoff of client/handoff/, function by function. The comments
 there give the reasons, and the README there has the invariants. Change the C++ first: the model checker runs it, and a
 test replays its calls here.
 """

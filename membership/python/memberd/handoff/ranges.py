@@ -1,6 +1,6 @@
 """Which processes keep which key, and which hash ranges are moving.
 
-As ring_epoch.cpp and moving_keys.cpp in membership/handoff.
+As ring_epoch.cpp and moving_keys.cpp in membership/client/handoff.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """What an instance of Cluster.keep() publishes to its peers, and the protocol's timeouts: LOCAL_API.md section 9.
 
-The same as handoff_state.cpp, timeouts.hpp and write_order.cpp in membership/handoff, which explain each rule.
+The same as handoff_state.cpp, timeouts.hpp and write_order.cpp in membership/client/handoff, which explain each rule.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The inputs and outputs of the handoff rules, and their records of peers: as in the C++ of membership/handoff/."""
+"""The inputs and outputs of the handoff rules, and their records of peers: as in membership/client/handoff/."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ from the database's row at the cached row version only while the entry is dirty.
 * A dirty entry leaves only by a save, or with a warning: if the database refuses it, or if another instance may have
   had the key.
 
-membership/client/shard_entries.hpp has the same rules.
+membership/client/sharding/shard_entries.hpp has the same rules.
 """
 
 from __future__ import annotations
