@@ -1,6 +1,6 @@
 """Gives the Python package the version of the Debian packages. All else about it is in pyproject.toml.
 
-The version contains the time of the last commit, as in CMakeLists.txt. Otherwise `pip install --upgrade git+URL` would
+The version contains the time of the last commit, as in version.cmake. Otherwise `pip install --upgrade git+URL` would
 keep an older commit of the same release.
 """
 

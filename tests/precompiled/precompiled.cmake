@@ -1,8 +1,8 @@
 # Gives the targets of a debug build one precompiled header. Included by tests/CMakeLists.txt, after the last target.
 #
-# Only clang also saves instantiated templates in it, which is most of the gain. It is for builds from nothing: a change to one of its
-# headers recompiles everything, and ccache can't cache its users. It can hide a missing include, which clang-tidy finds in changed files.
-if(NOT (CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_BUILD_TYPE STREQUAL "Debug" AND CMAKE_UNITY_BUILD_BATCH_SIZE EQUAL 0)
+# Only clang also saves instantiated templates in it, which is most of the gain. ccache can't cache its users.
+# It can hide a missing include, which clang-tidy finds in changed files.
+if(NOT (CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_BUILD_TYPE STREQUAL "Debug" AND CMAKE_UNITY_BUILD)
    OR CMAKE_CXX_COMPILER_LAUNCHER MATCHES "ccache")
   return()
 endif()
@@ -33,7 +33,12 @@ target_sources(memberd_client PRIVATE $<TARGET_OBJECTS:memberd_instances>)
 file(CONFIGURE OUTPUT precompiled.cpp CONTENT "")
 add_library(memberd_precompiled OBJECT ${CMAKE_CURRENT_BINARY_DIR}/precompiled.cpp)
 target_link_libraries(memberd_precompiled PRIVATE memberd_options)
-target_precompile_headers(memberd_precompiled PRIVATE ${CMAKE_CURRENT_LIST_DIR}/headers.hpp)
+# A change to a precompiled header recompiles everything. So it has headers of ours only in builds from nothing.
+if(CMAKE_UNITY_BUILD_BATCH_SIZE EQUAL 0)
+  target_precompile_headers(memberd_precompiled PRIVATE ${CMAKE_CURRENT_LIST_DIR}/headers.hpp)
+else()
+  target_precompile_headers(memberd_precompiled PRIVATE ${CMAKE_CURRENT_LIST_DIR}/libraries.hpp <gtest/gtest.h> <gmock/gmock.h>)
+endif()
 # CMake would make system headers of all that it includes, which would silence the warnings about ours.
 set(CMAKE_PCH_PROLOGUE "")
 foreach(target ${users})

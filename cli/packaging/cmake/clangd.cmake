@@ -1,0 +1,10 @@
+# A preset's build also writes build/compile_commands.json for clangd. The step precedes the detector, which every program needs.
+cmake_path(GET PROJECT_BINARY_DIR PARENT_PATH builds)
+find_program(MEMBERD_ANY_PYTHON python3)
+if(builds STREQUAL "${PROJECT_SOURCE_DIR}/build" AND MEMBERD_ANY_PYTHON AND NOT CMAKE_CROSSCOMPILING)
+  add_custom_command(OUTPUT clangd.stamp DEPENDS ${PROJECT_BINARY_DIR}/compile_commands.json tests/clangd_commands.py VERBATIM
+                     COMMAND ${MEMBERD_ANY_PYTHON} ${PROJECT_SOURCE_DIR}/tests/clangd_commands.py ${PROJECT_BINARY_DIR}
+                     COMMAND ${CMAKE_COMMAND} -E touch clangd.stamp)
+  add_custom_target(clangd_commands DEPENDS clangd.stamp)
+  add_dependencies(memberd_detector clangd_commands)
+endif()

@@ -1,0 +1,58 @@
+# What shortens a build: how many sources are compiled as one, and which are optimised. tests/precompiled/ has the precompiled header.
+if(NOT PROJECT_IS_TOP_LEVEL)
+  set(CMAKE_UNITY_BUILD ON)
+  set(CMAKE_UNITY_BUILD_BATCH_SIZE 10)
+endif()
+
+# Most presets compile each library as one file, which takes the least CPU time but 1 to 4 GB of memory for each compiler. So memory
+# limits how many compilers run at once. A small machine compiles 32 sources at a time, and on a larger one GCC collects less garbage.
+if(PROJECT_IS_TOP_LEVEL AND CMAKE_UNITY_BUILD)
+  cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
+  if(memory_mib LESS 6000)
+    if(CMAKE_UNITY_BUILD_BATCH_SIZE EQUAL 0)
+      set(CMAKE_UNITY_BUILD_BATCH_SIZE 32)
+    endif()
+    math(EXPR compilers "1 + ${memory_mib} / 3000")
+  else()
+    math(EXPR compilers "${memory_mib} / 3000")
+    target_compile_options(memberd_options INTERFACE $<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1048576>)
+  endif()
+  set_property(GLOBAL APPEND PROPERTY JOB_POOLS compilers=${compilers})
+  set(CMAKE_JOB_POOL_COMPILE compilers)
+endif()
+
+# The preset release compiles with -O1, which takes half as long as -O2. Use this for code that runs for each message or key. In
+# debug builds it is there for the simulator, which runs the protocol core for hours of virtual time. With sanitizers,
+# -O1 inlines too little. UNLESS_DEBUG is for code that the simulator hardly runs.
+if(MEMBERD_SANITIZE)
+  set(MEMBERD_SPEED -O2)
+else()
+  set(MEMBERD_SPEED $<IF:$<CONFIG:Debug>,-O1,-O2>)
+endif()
+function(memberd_compile_for_speed target)
+  if(NOT (ARGN STREQUAL "UNLESS_DEBUG" AND CMAKE_BUILD_TYPE STREQUAL "Debug"))
+    target_compile_options(${target} PRIVATE ${MEMBERD_SPEED})
+  endif()
+endfunction()
+
+# In a debug build, optimises some sources of `library`. They move to the object library `part`, so that they are compiled as one file.
+function(memberd_optimise_part library part level)
+  if(CMAKE_BUILD_TYPE STREQUAL "Debug")
+    add_library(${part} OBJECT ${ARGN})
+    target_compile_options(${part} PRIVATE ${level})
+    target_link_libraries(${part} PRIVATE memberd_options nlohmann_json::nlohmann_json PkgConfig::XXHASH)
+    get_target_property(sources ${library} SOURCES)
+    list(REMOVE_ITEM sources ${ARGN})
+    set_property(TARGET ${library} PROPERTY SOURCES ${sources} $<TARGET_OBJECTS:${part}>)
+  endif()
+endfunction()
+
+# Of a template that several objects contain, the linker keeps the first. In a debug build, that could be an unoptimised one, which
+# slows down the simulator and the tests. So there, a program gets the objects of the optimised libraries first.
+function(memberd_link_for_speed program)
+  if(CMAKE_BUILD_TYPE STREQUAL "Debug")
+    foreach(part detector gossip ${ARGN} ring)
+      target_sources(${program} PRIVATE $<TARGET_OBJECTS:memberd_${part}>)
+    endforeach()
+  endif()
+endfunction()
