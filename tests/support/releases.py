@@ -18,6 +18,7 @@ RELEASES = {
     "0.6.0": "34ac142c",
     "0.7.0": "1dc57d1d",
     "0.8.0": "8f37d28c",
+    "0.9.0": "6a7d538b",
 }
 GIT = ["git", "-C", SOURCES, "-c", "safe.directory=*"]
 
