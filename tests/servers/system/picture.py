@@ -8,7 +8,6 @@ The cluster is real, in a network namespace of this script. Needs root, iproute2
 """
 
 import json
-import os
 import pathlib
 import socket
 import subprocess
@@ -18,6 +17,7 @@ import time
 
 from tests.support import SOURCES, browser
 from tests.support.agents import launch_agent
+from tests.support.machines import enter_own_world
 
 PICTURES = SOURCES / "docs/images"
 SERVICES = {
@@ -97,11 +97,7 @@ def main(programs: pathlib.Path) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) == 2:
-        here = os.readlink("/proc/self/ns/net")
-        sys.exit(
-            subprocess.run(["unshare", "--net", sys.executable, __file__, *sys.argv[1:], here], check=False).returncode
-        )
-    if len(sys.argv) != 3 or os.readlink("/proc/self/ns/net") == sys.argv[2]:
+    if len(sys.argv) != 2:
         sys.exit(__doc__)
+    enter_own_world()
     main(pathlib.Path(sys.argv[1]).resolve())
