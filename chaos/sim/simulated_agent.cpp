@@ -10,10 +10,6 @@
 namespace memberd::sim {
 namespace {
 
-using namespace std::chrono_literals;
-
-constexpr Duration kTickInterval = 1s;
-
 const ServiceNotifier& silent_notifier() {
     static const ServiceNotifier silent = ServiceNotifier::silent();
     return silent;
@@ -55,24 +51,23 @@ SimulatedAgent::SimulatedAgent(const Start& start,
     : core(beginning(start, options, now), pool),
       member(core, wanted_attributes(core.config, core.saved), silent_notifier(), nullptr),
       disk(core.saved),
-      has_view_(options.has_view || core.saved.restarts.is_out),
-      next_tick_(has_view_ ? now.at + kTickInterval : kNever) {
-    show_known();
+      send_output_(options.send_output) {
+    member.host.hooks = {this};
+    if (options.has_view || core.saved.restarts.is_out) {
+        begin_view();
+    }
 }
 
 void SimulatedAgent::show_known() {
-    if (has_view_) {
-        member.view.begin();
-        member.view.renew_ring();
-        core.events.clear();
+    if (member.has_view()) {
+        begin_view();
     }
 }
 
 void SimulatedAgent::begin_view() {
-    if (!std::exchange(has_view_, true)) {
-        next_tick_ = core.now + kTickInterval;
-        show_known();
-    }
+    member.begin_view(core.now + ClusterMember::kTickInterval);
+    member.view.renew_ring();
+    core.events.clear();
 }
 
 // The simulated instances have no process, so this takes the place of Offers.
@@ -92,11 +87,6 @@ void SimulatedAgent::withhold_services() {
     }
 }
 
-void SimulatedAgent::set_time(Instant now, WallTime wall) {
-    core.now = now;
-    core.wall = wall;
-}
-
 void SimulatedAgent::join(std::span<const Endpoint> seeds) {
     core.config.seeds.clear();
     for (const Endpoint& seed : seeds) {
@@ -105,52 +95,29 @@ void SimulatedAgent::join(std::span<const Endpoint> seeds) {
     member.bootstrap.renew();
 }
 
-void SimulatedAgent::take_changes() {
-    for (const Change& change : core.out.changes) {
-        if (has_view_) {
-            member.on_change(change);
-        }
-    }
-    core.out.changes.clear();
-}
-
-void SimulatedAgent::take_output() {
-    take_changes();
+void SimulatedAgent::before_output() {
+    send_output_();
     for (const Notice& notice : core.out.notices) {
-        if (notice.kind == NoticeKind::HeldBack && notice.code != 0) {
+        if (notice.kind == NoticeKind::HeldBack && notice.code != 0 && !member.has_view()) {
+            core.out.changes.clear();  // The new view includes them.
             begin_view();
         }
-        member.on_notice(notice);
     }
-    core.out.clear();
 }
 
-void SimulatedAgent::advance() {
-    if (core.reach != Reach::Good) {
+void SimulatedAgent::serve_input() {
+    if (core.reach != Reach::Good && !member.has_view()) {
         begin_view();
     }
-    if (has_view_) {
-        member.advance();
-    } else {
-        member.links.advance();
-    }
-    if (core.now >= next_tick_) {
-        next_tick_ = core.now + kTickInterval;
-        member.tick(requests_received);
-    }
-    withhold_services();
 }
 
-void SimulatedAgent::end_iteration() {
+void SimulatedAgent::finish_iteration() {
+    member.advance();
     member.end_iteration();
     if (std::exchange(core.must_save, false)) {
         disk = core.saved;
     }
     core.events.clear();
-}
-
-Instant SimulatedAgent::next_deadline() const {
-    return std::min(member.next_deadline(), next_tick_);
 }
 
 }  // namespace memberd::sim

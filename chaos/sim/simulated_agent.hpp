@@ -25,7 +25,7 @@ struct Start {
     bool has_even_shares = false;  // as in AgentConfig
 };
 
-class SimulatedAgent {
+class SimulatedAgent final : private LoopHooks {
   public:
     struct Options {
         EngineConfig engine;
@@ -33,6 +33,7 @@ class SimulatedAgent {
         // Whether it keeps what programs see. That takes memory for each member, at each member.
         // An agent without a view still makes one when it needs it to decide about its keys.
         bool has_view = true;
+        std::function<void()> send_output;  // judges AgentCore::out, and sends its messages
     };
 
     // The pool must outlive the agent.
@@ -41,39 +42,37 @@ class SimulatedAgent {
                    ProfilePool& pool,
                    const Moment& now);
 
-    // Call this before anything else happens at a new time.
-    void set_time(Instant now, WallTime wall);
     // Looks for its cluster at these addresses, and at those that the last run knew.
     void join(std::span<const Endpoint> seeds);
 
     // Shows programs the members that the engine has known from the start.
     void show_known();
 
-    // After every call into the engine, the caller sends the messages in core.out. This does the
-    // rest, and clears it.
-    void take_output();
-    // The same, only for the changes of members.
-    void take_changes();
-    // Call both in each turn of the agent's loop, after the messages and the engine's timers.
-    void advance();
-    void end_iteration();
-    [[nodiscard]] Instant next_deadline() const;
+    // Call this in each iteration, after the messages and the engine's timers.
+    void finish_iteration();
+
+    [[nodiscard]] Instant next_deadline() const { return member.next_deadline(); }
 
     // True if the process must end now.
     [[nodiscard]] bool has_ended() const { return member.departure.exit_code().has_value(); }
 
     AgentCore core;
     ClusterMember member;
-    SavedState disk;                      // what was saved last
-    std::uint64_t requests_received = 0;  // by which others have reached this member
+    SavedState disk;  // what was saved last
 
   private:
+    void serve_input() override;
+    void before_output() override;
+
+    void advance() override { withhold_services(); }
+
+    void tick() override { withhold_services(); }
+
     void begin_view();
     void withhold_services();
 
-    bool has_view_;
+    std::function<void()> send_output_;
     std::set<std::string, std::less<>> withheld_services_;  // as announced
-    Instant next_tick_;
 };
 
 }  // namespace memberd::sim

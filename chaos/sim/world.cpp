@@ -100,8 +100,10 @@ void World::start(ProcessId id, const Start& start) {
     process.deaths_declared = 0;
     has_new_fault_ = true;
     process.agent = std::make_unique<SimulatedAgent>(
-        start, SimulatedAgent::Options{options_.engine, seed, options_.has_views}, pool_,
-        Moment{local_now(process), wall_at(now_)});
+        start,
+        SimulatedAgent::Options{options_.engine, seed, options_.has_views,
+                                [this, id] { send_output(id); }},
+        pool_, Moment{local_now(process), wall_at(now_)});
     const Engine& engine = process.agent->core.engine;
     process.name = start.name;
     process.instance = engine.self().claim.instance;
@@ -125,7 +127,7 @@ void World::inherit_table(ProcessId id) {
         return;
     }
     // The checkers and the history take the table as the start, and not as news.
-    process.agent->take_changes();
+    process.agent->member.apply_changes();
     if (is_checked()) {
         checker_->restored(id);
     }
@@ -179,7 +181,7 @@ void World::end(ProcessId id, bool machine_is_off) {
 }
 
 SimulatedAgent& World::awake(Process& process) {
-    process.agent->set_time(local_now(process), wall_at(now_));
+    process.agent->member.set_time({local_now(process), wall_at(now_)});
     return *process.agent;
 }
 
@@ -325,9 +327,8 @@ void World::advance(ProcessId id) {
     process.fired_at = now_;
     MEMBERD_CHECK(process.fired < kFiresAtOnceMax, "an engine's deadline does not move");
     ++history_.events;
-    AgentCore& core = awake(process).core;
-    core.engine.advance(core.now, core.out);
-    finish(id);
+    awake(process).member.fire_timers();
+    end_step(id);
 }
 
 void World::hand_over(ProcessId id, const Held& held) {
@@ -340,7 +341,7 @@ void World::hand_over(ProcessId id, const Held& held) {
             checker_->learns(*held.link);
         }
         awake(process).member.learn(*held.link);
-        finish(id);
+        end_step(id);
     }
     if (held.packet == kNone) {
         return;
@@ -361,20 +362,22 @@ void World::hand_over(ProcessId id, const Held& held) {
         if (is_checked()) {
             checker_->hears(id, packet.bytes);
         }
-        SimulatedAgent& agent = awake(process);
-        agent.requests_received += held.token != 0 ? 1 : 0;
-        agent.member.receive(
+        awake(process).member.receive(
             {held.token, packet.bytes, packet.is_reply ? network_.asked(packet) : Endpoint()});
-        finish(id);
+        end_step(id);
     }
     packets_.release(held.packet);
 }
 
 // --- Carrying out what engines want ---
 
-// A fast process ends its turn after each event. A slow one takes many messages in one turn.
 void World::finish(ProcessId id) {
-    carry_out(id);
+    processes_[id].agent->member.carry_out();
+    end_step(id);
+}
+
+// A fast process ends its turn after each event. A slow one takes many messages in one turn.
+void World::end_step(ProcessId id) {
     if (!processes_[id].loop) {
         end_iteration(id);
     }
@@ -383,11 +386,7 @@ void World::finish(ProcessId id) {
 void World::end_iteration(ProcessId id) {
     Process& process = processes_[id];
     SimulatedAgent& agent = awake(process);
-    agent.advance();
-    if (!agent.core.out.is_empty()) {
-        carry_out(id);
-    }
-    agent.end_iteration();
+    agent.finish_iteration();
     if (agent.has_ended()) {
         end(id, false);
     } else {
@@ -395,7 +394,7 @@ void World::end_iteration(ProcessId id) {
     }
 }
 
-void World::carry_out(ProcessId id) {
+void World::send_output(ProcessId id) {
     Process& process = processes_[id];
     const Output& out = process.agent->core.out;
     if (is_checked()) {
@@ -413,7 +412,6 @@ void World::carry_out(ProcessId id) {
     process.notices.insert(process.notices.end(), out.notices.begin(), out.notices.end());
     process.evidence_replies.insert(process.evidence_replies.end(), out.evidence_replies.begin(),
                                     out.evidence_replies.end());
-    process.agent->take_output();
 }
 
 void World::note_changes(ProcessId id, Process& process) {

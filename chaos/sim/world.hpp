@@ -346,7 +346,8 @@ class World {
     SimulatedAgent& awake(Process& process);  // sets its clocks
     void finish(ProcessId id);                // after every call into an engine
     void inherit_table(ProcessId id);
-    void carry_out(ProcessId id);      // what the engine wants
+    void end_step(ProcessId id);
+    void send_output(ProcessId id);
     void end_iteration(ProcessId id);  // of the agent's loop
     void note_changes(ProcessId id, Process& process);
     void note_death(ProcessId observer, const Change& change, bool first_hand);

@@ -15,9 +15,6 @@ using namespace std::chrono_literals;
 constexpr Duration kTurnMax = 1s;
 // How many messages may wait for a process that can't receive, or at one that can't send.
 constexpr std::size_t kHeldMax = 10'000;
-// How many messages the agent reads in one turn of its loop, and for how long.
-constexpr std::size_t kReadMax = 1000;
-constexpr Duration kReadingMax = 30ms;
 
 constexpr bool blocks_sends(Blocking what) {
     return what == Blocking::Sends || what == Blocking::Both;
@@ -75,7 +72,7 @@ void World::resume(ProcessId id) {
         return;
     }
     if (process.agent) {
-        // Agent::run_once() measures a pause in the same way: how much later than planned does the
+        // A real host measures a pause in the same way: how much later than planned does the
         // loop run? The engine detects shorter pauses by its own timers.
         const Instant paused_at = process.clock.local(process.paused_at);
         stood_still(id, local_now(process) - std::clamp(process.agent->next_deadline(), paused_at,
@@ -99,9 +96,8 @@ void World::stood_still(ProcessId id, Duration gap) {
     if (is_checked()) {
         checker_->stood_still(now_, local_now(process), id, gap);
     }
-    SimulatedAgent& agent = awake(process);
-    agent.core.engine.resumed(agent.core.now, gap, agent.core.out);
-    finish(id);
+    awake(process).member.resume(gap);
+    end_step(id);
 }
 
 void World::block(ProcessId id, Blocking what) {
@@ -302,7 +298,8 @@ void World::end_slow_turn(ProcessId id) {
 bool World::take_work(ProcessId id) {
     Process& process = processes_[id];
     Loop& loop = *process.loop;
-    const bool may_read = !loop.has_advanced && now_ < loop.turned_at + kReadingMax;
+    const bool may_read =
+        !loop.has_advanced && now_ < loop.turned_at + ClusterMember::kReceivingMax;
     // libzmq's thread makes the handshakes. While both threads have work, each gets half of the
     // time.
     if (may_read && loop.handshakes < network_.handshakes(id) &&
@@ -314,7 +311,7 @@ bool World::take_work(ProcessId id) {
             done_at(loop.limits, now_, kMessagesInHandshake * loop.limits.per_message);
         return true;
     }
-    if (has_mail(process) && may_read && loop.read_count++ < kReadMax) {
+    if (has_mail(process) && may_read && loop.read_count++ < ClusterMember::kMessagesPerIteration) {
         if (loop.batch_next == loop.batch.size()) {
             loop.batch = std::exchange(process.inbox, {});
             loop.batch_next = 0;

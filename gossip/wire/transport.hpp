@@ -58,6 +58,7 @@ class Transport {
 
     // Closes the connection to `peer`, and drops its queue.
     virtual void forget(const Endpoint& peer) = 0;
+    virtual void forget_all() = 0;
 
     virtual std::optional<Received> receive() = 0;
 

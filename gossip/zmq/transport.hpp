@@ -123,7 +123,7 @@ class ZmqTransport final : public Transport {
 
     // Closes all connections. They are useless after a pause, since the peers have closed theirs,
     // and after this member's address has changed or a key was retired.
-    void forget_all();
+    void forget_all() override;
 
     // Returns nothing after kDroppedMax invalid messages, even if more are waiting. Their socket
     // then stays readable.

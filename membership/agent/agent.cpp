@@ -14,23 +14,18 @@
 #include "membership/config/log.hpp"
 #include "membership/config/setting_table.hpp"
 #include "membership/local_api/reason_codes.hpp"
-#include "membership/member/core/pause_backlog.hpp"
-#include "membership/os/own_addresses.hpp"
 
 namespace memberd {
 namespace {
 
 using namespace std::chrono_literals;
 
-constexpr int kMessagesPerIteration = 1000;
 constexpr int kRequestsPerIteration = 64;
-// Time budgets of one iteration for messages of other members, requests of local programs, and
-// replies. The rest waits for the next iteration, so that no source starves the others.
-constexpr Duration kReceivingMax = 30ms;
+// Time budgets of one iteration for requests of local programs, and for replies. The rest waits
+// for the next iteration, so that no source starves the others.
 constexpr Duration kServingMax = 20ms;
 constexpr Duration kSendingMax = 20ms;
 constexpr Duration kWaitMax = 1s;
-constexpr Duration kTickInterval = 1s;
 // How long an exiting agent waits for the disk.
 constexpr std::chrono::milliseconds kDiskTimeout{500};
 
@@ -108,25 +103,25 @@ Agent::Agent(const AgentConfig& config,
           {status_, member_.profile, saving_, services_, requests_, snapshots_, connections_},
           machine_.inbox,
           machine_.runtime_dir.path()),
-      reload_(std::move(reload)),
-      next_tick_(now) {
+      reload_(std::move(reload)) {
+    member_.host = {machine_.transport.get(), os_now, {&network_, &rotation_, this}};
     machine_.transport->add_to(waiter_);
     machine_.control.add_to(waiter_);
     for (const int fd : {machine_.signals.fd(), machine_.lifeline.fd(), machine_.resolver->fd(),
                          machine_.inbox->fd(), services_.fd()}) {
         waiter_.add(fd);
     }
-    member_.view.begin();
+    member_.begin_view(now);
     const bool has_table = inherit_table_file(core_, machine_.runtime_dir.path());
     if (has_table) {
         initial_sync_.begin_with_table();
-        carry_out();  // Whether a starting instance gets requests depends on those of the peers.
+        member_.carry_out();  // Whether a starting instance gets requests depends on the peers'.
     }
     services_.restore(has_table);
-    carry_out();
+    member_.carry_out();
     announcer_.restore(opened.beginning.declarations);
     announcer_.tick();  // Other members must never see this run without its declaration.
-    carry_out();
+    member_.carry_out();
     member_.view.compute_first_ring();
     feed_.publish();
 }
@@ -163,17 +158,15 @@ void Agent::notify_ready() {
 }
 
 ExitCode Agent::run() {
-    core_.now = os_now();
-    core_.wall = os_wall_time();
+    member_.set_time(os_moment());
     core_.must_save = true;
-    member_.address.follow_machine(own_addresses());
-    member_.bootstrap.contact();
-    initial_sync_.begin_wait();
+    network_.contact_seeds();
     announce_start();
     services_.follow_files();
-    carry_out();
+    member_.carry_out();
     serve_names();
-    finish_iteration();
+    member_.end_iteration();
+    publish();
     while (!member_.departure.exit_code()) {
         const Instant now = core_.now;
         const Instant planned = std::max(now, std::min(next_deadline(), now + kWaitMax));
@@ -196,7 +189,7 @@ Instant Agent::next_deadline() const {
     return std::min({member_.next_deadline(), machine_.transport->next_deadline(),
                      saving_.next_deadline(), services_.next_deadline(), requests_.next_deadline(),
                      snapshots_.next_deadline(), initial_sync_.next_deadline(),
-                     machine_.control.next_deadline(), next_tick_});
+                     machine_.control.next_deadline()});
 }
 
 void Agent::wait(Duration timeout) {
@@ -205,25 +198,27 @@ void Agent::wait(Duration timeout) {
 }
 
 void Agent::run_once(Instant planned) {
-    core_.now = os_now();
-    core_.wall = os_wall_time();
-    core_.engine.set_clock(Duration(core_.wall.nanoseconds) - core_.now.time_since_epoch());
-    watch_.begin(core_.now, os_cpu_time());
-    watch_.enter("connections", core_.now);
-    machine_.transport->advance(core_.now, core_.engine.timeouts().handshake_allowance);
-    const Duration late = core_.now - planned;
-    if (late > notable_pause(core_.timing)) {
-        recover_from_pause(late);
+    const Moment now = os_moment();
+    watch_.begin(now.at, os_cpu_time());
+    watch_.enter("connections", now.at);
+    member_.run_once(now, now.at - planned);
+    publish();
+    if (const auto slow = watch_.end(os_now(), os_cpu_time())) {
+        core_.log->warn(
+            "the agent's loop was busy for {:.2f} s ({:.2f} s of CPU time), mostly with {}; "
+            "{} slow iterations before were not logged",
+            seconds(slow->took), seconds(slow->cpu), slow->busy_with, slow->unreported);
     }
-    watch_.enter("messages of other members", os_now());
-    if (receive_messages() ||
-        core_.engine.next_deadline() <= core_.now - backlog_wait(core_.timing)) {
-        core_.engine.advance(core_.now, core_.out);
+}
+
+void Agent::serve_input() {
+    while (const auto guest = machine_.transport->guest_message()) {
+        machine_.transport->reply(guest->reply_token, local::encode(invitations_.answer(*guest)));
+        member_.carry_out();
     }
-    carry_out();
     watch_.enter("requests of local programs", os_now());
     services_.advance();
-    carry_out();
+    member_.carry_out();
     serve_requests();
     watch_.enter("results of other threads", os_now());
     for (const Inbox::Message& message : machine_.inbox->pop_all()) {
@@ -234,89 +229,23 @@ void Agent::run_once(Instant planned) {
     serve_lifeline();
     watch_.enter("names and timers", os_now());
     serve_names();
-    keys_.log_refusals();
-    member_.advance();
+}
+
+void Agent::advance() {
     requests_.advance();
     connections_.advance();
     announcer_.advance();
-    if (core_.now >= next_tick_) {
-        tick();
-    }
-    carry_out();
-    watch_.enter("the ring and events", os_now());
-    finish_iteration();
-    if (const auto slow = watch_.end(os_now(), os_cpu_time())) {
-        core_.log->warn(
-            "the agent's loop was busy for {:.2f} s ({:.2f} s of CPU time), mostly with {}; "
-            "{} slow iterations before were not logged",
-            seconds(slow->took), seconds(slow->cpu), slow->busy_with, slow->unreported);
-    }
 }
 
-// The process was paused for `gap`. Closes all connections, because the peers have given them up.
-void Agent::recover_from_pause(Duration gap) {
-    watch_.note_pause();
-    core_.log->warn("this agent did not run for {:.1f} s: suspended, or short of CPU time",
-                    seconds(gap));
-    // This member updates its roster first, because resuming drops departed members from
-    // its view. A key rotation could otherwise end without them, and lock them out.
-    keys_.observe_members();
-    PauseBacklog kept(*machine_.transport);
-    machine_.transport->forget_all();
-    core_.engine.resumed(core_.now, gap, core_.out);
-    carry_out();
-    kept.hand_over([this](const Received& message) {
-        member_.receive(message);
-        carry_out();
-    });
-}
-
-// Returns false if more messages may be waiting.
-bool Agent::receive_messages() {
-    const Instant end = os_now() + kReceivingMax;
-    bool has_read_all = false;
-    for (int i = 0; i < kMessagesPerIteration && !has_read_all && os_now() < end; ++i) {
-        const auto received = machine_.transport->receive();
-        has_read_all = !received;
-        if (received) {
-            debug_.on_message(*received);
-            member_.receive(*received);
-            carry_out();
-        }
-    }
-    while (const auto guest = machine_.transport->guest_message()) {
-        machine_.transport->reply(guest->reply_token, local::encode(invitations_.answer(*guest)));
-        carry_out();
-    }
-    while (const auto event = machine_.transport->link_event()) {
-        debug_.on_link(*event);
-        member_.learn(*event);
-        carry_out();
-    }
-    return has_read_all;
-}
-
-// Sends the gossip engine's messages and applies its changes. Only the event loop calls this: after
-// each incoming message, so that answers aren't delayed, and after each step of an iteration.
-void Agent::carry_out() {
-    Output& out = core_.out;
+void Agent::before_output() {
     debug_.on_output(*machine_.transport);
-    for (const HeardQuestion& question : out.failover_questions) {
+    for (const HeardQuestion& question : core_.out.failover_questions) {
         requests_.on_question(question);  // This adds the answer to `sends`.
     }
-    for (const Send& send : out.sends) {
-        if (send.reply_to != 0) {
-            machine_.transport->reply(send.reply_to, out.bytes_of(send));
-        } else {
-            machine_.transport->request(send.to, out.bytes_of(send), send.fresh);
-        }
-    }
-    for (const Change& change : out.changes) {
-        member_.on_change(change);
-    }
-    for (const Notice& notice : out.notices) {
-        member_.on_notice(notice);
-    }
+}
+
+void Agent::after_output() {
+    Output& out = core_.out;
     for (const ProbeResult& result : out.probe_results) {
         requests_.on_probe_result(result);
     }
@@ -329,10 +258,6 @@ void Agent::carry_out() {
     for (const HeardComplaint& complaint : out.complaints) {
         services_.on_complaint(complaint);
     }
-    for (const HeardKey& key : out.keys) {
-        rotation_.on_key(key);
-    }
-    out.clear();
 }
 
 void Agent::serve_requests() {
@@ -344,7 +269,7 @@ void Agent::serve_requests() {
         }
         member_.settle();  // The answer must include all changes so far.
         requests_.serve(received->requester, received->request);
-        carry_out();
+        member_.carry_out();
     }
 }
 
@@ -386,20 +311,12 @@ void Agent::serve_names() {
     }
 }
 
+void Agent::on_clock_set() {
+    services_.clock_was_set();
+    maintenance_.clock_was_set();
+}
+
 void Agent::tick() {
-    if (const Duration change = clock_change(core_.clock, core_.moment());
-        change != Duration::zero()) {
-        core_.clock = core_.moment();
-        core_.recorder.shift_times(change);
-        core_.log->info("the clock of this machine was set");
-        services_.clock_was_set();
-        maintenance_.clock_was_set();
-        member_.cordons.clock_was_set();
-    }
-    member_.tick(machine_.transport->counters().requests_received);
-    if (member_.address.follow_machine(own_addresses())) {
-        machine_.transport->forget_all();
-    }
     if (machine_.runtime_dir.can_be_made_again()) {
         core_.log->warn("the directory {} was removed, so this agent starts again",
                         machine_.runtime_dir.path());
@@ -410,25 +327,17 @@ void Agent::tick() {
     }
     heap_.tick();
     maintenance_.tick();
-    keys_.tick();
     invitations_.tick();
     connections_.tick();
     if (core_.first_list != FirstList::Arriving) {
-        rotation_.tick();
         announcer_.tick();
     }
     feed_.tick();
     snapshots_.tick();
-    silent_seeds_.tick(core_, member_.bootstrap);
-    // A tick that takes a whole interval would otherwise run in each iteration, and starve the
-    // rest.
-    next_tick_ = std::max(core_.now + kTickInterval, os_now() + kTickInterval / 2);
 }
 
-void Agent::finish_iteration() {
-    initial_sync_.advance();
+void Agent::publish() {
     snapshots_.set_initial_sync(initial_sync_.state());
-    member_.end_iteration();
     notify_ready();
     saving_.advance();
     snapshots_.on_events(feed_.publish());

@@ -1,13 +1,10 @@
-// One running agent: a single-threaded loop around the protocol engine, the transport and the local
-// sockets.
+// One running agent: the host of a ClusterMember that serves the programs of its machine.
 //
-// Each iteration of the loop reads the clock, handles what has arrived, fires timers, carries out
-// the engine's output, publishes events and sends replies. The loop never blocks: the log, the disk
-// and long requests have threads of their own.
+// After each iteration of the member's loop, the agent saves, publishes events and sends replies.
+// The loop never blocks: the log, the disk and long requests have threads of their own.
 //
-// The parts of the agent do the work, and share only AgentCore (core.hpp). ClusterMember has the
-// parts that deal with other members; api/ has those for requests and events of local programs, and
-// services/ those for their service instances.
+// The parts of the agent do the work, and share only AgentCore (core.hpp). api/ and events/ have
+// the parts for local programs, and ../addons/ those for keys, services, leases and the status.
 #pragma once
 
 #include <functional>
@@ -34,7 +31,7 @@
 #include "membership/member/bootstrap/initial_sync.hpp"
 #include "membership/member/cluster_member.hpp"
 #include "membership/member/core/core.hpp"
-#include "membership/member/diagnosis/silent_seeds.hpp"
+#include "membership/member/machine_network.hpp"
 #include "membership/os/memory.hpp"
 #include "membership/os/worker.hpp"
 
@@ -43,7 +40,7 @@ namespace memberd {
 // Reads the configuration again. It runs on another thread, and must own everything that it uses.
 using ReloadFunction = std::function<Result<AgentConfig>()>;
 
-class Agent {
+class Agent final : private LoopHooks {
   public:
     // Opens and locks everything that the agent needs.
     // Call it before any thread starts, because it blocks signals for the threads that come later.
@@ -78,15 +75,30 @@ class Agent {
     [[nodiscard]] Instant next_deadline() const;
     void wait(Duration timeout);
     void run_once(Instant planned);
-    void recover_from_pause(Duration gap);
-    [[nodiscard]] bool receive_messages();
-    void carry_out();
+
+    void begin_iteration() override { watch_.enter("messages of other members", os_now()); }
+
+    void on_pause() override { watch_.note_pause(); }
+
+    void on_message(const Received& message) override { debug_.on_message(message); }
+
+    void on_link(const LinkEvent& event) override { debug_.on_link(event); }
+
+    void serve_input() override;
+    void advance() override;
+    void on_clock_set() override;
+    void tick() override;
+
+    void end_iteration() override { watch_.enter("the ring and events", os_now()); }
+
+    void before_output() override;
+    void after_output() override;
+
     void serve_requests();
     void serve_signals();
     void serve_lifeline();
     void serve_names();
-    void tick();
-    void finish_iteration();
+    void publish();
     void send_replies();
 
     [[nodiscard]] Document info_document() const;
@@ -116,9 +128,8 @@ class Agent {
     LoopWatch watch_;
     DebugLog debug_{core_};
     Waiter waiter_;
-    Instant next_tick_;
     HeapTrimmer heap_;
-    SilentSeeds silent_seeds_;
+    MachineNetwork network_{member_, *machine_.transport, initial_sync_};
     std::string unsent_ready_;  // the notification for systemd, until it is sent
 };
 

@@ -1,12 +1,10 @@
 // A member of the cluster inside a program: an agent without its sockets, files and threads. Its
 // owner, a thread of join() or a World, supplies the time and the network.
 //
-// As in the agent's loop, call run_once() whenever something has arrived, and at next_deadline().
-// Between these calls, the parts may be used.
+// The owner calls ClusterMember::run_once(). Between these calls, the parts may be used.
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -24,7 +22,7 @@
 
 namespace memberd {
 
-class EmbeddedMember {
+class EmbeddedMember final : private LoopHooks {
   public:
     struct Beginning {
         AgentConfig config;
@@ -42,12 +40,6 @@ class EmbeddedMember {
                    LocalServices services,
                    std::shared_ptr<Inbox> inbox);
 
-    void run_once(const Moment& now);
-    // Call this after the process was paused for `gap`, before run_once(). Closes all connections
-    // with `forget_all`, because the peers have given them up.
-    void recover_from_pause(const Moment& now,
-                            Duration gap,
-                            const std::function<void()>& forget_all);
     [[nodiscard]] Instant next_deadline() const;
 
     // Begins to leave the cluster. The peers have learned of it when has_ended() is true.
@@ -55,9 +47,6 @@ class EmbeddedMember {
 
     // True if the member has left or failed. AgentCore::failure has the reason for a failure.
     [[nodiscard]] bool has_ended() const { return member.departure.exit_code().has_value(); }
-
-    // The new encryption keys that peers have sent since the last call.
-    [[nodiscard]] std::vector<HeardKey> take_keys() { return std::exchange(keys_, {}); }
 
     // The events for the program since the last call.
     [[nodiscard]] std::vector<Event> take_events();
@@ -68,14 +57,11 @@ class EmbeddedMember {
     Offers offers;
 
   private:
-    void set_time(const Moment& now);
-    void receive(const Received& message);
-    void carry_out();
+    void serve_input() override { offers.advance(); }
 
-    Transport& transport_;
-    std::vector<HeardKey> keys_;
-    std::uint64_t requests_received_ = 0;  // from other members
-    Instant next_tick_;
+    void on_clock_set() override { offers.programs.clock_was_set(core.moment()); }
+
+    void after_output() override;
 };
 
 // A line of the member's log, as JoinOptions::on_log gets it.

@@ -19,8 +19,7 @@
 #include "membership/addons/keys/rotation/key_rotation.hpp"
 #include "membership/embedded/embedded_member.hpp"
 #include "membership/member/bootstrap/initial_sync.hpp"
-#include "membership/member/diagnosis/silent_seeds.hpp"
-#include "membership/os/own_addresses.hpp"
+#include "membership/member/machine_network.hpp"
 #include "membership/os/resolver.hpp"
 
 namespace memberd {
@@ -74,21 +73,34 @@ void close_connections_to(std::uint16_t port) {
 }  // namespace
 
 // The member's threads and sockets. A child after fork() must not touch or even destroy them.
-struct JoinedSource::Running {
+struct JoinedSource::Running final : LoopHooks {
+    explicit Running(ZmqContext opened) : context(std::move(opened)) {}
+
+    void serve_input() override {
+        for (const Inbox::Message& message : inbox->pop_all()) {
+            message();
+        }
+        for (const HostPort& name : member->member.bootstrap.names_due()) {
+            // If the resolver is busy, the name is due again later.
+            static_cast<void>(resolver->request(name));
+        }
+        while (const auto answer = resolver->answer()) {
+            member->member.bootstrap.on_resolved(*answer);
+        }
+    }
+
     ZmqContext context;
     std::unique_ptr<ZmqTransport> transport;
     std::unique_ptr<Resolver> resolver;
     std::shared_ptr<Inbox> inbox;
-    std::unique_ptr<EmbeddedMember> member = nullptr;
-    std::unique_ptr<InitialSync> initial_sync = nullptr;
-    // Null if the cluster uses no keys.
-    std::unique_ptr<KeysInUse> keys = nullptr;
-    std::unique_ptr<KeyRotation> rotation = nullptr;
-    Waiter waiter = {};
-    Instant due = os_now();               // the next pass, even if nothing arrives
-    Instant next_check = Instant::min();  // at the machine's addresses and connections
-    SilentSeeds silent_seeds = {};
-    Thread thread = {};
+    std::unique_ptr<EmbeddedMember> member;
+    std::unique_ptr<InitialSync> initial_sync;
+    std::unique_ptr<MachineNetwork> network;
+    std::unique_ptr<KeysInUse> keys;
+    std::unique_ptr<KeyRotation> rotation;
+    Waiter waiter;
+    Instant due = os_now();  // the next pass, even if nothing arrives
+    Thread thread;
 };
 
 // Queues log lines for another thread, so that a slow log callback can't delay answers to probes.
@@ -175,8 +187,10 @@ Result<std::unique_ptr<JoinedSource>> JoinedSource::create(AgentConfig config,
     if (!services) {
         return services.error();
     }
-    source->running_ = std::make_unique<Running>(Running{*std::move(context), *std::move(transport),
-                                                         *std::move(resolver), *std::move(inbox)});
+    source->running_ = std::make_unique<Running>(*std::move(context));
+    source->running_->transport = *std::move(transport);
+    source->running_->resolver = *std::move(resolver);
+    source->running_->inbox = *std::move(inbox);
     const Status started =
         source->start(std::move(config), std::move(keys), now, *std::move(services));
     return started ? Result(std::move(source)) : started.error();
@@ -199,12 +213,15 @@ Status JoinedSource::start(AgentConfig config,
     EmbeddedMember& member = *running.member;
     running.initial_sync = std::make_unique<InitialSync>(member.core, member.member.bootstrap);
     service_uses_ = member.core.service_uses;
-    if (member.core.config.keys) {
-        running.keys =
-            std::make_unique<KeysInUse>(member.core, member.member.profile, member.member.bootstrap,
-                                        *running.transport, running.inbox, std::move(keys));
-        running.rotation = std::make_unique<KeyRotation>(member.core, *running.keys);
-    }
+    running.keys =
+        std::make_unique<KeysInUse>(member.core, member.member.profile, member.member.bootstrap,
+                                    *running.transport, running.inbox, std::move(keys));
+    running.rotation = std::make_unique<KeyRotation>(member.core, *running.keys);
+    running.network =
+        std::make_unique<MachineNetwork>(member.member, *running.transport, *running.initial_sync);
+    ClusterMember::Host& host = member.member.host;
+    host.clock = os_now;
+    host.hooks.insert(host.hooks.end(), {running.network.get(), running.rotation.get(), &running});
     running.transport->add_to(running.waiter);
     for (const int fd :
          {running.resolver->fd(), running.inbox->fd(), running.member->offers.programs.fd()}) {
@@ -213,8 +230,7 @@ Status JoinedSource::start(AgentConfig config,
     static_cast<void>(running.member->take_events());  // The first view includes these events.
     view_ = running.member->core.recorder.view().copy();
     is_in_ = !running.member->member.bootstrap.waits_for_seed();
-    follow_machine();
-    running.member->member.bootstrap.contact();
+    running.network->contact_seeds();
     if (is_driven()) {
         for (const int fd : running.waiter.fds()) {
             loop_->add(fd);
@@ -243,62 +259,15 @@ void JoinedSource::pass(Duration timeout) {
     const Duration wait = std::clamp(running.due - os_now(), Duration::zero(), timeout);
     running.waiter.wait(std::chrono::ceil<std::chrono::milliseconds>(wait));
     const Moment now = os_moment();
-    running.transport->advance(now.at, member.core.engine.timeouts().handshake_allowance);
-    if (now.at - running.due > notable_pause(member.core.timing)) {
-        if (running.keys) {
-            // This member updates its roster first, because resuming drops departed members from
-            // its view. A key rotation could otherwise end without them, and lock them out.
-            running.keys->observe_members();
-        }
-        member.recover_from_pause(now, now.at - running.due,
-                                  [&running] { running.transport->forget_all(); });
-    }
-    for (const Inbox::Message& message : running.inbox->pop_all()) {
-        message();
-    }
-    for (const HostPort& name : member.member.bootstrap.names_due()) {
-        // If the resolver is busy, the name is due again later.
-        static_cast<void>(running.resolver->request(name));
-    }
-    while (const auto answer = running.resolver->answer()) {
-        member.member.bootstrap.on_resolved(*answer);
-    }
-    if (now.at >= running.next_check) {
-        follow_machine();
-        follow_keys();
-    }
-    while (const auto peer = running.transport->key_refusal()) {
-        member.member.bootstrap.note_key_refusal(*peer);
-    }
-    member.run_once(now);
-    if (member.has_ended() && running.rotation) {
+    member.member.run_once(now, now.at - running.due);
+    if (member.has_ended()) {
         running.rotation->save_at_exit();
     }
-    running.initial_sync->advance();
     report();
     const Instant after = os_now();
     running.due = std::clamp(std::min({member.next_deadline(), running.transport->next_deadline(),
                                        running.initial_sync->next_deadline()}),
                              after, after + kWaitMax);
-}
-
-// The machine may get other addresses at any time.
-void JoinedSource::follow_machine() {
-    running_->next_check = os_now() + kWaitMax;
-    running_->silent_seeds.tick(running_->member->core, running_->member->member.bootstrap);
-    if (running_->member->member.address.follow_machine(own_addresses())) {
-        running_->transport->forget_all();
-    }
-}
-
-void JoinedSource::follow_keys() {
-    if (running_->rotation) {
-        for (const HeardKey& key : running_->member->take_keys()) {
-            running_->rotation->on_key(key);
-        }
-        running_->keys->tick();
-        running_->rotation->tick();
-    }
 }
 
 // Passes the member's events and failure to the application's side.

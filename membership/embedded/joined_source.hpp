@@ -86,8 +86,6 @@ class JoinedSource final : public ClusterSource {
     void run();
     // Waits for something to do, at most for `timeout`, and does it.
     void pass(Duration timeout);
-    void follow_machine();
-    void follow_keys();
     void report();
 
     const OnLog on_log_;

@@ -7,6 +7,7 @@
 
 #include "gossip/wire/codec.hpp"
 #include "membership/member/bootstrap/initial_sync.hpp"
+#include "membership/member/core/pause_backlog.hpp"
 
 namespace memberd {
 
@@ -27,8 +28,67 @@ ClusterMember::ClusterMember(AgentCore& agent_core,
       departure(core, systemd),
       shares(core, [this] { view.renew_ring(); }) {}
 
+void ClusterMember::begin_view(Instant first_tick) {
+    next_tick_ = first_tick;
+    view.begin();
+}
+
+void ClusterMember::run_once(const Moment& now, Duration late) {
+    set_time(now);
+    call_hooks(&LoopHooks::begin_iteration);
+    carry_out();  // the output of calls since the last iteration
+    if (late > notable_pause(core.timing)) {
+        PauseBacklog kept(*host.transport);
+        host.transport->forget_all();  // The peers have given up these connections.
+        resume(late);
+        kept.hand_over([this](const Received& message) { receive(message); });
+    }
+    // The timers wait for unread messages, which may be the answers that they would miss.
+    if (receive_messages() || core.engine.next_deadline() <= core.now - backlog_wait(core.timing)) {
+        fire_timers();
+    }
+    advance();
+    end_iteration();
+}
+
+void ClusterMember::set_time(const Moment& now) {
+    core.now = now.at;
+    core.wall = now.wall;
+    core.engine.set_clock(Duration(now.wall.nanoseconds) - now.at.time_since_epoch());
+}
+
+void ClusterMember::resume(Duration gap) {
+    core.log->warn("this {} did not run for {:.1f} s: suspended, or short of CPU time",
+                   core.is_in_program ? "program" : "agent", seconds(gap));
+    call_hooks(&LoopHooks::on_pause);
+    core.engine.resumed(core.now, gap, core.out);
+    carry_out();
+}
+
+// Returns false if more messages may be waiting.
+bool ClusterMember::receive_messages() {
+    const Instant end = read_clock() + kReceivingMax;
+    bool has_read_all = false;
+    for (std::size_t i = 0; i < kMessagesPerIteration && !has_read_all && read_clock() < end; ++i) {
+        const auto received = host.transport->receive();
+        has_read_all = !received;
+        if (received) {
+            receive(*received);
+        }
+    }
+    while (const auto event = host.transport->link_event()) {
+        learn(*event);
+    }
+    return has_read_all;
+}
+
 void ClusterMember::receive(const Received& message) {
+    for (LoopHooks* const hooks : host.hooks) {
+        hooks->on_message(message);
+    }
+    requests_received_ += message.reply_token != 0 ? 1 : 0;
     if (bootstrap.is_foreign_refusal(message)) {
+        carry_out();
         return;
     }
     address.hear(message);
@@ -47,9 +107,13 @@ void ClusterMember::receive(const Received& message) {
         }
     }
     address.warn_if_open_to_internet(message, core.out.changes);
+    carry_out();
 }
 
 void ClusterMember::learn(const LinkEvent& event) {
+    for (LoopHooks* const hooks : host.hooks) {
+        hooks->on_link(event);
+    }
     core.engine.link(core.now, event, core.out);
     if (event.state == LinkState::Up) {
         core.connect_errors.note(core.now, event.peer, 0);
@@ -58,6 +122,48 @@ void ClusterMember::learn(const LinkEvent& event) {
         bootstrap.note_refusal(
             event.peer, fmt::format("no agent listens at {}, or a firewall rejects the connection",
                                     to_string(event.peer)));
+    }
+    carry_out();
+}
+
+void ClusterMember::fire_timers() {
+    core.engine.advance(core.now, core.out);
+    carry_out();
+}
+
+void ClusterMember::carry_out() {
+    call_hooks(&LoopHooks::before_output);
+    if (host.transport != nullptr) {
+        for (const Send& send : core.out.sends) {
+            if (send.reply_to != 0) {
+                host.transport->reply(send.reply_to, core.out.bytes_of(send));
+            } else {
+                host.transport->request(send.to, core.out.bytes_of(send), send.fresh);
+            }
+        }
+    }
+    apply_changes();
+    for (const Notice& notice : core.out.notices) {
+        on_notice(notice);
+    }
+    call_hooks(&LoopHooks::after_output);
+    core.out.clear();
+}
+
+void ClusterMember::apply_changes() {
+    if (has_view()) {
+        for (const Change& change : core.out.changes) {
+            address.on_change(change);
+            view.on_change(change);
+            cordons.on_change(change);
+        }
+    }
+    core.out.changes.clear();
+}
+
+void ClusterMember::call_hooks(void (LoopHooks::*hook)()) const {
+    for (LoopHooks* const hooks : host.hooks) {
+        (hooks->*hook)();
     }
 }
 
@@ -105,18 +211,43 @@ void ClusterMember::on_notice(const Notice& notice) {
 }
 
 void ClusterMember::advance() {
-    if (const auto change = self_check.watch_removal()) {
-        view.on_change(*change);
+    call_hooks(&LoopHooks::serve_input);
+    if (has_view()) {
+        if (const auto change = self_check.watch_removal()) {
+            view.on_change(*change);
+        }
+        bootstrap.advance();
+        cordons.advance();
     }
-    bootstrap.advance();
-    cordons.advance();
     links.advance();
+    call_hooks(&LoopHooks::advance);
+    if (core.now >= next_tick_) {
+        tick();
+    }
+    if (!core.out.is_empty()) {
+        carry_out();
+    }
 }
 
-void ClusterMember::tick(std::uint64_t requests_received) {
+void ClusterMember::end_iteration() {
+    call_hooks(&LoopHooks::end_iteration);
+    departure.advance();
+    peers.advance();
+    view.advance();
+    self_check.announce();
+}
+
+void ClusterMember::tick() {
+    if (const Duration step = clock_change(core.clock, core.moment()); step != Duration::zero()) {
+        core.clock = core.moment();
+        core.recorder.shift_times(step);
+        core.log->info("the clock of this machine was set");
+        call_hooks(&LoopHooks::on_clock_set);
+        cordons.clock_was_set();
+    }
     bootstrap.warn_if_alone();
     bootstrap.watch_lost_peer();
-    profile.advance(requests_received);
+    profile.advance(requests_received_);
     self_check.tick();
     view.tick();
     used_peers.tick();
@@ -124,13 +255,10 @@ void ClusterMember::tick(std::uint64_t requests_received) {
     if (shares.advance()) {
         profile.renew();
     }
-}
-
-void ClusterMember::end_iteration() {
-    departure.advance();
-    peers.advance();
-    view.advance();
-    self_check.announce();
+    call_hooks(&LoopHooks::tick);
+    // A tick that takes a whole interval would otherwise run in each iteration, and starve the
+    // rest.
+    next_tick_ = std::max(core.now + kTickInterval, read_clock() + kTickInterval / 2);
 }
 
 void ClusterMember::settle() {
@@ -141,7 +269,7 @@ void ClusterMember::settle() {
 Instant ClusterMember::next_deadline() const {
     return std::min({core.engine.next_deadline(), bootstrap.next_deadline(), view.next_deadline(),
                      peers.next_deadline(), departure.next_deadline(), cordons.next_deadline(),
-                     links.next_deadline()});
+                     links.next_deadline(), next_tick_});
 }
 
 }  // namespace memberd

@@ -1,15 +1,12 @@
-// This member of the cluster: the engine in AgentCore, and the parts of the agent that react to it.
+// This member of the cluster: the engine in AgentCore, the parts that react to it, and their loop.
 //
-// These parts need no socket, file or thread. The agent's loop passes them its input, and carries
-// out what they leave in AgentCore. The simulator does the same with a simulated network.
-//
-// Each iteration of the loop calls receive() and learn() for what has arrived, then
-// Engine::advance(), advance() and end_iteration(). After each of these steps but the last, the
-// caller empties AgentCore::out: it sends the messages, and calls on_change() or on_notice().
+// These parts need no socket, file or thread. A host passes in its network and its add-ons: the
+// agent, a program that has called join(), and the simulator are such hosts.
 #pragma once
 
 #include <cstdint>
 #include <memory>
+#include <vector>
 
 #include "gossip/core/output.hpp"
 #include "gossip/wire/transport.hpp"
@@ -23,13 +20,27 @@
 #include "membership/member/diagnosis/link_announcer.hpp"
 #include "membership/member/diagnosis/self_check.hpp"
 #include "membership/member/diagnosis/used_peers.hpp"
+#include "membership/member/loop_hooks.hpp"
 #include "membership/member/view_updater.hpp"
 #include "membership/member/weights/weight_balancer.hpp"
 #include "membership/os/inbox.hpp"
 
 namespace memberd {
 
-struct ClusterMember {
+class ClusterMember {
+  public:
+    // What one iteration reads at most. The rest waits, so that peers can't starve local programs.
+    static constexpr std::size_t kMessagesPerIteration = 1000;
+    static constexpr Duration kReceivingMax = std::chrono::milliseconds(30);
+    static constexpr Duration kTickInterval = std::chrono::seconds(1);
+
+    // The host sets this before the first step. What it points to must outlive the last step.
+    struct Host {
+        Transport* transport = nullptr;  // null: a hook sends, and the host calls the single steps
+        Instant (*clock)() = nullptr;    // null: the time stands still during an iteration
+        std::vector<LoopHooks*> hooks;
+    };
+
     // `attributes` are those that the engine has. `inbox` as for ViewUpdater. The others must
     // outlive this object.
     ClusterMember(AgentCore& agent_core,
@@ -37,26 +48,35 @@ struct ClusterMember {
                   const ServiceNotifier& systemd,
                   std::shared_ptr<Inbox> inbox);
 
+    // Begins to keep what programs see. Only large simulations run without that, to save memory.
+    void begin_view(Instant first_tick);
+
+    [[nodiscard]] bool has_view() const { return next_tick_ != kNever; }
+
+    // One iteration. Call this when something has arrived, and at next_deadline(). `late` is how
+    // much later than planned it runs.
+    void run_once(const Moment& now, Duration late);
+
+    // The steps of run_once(), in their order. The simulator lets time pass between them.
+    void set_time(const Moment& now);
+    void resume(Duration gap);
     void receive(const Received& message);
     void learn(const LinkEvent& event);
-
-    void on_change(const Change& change) {
-        address.on_change(change);
-        view.on_change(change);
-        cordons.on_change(change);
-    }
-
-    void on_notice(const Notice& notice);
-
+    void fire_timers();
     void advance();
-    // Call this once a second. `requests_received` counts the requests from other members so far.
-    void tick(std::uint64_t requests_received);
     void end_iteration();
+
+    // Sends the engine's messages, applies its changes, and clears AgentCore::out. Each step does
+    // this; a host does it after its own calls into the engine.
+    void carry_out();
+    // Of that, only shows the changes of members to programs.
+    void apply_changes();
     // Applies pending changes to the view that programs see. Call this before answering a request.
     void settle();
 
     [[nodiscard]] Instant next_deadline() const;
 
+    Host host;
     AgentCore& core;
     OwnProfile profile;
     AdvertiseAddress address;
@@ -69,6 +89,17 @@ struct ClusterMember {
     KnownPeers peers;
     Departure departure;
     WeightBalancer shares;
+
+  private:
+    [[nodiscard]] Instant read_clock() const { return host.clock ? host.clock() : core.now; }
+
+    void call_hooks(void (LoopHooks::*hook)()) const;
+    [[nodiscard]] bool receive_messages();
+    void on_notice(const Notice& notice);
+    void tick();
+
+    Instant next_tick_ = kNever;
+    std::uint64_t requests_received_ = 0;  // from other members
 };
 
 }  // namespace memberd

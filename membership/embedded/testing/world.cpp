@@ -71,6 +71,8 @@ struct World::Network {
 
         void forget(const Endpoint& peer) override { answered.erase(peer); }
 
+        void forget_all() override { answered.clear(); }
+
         std::optional<Received> receive() override;
         std::optional<LinkEvent> link_event() override;
 
@@ -255,7 +257,7 @@ void World::Network::run_once(Node& node) {
             cluster->run_once();  // and gives it to the member.
         }
     } else {
-        node.member->run_once(moment());
+        node.member->member.run_once(moment(), 0s);
     }
     if (node.member->has_ended()) {
         end(node);
@@ -276,10 +278,7 @@ void World::Network::end(Node& node) {
 }
 
 void World::Network::thaw(Node& node) {
-    const Duration gap = now - *std::exchange(node.frozen_at, std::nullopt);
-    if (gap > notable_pause(node.member->core.timing)) {
-        node.member->recover_from_pause(moment(), gap, [&node] { node.answered.clear(); });
-    }
+    node.member->member.run_once(moment(), now - *std::exchange(node.frozen_at, std::nullopt));
     run_once(node);
 }
 
@@ -387,7 +386,7 @@ class World::Network::NodeSource final : public ClusterSource {
                            ? Addresses(Error{ErrorCode::NotFound, "there is no such member"})
                            : Addresses(std::vector{seed->address})});
         }
-        member.run_once(network_.moment());
+        member.member.run_once(network_.moment(), 0s);
     }
 
     void end() override {
@@ -395,7 +394,7 @@ class World::Network::NodeSource final : public ClusterSource {
             network_.end(*node());  // A frozen member can't announce its leave.
         } else if (node() != nullptr) {
             node()->member->leave();
-            node()->member->run_once(network_.moment());
+            node()->member->member.run_once(network_.moment(), 0s);
         }
     }
 

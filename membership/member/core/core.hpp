@@ -3,7 +3,7 @@
 //
 // A part owns its state. It knows the core and what it is given, never the whole agent. It reads
 // the time here, passes `out` to the engine, and leaves its answers in `replies`. The loop
-// (agent.cpp) sends, publishes and saves all of that. So a test can run a part without an agent.
+// and its host send, publish and save all of that. So a test can run a part without an agent.
 //
 // The loop calls a part's advance() in each iteration, and its tick() once a second.
 #pragma once

@@ -45,7 +45,7 @@ inline void expect_readable(const std::vector<Event>& events) {
     }
 }
 
-struct FuzzedMember {
+struct FuzzedMember : private LoopHooks {
     // A ring with few points is quick to build.
     static constexpr std::uint32_t kWeightMilli = 10;
 
@@ -67,21 +67,19 @@ struct FuzzedMember {
         return first;
     }
 
-    FuzzedMember() { member.view.begin(); }
+    FuzzedMember() {
+        member.host.hooks = {this};
+        member.begin_view(core.now);
+    }
 
-    void carry_out() {
+    void carry_out() { member.carry_out(); }
+
+    void before_output() override {
         for (const Send& send : core.out.sends) {
             Message message;
             expect(decode(core.out.bytes_of(send), message) == DecodeStatus::Ok,
                    "a peer can decode each message");
         }
-        for (const Change& change : core.out.changes) {
-            member.on_change(change);
-        }
-        for (const Notice& notice : core.out.notices) {
-            member.on_notice(notice);
-        }
-        core.out.clear();
     }
 
     // Leaves the output to the caller.

@@ -77,7 +77,7 @@ class FuzzedAgent : FuzzedMember {
 
     void step(std::string_view line) {
         if (line.empty()) {
-            tick(std::chrono::seconds(1));
+            tick_after(std::chrono::seconds(1));
         } else if (!line.starts_with('[')) {
             send_line(std::string(line) + '\n');
         } else if (const Document message = parse_json(line); !message.is_discarded()) {
@@ -90,14 +90,14 @@ class FuzzedAgent : FuzzedMember {
 
     // Asks for all that the steps may have stored, and lets every timeout pass.
     void finish() {
-        tick(std::chrono::seconds(1));
+        tick_after(std::chrono::seconds(1));
         ask({1, "overview"});
         ask({1, "checks"});
         ask({0, "checks"});
         read_as_consul();
         shutdown(program_, SHUT_RDWR);
-        tick(std::chrono::minutes(1));
-        tick(std::chrono::minutes(1));
+        tick_after(std::chrono::minutes(1));
+        tick_after(std::chrono::minutes(1));
         // The agent may exit before it has answered a repeated `leave`.
         std::erase_if(open_, [](const auto& entry) { return entry.second == "leave"; });
         while (!open_.empty()) {
@@ -183,10 +183,9 @@ class FuzzedAgent : FuzzedMember {
                                        services_.reports(), Document::object(), scope.self);
     }
 
-    void tick(Duration time) {
+    void tick_after(Duration time) {
         pass(time);
         iterate();
-        member.cordons.tick();
         maintenance_.tick();
         announcer_.tick();
         iterate();

@@ -147,7 +147,23 @@ void KeyRotation::forget(const std::string& name) {
     keys_.observe_members();
 }
 
+// Resuming drops departed members from the view. Without this update of the roster, a rotation
+// could end without them, and lock them out.
+void KeyRotation::on_pause() {
+    keys_.observe_members();
+}
+
+void KeyRotation::before_output() {
+    for (const HeardKey& key : core_.out.keys) {
+        on_key(key);
+    }
+}
+
 void KeyRotation::tick() {
+    keys_.tick();
+    if (core_.first_list == FirstList::Arriving) {
+        return;
+    }
     const Duration elapsed = core_.now - std::exchange(last_tick_, core_.now);
     rules_.pass_time(keys_.keyring(), std::min(elapsed, kTickCountsMax));
     if (keys_.is_changing()) {

@@ -15,11 +15,12 @@
 #include "membership/addons/keys/rotation/keys_in_use.hpp"
 #include "membership/addons/keys/rotation/rotation_rules.hpp"
 #include "membership/member/core/core.hpp"
+#include "membership/member/loop_hooks.hpp"
 #include "membership/os/pace.hpp"
 
 namespace memberd {
 
-class KeyRotation {
+class KeyRotation final : public LoopHooks {
   public:
     // Both must outlive this object.
     KeyRotation(AgentCore& core, KeysInUse& keys)
@@ -43,7 +44,11 @@ class KeyRotation {
     // Makes rotations on all members stop waiting for `name`, which must have left the member list.
     void forget(const std::string& name);
 
-    void tick();
+    void tick() override;
+    void on_pause() override;
+    void before_output() override;
+
+    void serve_input() override { keys_.log_refusals(); }
 
     // Saves a roster whose turn hasn't come yet, and waits a moment for the disk.
     void save_at_exit();
