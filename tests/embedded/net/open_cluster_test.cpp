@@ -63,6 +63,22 @@ TEST_F(ClosedClusterTest, AWrongClusterNameIsNamed) {
     EXPECT_NE(said.find("set cluster"), std::string::npos) << said;
 }
 
+TEST_F(ClosedClusterTest, AProgramLogsAStrangerThatItRefuses) {
+    std::atomic<bool> is_logged = false;
+    options.keys = keys;
+    options.cluster = "prod";
+    options.on_log = [&](LogLevel /*level*/, std::string_view line) {
+        is_logged = is_logged || line.starts_with("refused a connection from");
+    };
+    const Cluster joined = join(options);
+
+    refusal_of({.name = "stranger",
+                .seeds = {options.listen},
+                .listen = "127.0.0.1:" + std::to_string(free_port())});
+
+    EXPECT_TRUE(eventually(15s, [&] { return is_logged.load(); }));
+}
+
 TEST_F(ClosedClusterTest, WithBothTheProgramIsAMember) {
     options.keys = keys;
     options.cluster = "prod";
