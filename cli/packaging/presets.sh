@@ -5,6 +5,7 @@ is_debian12=$([[ $(. /etc/os-release && echo "$ID${VERSION_ID-}") == debian12 ]]
 
 if command -v ccache >/dev/null; then
     export CMAKE_CXX_COMPILER_LAUNCHER=${CMAKE_CXX_COMPILER_LAUNCHER-ccache}
+    export CCACHE_BASEDIR=${CCACHE_BASEDIR-$PWD} # So a fresh clone has hits too.
 fi
 
 # What the preset dev needs besides memberd_build_packages. CMake looks for GoogleTest even if only the programs are built.

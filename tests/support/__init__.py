@@ -5,11 +5,14 @@ stays out of PYTHONPATH: a program that a test starts would inherit it, also one
 """
 
 import logging
+import os
 import pathlib
 import sys
 
 SOURCES = pathlib.Path(__file__).resolve().parents[2]
 LIBRARY = SOURCES / "membership/python"
+# What takes long to make, and doesn't depend on today's sources. All clones share it.
+CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "memberd")
 
 sys.path.insert(0, str(LIBRARY))
 

@@ -1,4 +1,4 @@
-"""The oldest Go that the module supports, for the system tests. They share it, and its cache, in one folder.
+"""The oldest Go that the module supports, for the system tests. All clones share it, and its cache.
 
 Any `go` can download it from the Go module proxy, also Debian 12's Go 1.19. Call install() before a test leaves this
 machine's network.
@@ -14,26 +14,27 @@ import shutil
 import subprocess
 from collections.abc import Iterator
 
-from tests.support import SOURCES
+from tests.support import CACHE, SOURCES
 from tests.support.commands import must
 
 MODULE = SOURCES / "membership/go"
+SHARED = CACHE / "go"
 VERSION = "1.23.12"
 STATICCHECK = "honnef.co/go/tools/cmd/staticcheck@v0.6.1"  # the last that Go 1.23 can build
 
 
 class Go:
     def __init__(self, folder: pathlib.Path) -> None:
-        self.folder, self.root, self.programs = folder, folder / f"go{VERSION}", folder / "bin"
+        self.folder, self.root, self.programs = folder, SHARED / f"go{VERSION}", folder / "bin"
         self.environment = {
             **os.environ,
             "PATH": f"{self.root}/bin:{self.programs}:{os.environ['PATH']}",
             "GOROOT": str(self.root),
             "GOTOOLCHAIN": "local",
             "GOBIN": str(self.programs),
-            "GOCACHE": str(folder / "cache"),
-            "GOMODCACHE": str(folder / "modules"),
-            "STATICCHECK_CACHE": str(folder / "staticcheck"),
+            "GOCACHE": str(SHARED / "cache"),
+            "GOMODCACHE": str(SHARED / "modules"),
+            "STATICCHECK_CACHE": str(SHARED / "staticcheck"),
             "GOFLAGS": "-buildvcs=false -modcacherw -p=2",
             "GOGC": "400",  # The compiler then takes a third less time.
             "CGO_ENABLED": "0",
@@ -43,7 +44,8 @@ class Go:
     def locked(self) -> Iterator[None]:
         """Two tests that compile at once would both compile the standard library."""
         self.folder.mkdir(parents=True, exist_ok=True)
-        with open(self.folder / "lock", "w") as lock:
+        SHARED.mkdir(parents=True, exist_ok=True)
+        with open(SHARED / "lock", "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             yield
 

@@ -8,6 +8,10 @@ target_include_directories(memberd_options INTERFACE ${PROJECT_SOURCE_DIR})
 if(NOT PROJECT_IS_TOP_LEVEL)
   target_compile_options(memberd_options INTERFACE -w)
 endif()
+# A failed check names its file without the folder of the build, so that ccache can share objects between clones.
+if(CMAKE_CXX_COMPILER_LAUNCHER MATCHES "ccache")
+  target_compile_options(memberd_options INTERFACE -fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
+endif()
 # The programs parse input from the network, so they get Debian's hardening flags. _FORTIFY_SOURCE needs optimisation.
 if(PROJECT_IS_TOP_LEVEL AND CMAKE_BUILD_TYPE MATCHES "Rel" AND NOT MEMBERD_SANITIZE)
   target_compile_options(memberd_options INTERFACE -fstack-protector-strong -fstack-clash-protection -Wformat -Werror=format-security

@@ -20,7 +20,7 @@ BUILD, GO_FOLDER = (pathlib.Path(argument).resolve() for argument in sys.argv[1:
 
 go = Go(GO_FOLDER)
 go.install()
-programs = build_release(BUILD) / "bin"
+programs = build_release() / "bin"
 assert RELEASE in must(programs / "memberd", "--version")
 go.test(programs, "-test.run=RealAgent|^Example")
 

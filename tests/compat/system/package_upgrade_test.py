@@ -3,8 +3,7 @@ downgrades it again.
 
     package_upgrade_test.py BUILD_DIR
 
-The release is built from the repository's history, once, in BUILD_DIR/system. Its programs set up the cluster and the
-lease store.
+The release is built from the repository's history. Its programs set up the cluster and the lease store.
 """
 
 import pathlib
@@ -53,7 +52,7 @@ class PackageUpgrade(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         packages = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
-        for age, build in ("old", build_release(BUILD)), ("new", BUILD):
+        for age, build in ("old", build_release()), ("new", BUILD):
             (packages / age).mkdir()
             pack(build, packages / age, PACKAGES)
         machines = Machines(BUILD / "bin", ["ash", "elm", "oak", "fir"])

@@ -5,18 +5,19 @@ import os
 import pathlib
 import shutil
 
+from tests.support import CACHE
 from tests.support.commands import must
 from tests.support.releases import RELEASES, extract
 
 RELEASE = list(RELEASES)[-1]
 
 
-def build_release(build_dir: pathlib.Path) -> pathlib.Path:
-    """Returns the release's build folder, which lies in that of this version.
+def build_release() -> pathlib.Path:
+    """Returns the release's build folder.
 
     Without optimisation and with Debian 12's clang, the build takes less than half the time.
     """
-    folder = build_dir / "system" / RELEASE
+    folder = CACHE / "releases" / RELEASES[RELEASE]
     build = folder / "build/release"
     folder.mkdir(parents=True, exist_ok=True)
     with open(folder.with_name(f"{RELEASE}.lock"), "w") as lock:
