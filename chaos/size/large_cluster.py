@@ -19,26 +19,16 @@ from feeder import CLUSTER, SEED, FeederProcess
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT))
+from tests.support.machines import enter_own_world, is_in_own_world, require_own_world  # noqa: E402
 from tests.support.waits import poll  # noqa: E402
 
 FOLLOWERS = ROOT / "chaos/size/followers"
-INSIDE = "MEMBERD_LARGE_CLUSTER_OUTSIDE"
-
-
-def is_in_namespaces() -> bool:
-    outside = os.environ.get(INSIDE)
-    return outside is not None and outside != os.readlink("/proc/self/ns/net")
 
 
 def enter_namespaces() -> None:
     """Runs this script again, with its own network, /run and processes. Returns in the new process."""
-    if not is_in_namespaces():
-        root = ["--map-root-user"] if os.geteuid() != 0 else []
-        unshare = ["unshare", *root, "--net", "--mount", "--pid", "--mount-proc", "--fork", "--kill-child"]
-        environment = {**os.environ, INSIDE: os.readlink("/proc/self/ns/net")}
-        os.execvpe(unshare[0], [*unshare, sys.executable, *sys.argv], environment)
+    enter_own_world(stdin=None)
     subprocess.run(["mount", "-t", "tmpfs", "none", "/run"], check=True)
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
 
 
 def wait_for(condition: Callable[[], Any], what: str, limit_s: float = 300) -> None:
@@ -142,8 +132,7 @@ class LargeCluster:
     """Use it with `with`. `agent` knows all played members then."""
 
     def __init__(self, programs: pathlib.Path, count: int, instance_count: int = 6) -> None:
-        if not is_in_namespaces():
-            raise RuntimeError("the feeder needs a network of its own: call enter_namespaces() first")
+        require_own_world()
         self.programs, self.count = programs.resolve(), count
         self.folder = pathlib.Path(tempfile.mkdtemp(dir="/run"))
         keys = self.folder / "keys"
@@ -196,7 +185,7 @@ def follower_commands(
     commands = {"C++": [str(folder / "size_follower")]}
     if sources == ROOT:  # The program's go.mod names this library.
         commands["Go"] = [str(folder / "size_follower_go")]
-        if not is_in_namespaces():
+        if not is_in_own_world():
             subprocess.run(["go", "build", "-o", *commands["Go"]], cwd=FOLLOWERS / "go", env=go_environment, check=True)
     library = f"PYTHONPATH={sources}/membership/python"
     return commands | {"Python": ["env", library, sys.executable, "-B", str(FOLLOWERS / "follower.py")]}

@@ -10,19 +10,17 @@ nothing else.
 
 from __future__ import annotations
 
-import ctypes
 import pathlib
-import subprocess
 import sys
 import tempfile
 import time
 
 from tests.support.agents import start_agent
+from tests.support.machines import enter_own_world
 
 import memberd
 
 COUNT, SETTLE_S, TIME_S, FIRST_PORT = 16, 40, 120, 7000
-CLONE_NEWNET = 0x40000000
 
 
 def counters(pids: list[int]) -> tuple[int, int]:
@@ -33,9 +31,7 @@ def counters(pids: list[int]) -> tuple[int, int]:
 
 
 def main() -> None:
-    if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
-        sys.exit("Needs root.")
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    enter_own_world()
     with tempfile.TemporaryDirectory(prefix="memberd-bench-") as root:
         agents = [start_agent(sys.argv[1], root, f"m{i}", FIRST_PORT + i, FIRST_PORT) for i in range(COUNT)]
         clusters = [memberd.connect(f"{root}/m{i}") for i in range(COUNT)]

@@ -11,6 +11,7 @@ import zmq
 
 from tests.support.agents import Node
 from tests.support.commands import must
+from tests.support.machines import require_own_world
 
 GROUP = 61000  # stands for the group memberd
 
@@ -50,7 +51,7 @@ class LoneAgent(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        must("ip", "link", "set", "lo", "up")
+        require_own_world()
         must("ip", "address", "replace", "192.0.2.1/32", "dev", "lo")
         must("mount", "-t", "tmpfs", "tmpfs", "/dev/shm")
 

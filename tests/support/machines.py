@@ -13,11 +13,12 @@ import sys
 import tempfile
 
 from tests.support import SOURCES
-from tests.support.commands import must, run
+from tests.support.commands import expect, must, run
 from tests.support.waits import wait_until
 
 NETWORK = "10.77.48"
 BRIDGE = "store-test"
+OWN_WORLD = "memberd-test-network"
 CRASH = re.compile(
     r"memberd\S*\.service: .* code=(killed|dumped), status=\d+/(SEGV|BUS|ILL|FPE)|ERROR: AddressSanitizer"
 )
@@ -38,28 +39,24 @@ ExecStart=sh -c "until ip link set host0 up; do sleep 0.1; done; ip address add 
 """
 
 
-def enter_own_world():
-    """Starts this script again, with namespaces of its own. Returns in the new process."""
-    if os.environ.get("MEMBERD_TEST_NETWORK") == os.readlink("/proc/self/ns/net"):
+def is_in_own_world():
+    """The mark is on the network itself, so no inherited variable or argument can make another network pass for it."""
+    return bool(shutil.which("ip")) and OWN_WORLD in must("ip", "link", "show", "lo")
+
+
+def require_own_world():
+    expect(is_in_own_world(), "this script has no network of its own: call enter_own_world() first")
+
+
+def enter_own_world(*more_arguments, stdin=subprocess.DEVNULL):
+    """Starts this script again, as process 1 with its own mounts and a network that has only loopback. Returns in the
+    new process. The old one raises SystemExit with the new one's exit code."""
+    if is_in_own_world():
         return
-    os.environ.pop("MEMBERD_TEST_NETWORK", None)
-    inside = 'export MEMBERD_TEST_NETWORK="$(readlink /proc/self/ns/net)"; exec "$@"'
-    command = [
-        "unshare",
-        "--mount",
-        "--net",
-        "--pid",
-        "--fork",
-        "--kill-child",
-        "--mount-proc",
-        "sh",
-        "-c",
-        inside,
-        "sh",
-        sys.executable,
-        *sys.argv,
-    ]
-    sys.exit(subprocess.run(command, stdin=subprocess.DEVNULL, check=False).returncode)
+    unshare = "setpriv --pdeathsig KILL unshare --mount --net --pid --fork --kill-child --mount-proc".split()
+    as_root = ["--map-root-user"] if os.geteuid() != 0 else []
+    mark = "sh", "-c", f'ip link set lo up alias {OWN_WORLD} && exec "$@"', "sh"
+    sys.exit(subprocess.call([*unshare, *as_root, *mark, sys.executable, *sys.argv, *more_arguments], stdin=stdin))
 
 
 # Most conditions start processes in a machine, so a long wait polls more slowly, up to once a second.
@@ -106,8 +103,8 @@ class Machines:
     def __init__(self, binaries, names, more_programs=(), system="/"):
         """`system` is the folder of another Debian, which the machines have instead of this one's. With `binaries`
         None, they lack memberd."""
+        require_own_world()
         self.folder = mount_folder()
-        must("ip", "link", "set", "lo", "up")
         must("ip", "link", "add", BRIDGE, "type", "bridge")
         must("ip", "link", "set", BRIDGE, "up")
         hosts = "127.0.0.1 localhost\n" + "".join(

@@ -1,26 +1,44 @@
-"""Machines that are only a network namespace. The test must have a network of its own, with a bridge."""
+"""Machines that are only a network namespace. Requires enter_own_world()."""
 
-import os
 import subprocess
 
-from tests.support.commands import must
-from tests.support.waits import wait_until
+from tests.support.commands import must, run
+from tests.support.machines import require_own_world
 
 
 class NetworkNamespace:
-    """Its eth0 has the address, in a /24. The other end of that link is the port `name` of the bridge. `inside` has the
-    words that run a command there. The namespace ends with the thread that has made it, or with close()."""
+    """With an address, it has the link `name` to its eth0. `also` has options of unshare for further namespaces.
+    `inside` has the words that run a command there. It ends with the thread that has made it, or with close()."""
 
-    def __init__(self, name, address, bridge):
-        self.holder = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "sleep", "infinity"])
-        pid, outside = self.holder.pid, os.readlink("/proc/self/ns/net")
-        wait_until(lambda: os.readlink(f"/proc/{pid}/ns/net") != outside, f"{name} has a network")
-        self.name, self.inside = name, ["nsenter", "--target", str(pid), "--net", "--"]
-        must("ip", "link", "add", name, "up", "master", bridge, "type", "veth", "peer", "name", "eth0", "netns", pid)
-        must(*self.inside, "sh", "-ec", f"ip address add {address}/24 dev eth0; ip link set eth0 up; ip link set lo up")
+    def __init__(self, name=None, address=None, bridge=None, also=()):
+        require_own_world()
+        unshare = "setpriv", "--pdeathsig", "KILL", "unshare", "--net", *also
+        script = "ip link set lo up && echo && exec sleep infinity"
+        self.holder = subprocess.Popen([*unshare, "sh", "-c", script], stdout=subprocess.PIPE)
+        with self.holder.stdout as output:
+            assert output.readline(), "unshare makes a network"
+        self.name, self.interfaces = name, []
+        self.inside = ["nsenter", "--target", str(self.holder.pid), "--net", *also, "--"]
+        if address:
+            self.link(name, "eth0", address, bridge)
+
+    def ip(self, words):
+        return must(*self.inside, "ip", *words.split())
+
+    def link(self, name, interface, address=None, bridge=None, at=()):
+        """Adds `interface`, with the address in a /24. The link's other end is `name`, a port of the bridge. That end
+        is in the test's network, unless `at` is the `inside` of another namespace."""
+        peer = "peer", "name", interface, "netns", self.holder.pid
+        master = ["master", bridge] if bridge else []
+        must(*at, "ip", "link", "add", "name", name, "up", *master, "type", "veth", *peer)
+        self.interfaces.append(interface)
+        if address:
+            self.ip(f"address add {address}/24 dev {interface}")
+        self.ip(f"link set dev {interface} up")
 
     def close(self):
-        # The kernel would remove the link too, but later, and the next namespace may need its name at once.
-        must("ip", "link", "delete", self.name)
+        # The kernel would remove the links too, but later, and the next namespace may need their names at once.
+        for interface in self.interfaces:
+            run(*self.inside, "ip", "link", "delete", "dev", interface)  # The test may have removed it.
         self.holder.kill()
         self.holder.wait()

@@ -20,7 +20,8 @@ import yaml
 
 from tests.support import LIBRARY, SOURCES
 from tests.support.commands import must, run
-from tests.support.machines import until
+from tests.support.machines import require_own_world, until
+from tests.support.namespaces import NetworkNamespace
 
 import memberd
 
@@ -50,21 +51,14 @@ class Network:
     """A network namespace. Its interface eth0 leads to the test's bridge, or to an interface of `node`."""
 
     def __init__(self, test, address, node=None, interface=None):
-        self.test, self.address, self.name, self.inside = test, address, f"n{next(NUMBERS)}", []
-        holder = self.spawn("unshare", "--net", "sleep", "infinity")
-        until(
-            lambda: os.readlink(f"/proc/{holder.pid}/ns/net") != os.readlink("/proc/self/ns/net"),
-            "a namespace",
-            PATIENCE_S,
-        )
-        self.inside = ["nsenter", "--target", str(holder.pid), "--net", "--"]
-        pair = "up", "type", "veth", "peer", "name", "eth0", "netns", holder.pid
+        network = NetworkNamespace()
+        test.addCleanup(network.close)
+        self.test, self.address, self.name, self.inside = test, address, f"n{next(NUMBERS)}", network.inside
         if node:
-            node.must("ip", "link", "add", interface, *pair)
+            network.link(interface, "eth0", at=node.inside)
         else:
-            must("ip", "link", "add", self.name, "master", "lan", *pair)
+            network.link(self.name, "eth0", bridge="lan")
         add_address(self, address, "eth0")
-        self.must("sh", "-c", "ip link set lo up && ip link set eth0 up")
 
     def must(self, *command):
         return must(*self.inside, *command)
@@ -162,6 +156,7 @@ class Pods(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
+        require_own_world()
         os.environ.update(PATH=f"{cls.programs}:{os.environ['PATH']}", PYTHONDONTWRITEBYTECODE="1")
         must("mount", "-t", "tmpfs", "tmpfs", "/dev/shm")
         cls.folder = pathlib.Path(tempfile.mkdtemp(dir="/dev/shm"))
@@ -175,7 +170,6 @@ class Pods(unittest.TestCase):
         for keys in "keys", "other-keys":
             must("memberctl", "keys", "generate", cls.folder / keys)
         for command in (
-            "link set lo up",
             "link add lan up address 02:00:00:00:00:01 type bridge",
             "address add 10.9.0.254/16 dev lan",
             "address add 240.9.0.254/16 dev lan",

@@ -5,7 +5,6 @@
 Needs root.
 """
 
-import ctypes
 import os
 import pathlib
 import subprocess
@@ -14,11 +13,11 @@ import tempfile
 
 from tests.support.agents import free_ports, start_agent
 from tests.support.commands import expect
+from tests.support.machines import enter_own_world
 from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:]
 SKIPPED = 77
-CLONE_NEWNS = 0x20000
 
 
 def check(root: str, port: int) -> None:
@@ -59,10 +58,10 @@ def check(root: str, port: int) -> None:
 
 
 def main() -> None:
-    if os.geteuid() != 0 or ctypes.CDLL(None).unshare(CLONE_NEWNS) != 0:
+    if os.geteuid() != 0:
         print("Needs root.")
         sys.exit(SKIPPED)
-    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+    enter_own_world()
     with tempfile.TemporaryDirectory(prefix="memberd-test-") as root:
         try:
             check(root, free_ports(1)[0])

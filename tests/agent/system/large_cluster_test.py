@@ -27,13 +27,14 @@ import zmq
 from tests.support import SOURCES
 from tests.support.browser import Browser
 from tests.support.go_toolchain import Go
+from tests.support.machines import is_in_own_world
 from tests.support.queries import NO_ERROR, read_dns, send_dns
 from tests.support.scenario import run_scenarios
 from tests.support.waits import wait_until
 
 sys.path.append(str(SOURCES / "chaos/size"))
 from feeder import name_of  # noqa: E402
-from large_cluster import Follower, LargeCluster, enter_namespaces, follower_commands, is_in_namespaces  # noqa: E402
+from large_cluster import Follower, LargeCluster, enter_namespaces, follower_commands  # noqa: E402
 
 PATIENCE_S = 300
 QUEUED_PAGES_MAX = 32  # for one client
@@ -400,7 +401,7 @@ if __name__ == "__main__":
     parser.add_argument("--members", type=int, default=2000)
     parser.add_argument("--seed", type=int, default=1)
     options, others = parser.parse_known_args()
-    if not is_in_namespaces():
+    if not is_in_own_world():
         options.go.install()
     commands = follower_commands(options.programs, go_environment=options.go.environment)
     enter_namespaces()

@@ -34,10 +34,7 @@ class Machine(Node):
             self.ip("link add docker0 up type bridge")
             self.ip(f"address add {DOCKER}/16 dev docker0")
         else:
-            peer = "peer", "name", "eth1", "netns", self.network.holder.pid
-            must("ip", "link", "add", f"{switch}p-{name}", "up", "master", f"{switch}p", "type", "veth", *peer)
-            self.ip("link set eth1 up")
-            self.ip(f"address add {other.format(number)}/24 dev eth1")
+            self.network.link(f"{switch}p-{name}", "eth1", other.format(number), f"{switch}p")
         command = [*self.network.inside, BIN / "memberd", "--name", name, "--cluster", "prod", "--insecure"]
         command += ["--bind", "0.0.0.0:7747", "--runtime-dir", folder / "run", "--data-dir", folder / "data"]
         command += ["--join", "10.9.0.1:7747"] if number > 1 else []

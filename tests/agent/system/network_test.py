@@ -24,6 +24,8 @@ from tests.servers.system import web_test
 from tests.servers.system.web_test import eventually, get, program
 from tests.support import SOURCES
 from tests.support.agents import spawn_agent
+from tests.support.machines import enter_own_world
+from tests.support.namespaces import NetworkNamespace
 
 # Registers a service for as long as it lives.
 OFFER = """
@@ -41,26 +43,21 @@ class Machines(unittest.TestCase):
     def setUp(self):
         self.folder = tempfile.mkdtemp(prefix="memberd-network-")
         self.processes = {}
-        self.far = subprocess.Popen(["unshare", "-n", "sleep", "1000"], stdin=subprocess.DEVNULL)
+        self.far = NetworkNamespace()
         self.addCleanup(self.end)
-        own = os.readlink("/proc/self/ns/net")
-        self.assertTrue(eventually(lambda: os.readlink(f"/proc/{self.far.pid}/ns/net") != own))
         for number, link in enumerate(["cluster", "monitor"], 1):
-            self.on("near", f"ip link add {link} type veth peer name {link} netns {self.far.pid}")
-            for side, machine in enumerate(["near", "far"], 1):
-                self.on(machine, f"ip address add 10.0.{number}.{side}/24 dev {link}")
-                self.on(machine, f"ip link set {link} up")
-                self.on(machine, "ip link set lo up")
+            self.far.link(link, link, f"10.0.{number}.2")
+            self.on("near", f"ip address add 10.0.{number}.1/24 dev {link}")
 
     def end(self):
-        for process in [*self.processes.values(), self.far]:
+        for process in self.processes.values():
             process.kill()
             process.wait()
-        subprocess.run("ip link del cluster; ip link del monitor", shell=True, stderr=subprocess.DEVNULL, check=False)
+        self.far.close()
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def enter(self, machine):
-        return ["nsenter", "-t", str(self.far.pid), "-n", "--"] if machine == "far" else []
+        return self.far.inside if machine == "far" else []
 
     def on(self, machine, command):
         done = subprocess.run([*self.enter(machine), *command.split()], capture_output=True, text=True, check=False)
@@ -211,35 +208,22 @@ class TwoNetworks(unittest.TestCase):
         )
         self.addCleanup(subprocess.run, ["umount", "--lazy", "/etc", layers], check=True)
         subprocess.run("ip link add switch type bridge && ip link set switch up", shell=True, check=True)
-        own = os.readlink("/proc/self/ns/net")
         for number, name in enumerate(self.NAMES, 1):
-            machine = self.machines[name] = subprocess.Popen(
-                ["unshare", "-n", "-m", "sleep", "1000"], stdin=subprocess.DEVNULL
-            )
-            self.assertTrue(eventually(lambda machine=machine: os.readlink(f"/proc/{machine.pid}/ns/net") != own))
-            subprocess.run(
-                f"ip link add port{number} type veth peer name eth1 netns {machine.pid} && "
-                f"ip link set port{number} master switch up",
-                shell=True,
-                check=True,
-            )
+            machine = self.machines[name] = NetworkNamespace(also=["--mount"])
+            self.addCleanup(machine.close)
+            machine.link(f"port{number}", "eth1", f"10.9.0.{number}", "switch")
             settings = self.folder / name
             settings.mkdir()
             self.on(
                 name,
                 f"""mount --bind {settings} /etc/memberd && mount -t tmpfs none /run
-                ip link set lo up
                 ip link add eth0 type veth peer name gateway && ip link set gateway up && ip link set eth0 up
                 ip address add 10.0.2.15/24 dev eth0 valid_lft 86400 preferred_lft 86400 &&
-                    ip route add default via 10.0.2.2
-                ip address add 10.9.0.{number}/24 dev eth1 && ip link set eth1 up""",
+                    ip route add default via 10.0.2.2""",
             )
 
     def end(self):
-        # The kernel removes the links of an ended namespace too late for the next test, which needs their names.
-        for number in range(1, len(self.machines) + 1):
-            subprocess.run(["ip", "link", "del", f"port{number}"], check=False)
-        for process in [*self.agents, *self.machines.values()]:
+        for process in self.agents:
             process.kill()
             process.wait()
         subprocess.run(["ip", "link", "del", "switch"], check=False)
@@ -247,7 +231,7 @@ class TwoNetworks(unittest.TestCase):
 
     def enter(self, name, *command):
         path = f"{pathlib.Path(web_test.MEMBERD).parent}:{os.environ['PATH']}"
-        return ["nsenter", "-t", str(self.machines[name].pid), "-n", "-m", "--", "env", f"PATH={path}", *command]
+        return [*self.machines[name].inside, "env", f"PATH={path}", *command]
 
     def on(self, name, script):
         done = subprocess.run(self.enter(name, "sh", "-ec", script), capture_output=True, text=True, check=False)
@@ -528,16 +512,6 @@ if __name__ == "__main__":
     if os.geteuid() != 0 or MISSING:
         print("needs root, and:", *MISSING)
         sys.exit(77)
-    if os.environ.get("MEMBERD_TEST_OUTSIDE") is None:
-        # All that follows happens in a network of its own.
-        os.environ["MEMBERD_TEST_OUTSIDE"] = os.readlink("/proc/self/ns/net")
-        os.execvp(
-            "unshare",
-            ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", sys.executable, *sys.argv],
-        )
-    assert os.readlink("/proc/self/ns/net") != os.environ["MEMBERD_TEST_OUTSIDE"], (
-        "this must not run in the machine's own network"
-    )
+    enter_own_world()
     web_test.MEMBERD = os.path.abspath(sys.argv.pop(1))
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     unittest.main(verbosity=2)

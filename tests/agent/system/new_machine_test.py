@@ -17,6 +17,7 @@ import tempfile
 
 from tests.support.agents import launch_agent
 from tests.support.commands import expect
+from tests.support.machines import enter_own_world
 from tests.support.namespaces import NetworkNamespace
 from tests.support.waits import wait_until
 
@@ -30,10 +31,7 @@ class Lab:
         self.root, self.started, self.machines = pathlib.Path(root), [], {}
         # Copies, where every user may run them.
         self.memberd, self.memberctl = (shutil.copy(program, root) for program in programs)
-        commands = (
-            "ip link set lo up; ip link add br0 type bridge; ip link set br0 up; ip address add 10.88.0.1/24 dev br0"
-        )
-        subprocess.run(commands, shell=True, check=True)
+        subprocess.run("ip link add br0 up type bridge; ip address add 10.88.0.1/24 dev br0", shell=True, check=True)
 
     def begin(self, *command, **more):
         self.started.append(subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], text=True, **more))
@@ -223,12 +221,5 @@ def main(programs):
 
 
 if __name__ == "__main__":
-    if sys.argv[1] != "--inside":
-        here = os.readlink("/proc/self/ns/net")
-        sys.exit(
-            subprocess.run(
-                ["unshare", "--net", sys.executable, __file__, "--inside", here, *sys.argv[1:]], check=False
-            ).returncode
-        )
-    expect(os.readlink("/proc/self/ns/net") != sys.argv[2], "the test has a network of its own")
-    main(sys.argv[3:])
+    enter_own_world()
+    main(sys.argv[1:])

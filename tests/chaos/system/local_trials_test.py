@@ -301,7 +301,7 @@ if len(sys.argv) == 2:
         print(f"--- {'FAILED' if code else 'ok'}: {name}\n{said}")
     sys.exit(any(code for code, _ in results))
 enter_own_world()
-must("sh", "-ec", "ip link set lo up; ip link add lan up type bridge")
+must("ip", "link", "add", "lan", "up", "type", "bridge")
 with tempfile.TemporaryDirectory(prefix="memberd-trials-", dir="/tmp", ignore_cleanup_errors=True) as temporary:
     ROOT, NODES = pathlib.Path(temporary), []
     ROOT.chmod(0o1777)

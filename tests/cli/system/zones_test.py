@@ -13,7 +13,6 @@ import json
 import os
 import pathlib
 import select
-import socket
 import struct
 import subprocess
 import sys
@@ -22,7 +21,9 @@ import threading
 import time
 
 from tests.support.agents import Node
-from tests.support.commands import expect
+from tests.support.commands import expect, must
+from tests.support.machines import enter_own_world
+from tests.support.namespaces import NetworkNamespace
 from tests.support.waits import wait_until
 
 PLACES, MEMBERS = 3, 30
@@ -31,18 +32,15 @@ ONE_WAY_MS = {(0, 1): 5, (0, 2): 12, (1, 2): 15}
 TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x400454CA, 1, 0x1000
 
 
-def become_place(place, outside, parent):
-    """Runs in a network namespace of its own. Gives its network device to the parent, and keeps the namespace alive."""
-    assert os.readlink("/proc/self/ns/net") != outside, "this must not change the machine's own network"
+def add_device(network, place):
+    """Gives the network the addresses of a place. Returns the descriptor of the device that carries its packets."""
     device = os.open("/dev/net/tun", os.O_RDWR)
     fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH", b"tun0", IFF_TUN | IFF_NO_PI))
-    commands = ["link set lo up", "link set tun0 up", "route add 10.77.0.0/16 dev tun0"]
-    commands += [f"address add 10.77.{place}.{number}/32 dev tun0" for number in range(1, MEMBERS + 1)]
-    for command in commands:
-        subprocess.run(["ip", *command.split()], check=True)
-    with socket.socket(fileno=parent) as connection:
-        socket.send_fds(connection, [b"x"], [device])
-        connection.recv(1)  # until the parent has ended
+    must("ip", "link", "set", "tun0", "netns", network.holder.pid, "up")
+    network.ip("route add 10.77.0.0/16 dev tun0")
+    for number in range(1, MEMBERS + 1):
+        network.ip(f"address add 10.77.{place}.{number}/32 dev tun0")
+    return device
 
 
 class Wires:
@@ -89,33 +87,17 @@ def main(memberd, memberctl):
     if os.geteuid() != 0 or not os.path.exists("/dev/net/tun"):
         print("this needs root and /dev/net/tun")
         sys.exit(77)
+    enter_own_world()
     run_ahead_of_others()
     with tempfile.TemporaryDirectory(prefix="memberd-zones-") as root, contextlib.ExitStack() as stack:
-        keepers, devices = [], []
-        for place in range(PLACES):
-            ours, theirs = socket.socketpair()
-            command = [
-                "unshare",
-                "--net",
-                sys.executable,
-                __file__,
-                "place",
-                str(place),
-                os.readlink("/proc/self/ns/net"),
-                str(theirs.fileno()),
-            ]
-            keepers.append(subprocess.Popen(command, pass_fds=[theirs.fileno()]))
-            theirs.close()
-            stack.callback(keepers[-1].wait)
-            stack.callback(ours.close)
-            devices += socket.recv_fds(ours, 1, 1)[1]
+        networks = [NetworkNamespace() for _ in range(PLACES)]
+        devices = [add_device(network, place) for place, network in enumerate(networks)]
         stack.callback(Wires(devices).stop)
         for number in range(MEMBERS):
             place, name = number % PLACES, f"m{number:02}"
             zone = f"eu-{(place + (name in WRONG)) % PLACES + 1}"
             command = [
-                "nsenter",
-                f"--net=/proc/{keepers[place].pid}/ns/net",
+                *networks[place].inside,
                 memberd,
                 "--name",
                 name,
@@ -160,7 +142,4 @@ def main(memberd, memberctl):
         )
 
 
-if sys.argv[1] == "place":
-    become_place(int(sys.argv[2]), sys.argv[3], int(sys.argv[4]))
-else:
-    main(*sys.argv[1:3])
+main(*sys.argv[1:3])

@@ -28,6 +28,7 @@ import xxhash
 from tests.support import SOURCES
 from tests.support.agents import Node
 from tests.support.instances import owners, serve, start
+from tests.support.machines import enter_own_world, is_in_own_world
 from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv.pop(1), sys.argv.pop(1)
@@ -61,15 +62,11 @@ def build_and_run():
         for program in MEMBERD, MEMBERCTL:
             shutil.copy(program, folder)  # The build folder may be closed to other users.
         os.chmod(folder, 0o755)
-        programs = os.path.abspath(__file__), f"{folder}/memberd", f"{folder}/memberctl"
+        sys.argv[:1] = os.path.abspath(__file__), f"{folder}/memberd", f"{folder}/memberctl"
         with contextlib.chdir(folder):
             for source_file in SOURCE_FILES:
                 subprocess.run(commands(source_file)[0], shell=True, stdin=subprocess.DEVNULL, check=True)
-            apart = "unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"
-            setup = 'ip link set lo up && mount -t tmpfs -o mode=755 tmpfs /run && EXAMPLES_ARE_BUILT=1 exec "$@"'
-            return subprocess.run(
-                [*apart, "sh", "-c", setup, "sh", sys.executable, *programs, *sys.argv[1:]]
-            ).returncode
+            enter_own_world()
 
 
 class Example:
@@ -236,6 +233,7 @@ class Examples(unittest.TestCase):
             self.assertEqual(example.process.wait(LIMIT_S), 1)
 
 
-if "EXAMPLES_ARE_BUILT" in os.environ:
-    unittest.main()
-sys.exit(build_and_run())
+if not is_in_own_world():
+    build_and_run()
+subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/run"], check=True)
+unittest.main()

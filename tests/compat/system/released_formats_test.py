@@ -52,10 +52,6 @@ signal.pause()
 """
 
 
-def setUpModule():
-    must("ip", "link", "set", "lo", "up")
-
-
 class Of060(unittest.TestCase):
     release = "0.6.0"
 

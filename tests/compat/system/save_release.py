@@ -549,7 +549,6 @@ def main():
     release, programs = sys.argv[1], pathlib.Path(sys.argv[2]).resolve()
     target = SOURCES / "tests/compat/data/released" / release
     expect(not target.exists(), f"{target} is new: what a release has saved never changes")
-    must("ip", "link", "set", "lo", "up")
     ports = free_ports(18)
     with agent_folder(prefix="memberd-capture-") as folder:
         root = pathlib.Path(folder)

@@ -3,13 +3,12 @@
 new_systemd_test.py PROGRAMS DEBIAN      DEBIAN is a folder in which the Debian 13 is made, and kept for a day
 """
 
-import os
 import pathlib
 import sys
 import time
 
 from tests.support import unit_pair
-from tests.support.machines import enter_own_world
+from tests.support.machines import enter_own_world, is_in_own_world
 from tests.support.packages import make_debian
 
 PACKAGES = [
@@ -53,7 +52,7 @@ class NewSystemd(unit_pair.UnitPair):
 
 
 if __name__ == "__main__":
-    if "MEMBERD_TEST_NETWORK" not in os.environ:  # That network has no mirror.
+    if not is_in_own_world():  # That network has no mirror.
         make_debian(NewSystemd.system, "trixie", PACKAGES)
     enter_own_world()
     del sys.argv[2]

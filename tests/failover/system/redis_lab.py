@@ -9,7 +9,6 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -17,7 +16,8 @@ from typing import Any
 
 from tests.support.commands import must, run
 from tests.support.conda import install_from_conda_forge
-from tests.support.machines import until
+from tests.support.machines import require_own_world, until
+from tests.support.namespaces import NetworkNamespace
 from tests.support.recipes import blocks
 
 PORT = 6379
@@ -136,10 +136,9 @@ class Host:
         self.name, self.address, self.bridge, self.folder = name, address, bridge, pathlib.Path("/run/lab", name)
         self.processes: list[subprocess.Popen[bytes]] = []
         self.folder.mkdir(parents=True)
-        must("ip", "netns", "add", name)
-        must("ip", "link", "add", name, "master", bridge, "up", "type", "veth", "peer", "name", "eth0", "netns", name)
-        for words in ("link set lo up", f"address add {address}/24 dev eth0", "link set eth0 up"):
-            self.ip(words)
+        with NetworkNamespace(name, address, bridge).holder as holder:
+            must("ip", "netns", "attach", name, holder.pid)  # With a name, the namespace outlives all its processes.
+            holder.kill()
 
     def ip(self, words: str) -> None:
         must("ip", "-n", self.name, *words.split())
@@ -190,11 +189,9 @@ class Lab:
     """Three hosts and a bridge, on which this process has the address `hub`. Requires enter_own_world()."""
 
     def __init__(self, number: int = 0) -> None:
-        if os.environ.get("MEMBERD_TEST_NETWORK") != os.readlink("/proc/self/ns/net"):
-            sys.exit("This script has no network namespace of its own, so nothing was changed")
+        require_own_world()
         if number == 0:
             must("mount", "-t", "tmpfs", "none", "/run")  # `ip netns` keeps its files there.
-            must("ip", "link", "set", "lo", "up")
         bridge, self.hub, self.vip = f"lab{number}", f"10.77.{number}.254", f"10.77.{number}.9"
         must("ip", "link", "add", bridge, "address", f"02:00:00:00:{number:02x}:fe", "up", "type", "bridge")
         must("ip", "address", "add", f"{self.hub}/24", "dev", bridge)

@@ -25,6 +25,7 @@ from tests.support.agents import start_agent
 from tests.support.commands import must, run
 from tests.support.etcd import RealEtcd
 from tests.support.machines import GROUPS, enter_own_world, until, uptime
+from tests.support.namespaces import NetworkNamespace
 from tests.support.safety import expect_safe
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
@@ -48,7 +49,6 @@ class Commands(unittest.TestCase):
 
     def setUp(self):
         self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="memberd-commands-")))
-        must("ip", "link", "set", "lo", "up")
         self.etcd = RealEtcd(2379, 2380)
         self.addCleanup(self.etcd.close)
         os.environ["MEMBERD_STORE"] = self.etcd.address
@@ -475,21 +475,10 @@ class Commands(unittest.TestCase):
 
     def test_the_holder_logs_the_mac_address_of_a_machine_with_the_same_address(self):
         mac = "02:00:00:00:00:42"
-        other = self.enterContext(
-            subprocess.Popen(
-                ["unshare", "--net", "sh", "-c", "echo; cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
-            )
-        )
-        other.stdout.readline()
-        must("ip", "link", "set", "ash-switch", "netns", other.pid)
-        must(
-            "nsenter",
-            f"--target={other.pid}",
-            "--net",
-            "sh",
-            "-ec",
-            f"ip link set ash-switch address {mac} up; ip address add {VIP} dev ash-switch",
-        )
+        other = NetworkNamespace()
+        must("ip", "link", "set", "ash-switch", "netns", other.holder.pid)
+        other.ip(f"link set ash-switch address {mac} up")
+        other.ip(f"address add {VIP} dev ash-switch")
         self.expect("the link is up", lambda: "state UP" in must("ip", "link", "show", "ash"))
 
         first = self.start_holder("--vip", VIP + "@ash")
@@ -498,7 +487,7 @@ class Commands(unittest.TestCase):
         self.expect_status(1, f"10.8.0.9 is on two machines: on ash, and on the one with the hardware address {mac}")
         self.assertEqual(self.log("ash").count(mac), 1)
 
-        must("nsenter", f"--target={other.pid}", "--net", "ip", "address", "flush", "ash-switch")
+        other.ip("address flush ash-switch")
         self.expect_status(0, "All is well")
         self.expect_undisturbed(first)
 

@@ -5,7 +5,6 @@
 Needs root and the Debian packages etcd-server, etcd-client, openssl, iproute2 and procps.
 """
 
-import ctypes
 import json
 import os
 import pathlib
@@ -19,10 +18,10 @@ import time
 
 from tests.support import SOURCES
 from tests.support.etcd import FakeEtcd
+from tests.support.machines import enter_own_world
+from tests.support.namespaces import NetworkNamespace
 from tests.support.ports import free_port
 from tests.support.run_case import GRANDCHILD, LIMIT_S, MEMBERCTL, StoreCase, run_tests, wait_until
-
-CLONE_NEWNET, CLONE_NEWNS = 0x40000000, 0x20000
 
 
 def ip(*words, there=()):
@@ -60,31 +59,14 @@ class NameServer(threading.Thread):
 
 
 class AsRoot(StoreCase):
-    """Runs in network and mount namespaces of its own."""
-
-    @classmethod
-    def setUpClass(cls):
-        if ctypes.CDLL(None).unshare(CLONE_NEWNET | CLONE_NEWNS) != 0:
-            raise AssertionError("this needs root")
-        subprocess.run(["mount", "--make-rprivate", "/"], check=True)
-        ip("link", "set", "lo", "up")
-        super().setUpClass()
-
     def start_neighbour(self):
         """Another machine on the same wire as two interfaces of this one. Returns how to run a program there."""
-        process = subprocess.Popen(
-            ["unshare", "--net", "sh", "-c", "echo; exec sleep 600"], stdout=subprocess.PIPE, text=True
-        )
-        self.started.append(process)
-        process.stdout.readline()
-        there = ["nsenter", f"--target={process.pid}", "--net"]
-        ip("link", "add", "name", "wire", "type", "veth", "peer", "name", "eth0", "netns", str(process.pid))
+        neighbour = NetworkNamespace()
+        self.addCleanup(neighbour.close)
+        neighbour.link("wire", "eth0")
         for name in ("left", "right"):
-            ip("link", "add", "link", "wire", "name", name, "type", "macvlan", "mode", "bridge")
-        for name in ("wire", "left", "right"):
-            ip("link", "set", name, "up")
-        ip("link", "set", "eth0", "up", there=there)
-        return there
+            ip("link", "add", "link", "wire", "name", name, "up", "type", "macvlan", "mode", "bridge")
+        return neighbour.inside
 
     def test_neighbours_learn_where_the_address_is(self):
         there = self.start_neighbour()
@@ -335,4 +317,5 @@ class AsRoot(StoreCase):
 
 
 if __name__ == "__main__":
+    enter_own_world()
     run_tests(AsRoot)

@@ -2,7 +2,7 @@
 programs.
 
 A machine has its own network, host name and boot_id, and sees its disk at the same path as every other machine does. It
-has no systemd. The caller must be in a network namespace of its own.
+has no systemd. Requires enter_own_world().
 """
 
 import os
@@ -12,6 +12,8 @@ import signal
 import subprocess
 import uuid
 
+from tests.support.machines import require_own_world
+from tests.support.namespaces import NetworkNamespace
 from tests.support.waits import wait_until
 
 NETWORK = "10.89.0"
@@ -34,15 +36,9 @@ class Site:
         self.root, self.memberd, self.memberctl, self.disks = pathlib.Path(root), memberd, memberctl, 0
         self.own_disk = self.root / "disk"  # where a machine sees its disk
         self.own_disk.mkdir()
-        run(
-            "ip",
-            "-batch",
-            "-",
-            input=(
-                "link set lo up\nlink add br0 address 02:00:00:00:00:fe up type bridge\n"
-                f"address add {NETWORK}.254/24 dev br0\n"
-            ),
-        )
+        require_own_world()
+        run("ip", "link", "add", "br0", "address", "02:00:00:00:00:fe", "up", "type", "bridge")
+        run("ip", "address", "add", f"{NETWORK}.254/24", "dev", "br0")
 
     def new_disk(self, copy_of=None):
         self.disks += 1
@@ -81,7 +77,7 @@ class Machine:
         return {file.stem for file in (self.disk / "etc/services").iterdir()}
 
     def inside(self, *command):
-        return ["nsenter", "--target", str(self.namespaces.pid), "--net", "--mount", "--uts", "--", *command]
+        return [*self.namespaces.inside, *command]
 
     def ctl(self, *words, **more):
         return run(
@@ -95,36 +91,14 @@ class Machine:
         script = (
             f"mount --bind {self.disk} {self.site.own_disk} && "
             f"mount --bind {self.disk}/run/boot_id /proc/sys/kernel/random/boot_id && "
-            f"echo {self.name} >/proc/sys/kernel/hostname && echo on && exec sleep infinity"
+            f"echo {self.name} >/proc/sys/kernel/hostname"
         )
-        self.namespaces = subprocess.Popen(
-            [*WITH_PARENT, "unshare", "--net", "--mount", "--uts", "sh", "-c", script], stdout=subprocess.PIPE
-        )
-        with self.namespaces.stdout as output:
-            assert output.readline() == b"on\n"
+        self.namespaces = NetworkNamespace(also=["--mount", "--uts"])
+        run(*self.inside("sh", "-c", script))
+        self.namespaces.link(f"v{self.host}", "eth0", bridge="br0")
         # As in a cloud, the hardware address follows from the IP address, so no peer has a stale one.
-        run(
-            "ip",
-            "link",
-            "add",
-            f"v{self.host}",
-            "up",
-            "master",
-            "br0",
-            "type",
-            "veth",
-            "peer",
-            "name",
-            "eth0",
-            "address",
-            f"02:00:00:00:00:{self.host:02x}",
-            "netns",
-            str(self.namespaces.pid),
-        )
-        run(
-            *self.inside("ip", "-batch", "-"),
-            input=f"link set lo up\naddress add {self.address}/24 dev eth0\nlink set eth0 up\n",
-        )
+        self.namespaces.ip(f"link set eth0 address 02:00:00:00:00:{self.host:02x}")
+        self.namespaces.ip(f"address add {self.address}/24 dev eth0")
         run("ip", "neighbour", "flush", "to", self.address)
 
     def start_program(self, service):
@@ -163,8 +137,8 @@ class Machine:
 
     def cut_power(self):
         """Peers notice nothing but silence."""
-        run("ip", "link", "delete", f"v{self.host}")
-        for process in filter(None, [self.agent, *self.programs.values(), self.namespaces]):
+        self.namespaces.close()
+        for process in filter(None, [self.agent, *self.programs.values()]):
             process.kill()
             process.wait()
         self.namespaces, self.agent, self.programs = None, None, {}

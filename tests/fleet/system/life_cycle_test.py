@@ -23,12 +23,12 @@ import os
 import random
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 import time
 
 from tests.fleet.system.cloned_machines import DNS_PORT, HTTP_PORT, NETWORK, Machine, Site
+from tests.support.machines import enter_own_world
 from tests.support.queries import NO_ERROR, NXDOMAIN, ask_http, read_dns, send_dns
 from tests.support.safety import expect_safe
 from tests.support.waits import wait_until
@@ -403,27 +403,8 @@ def main():
     parser.add_argument("programs", nargs=2, type=os.path.abspath)
     parser.add_argument("--seed", type=int, default=random.randrange(10**9))
     parser.add_argument("--changes", type=int, default=200)
-    parser.add_argument("--outer-network", help=argparse.SUPPRESS)
     options = parser.parse_args()
-    network = os.readlink("/proc/self/ns/net")
-    if not options.outer_network:
-        sys.exit(
-            subprocess.run(
-                [
-                    "unshare",
-                    "--net",
-                    "setpriv",
-                    "--pdeathsig",
-                    "KILL",
-                    sys.executable,
-                    *sys.argv,
-                    "--outer-network",
-                    network,
-                ],
-                check=False,
-            ).returncode
-        )
-    assert network != options.outer_network, "the test has a network of its own"
+    enter_own_world()
 
     root = tempfile.mkdtemp(prefix="fleet")
     print(

@@ -17,6 +17,7 @@ import tempfile
 import time
 
 from tests.support.agents import spawn_agent
+from tests.support.machines import enter_own_world
 from tests.support.waits import wait_until
 
 LIMIT_DEATHS_S = 30
@@ -76,7 +77,6 @@ def cpu_ms(process):
 
 def main():
     binaries, count = pathlib.Path(sys.argv[1]).resolve(), int(sys.argv[2]) if len(sys.argv) > 2 else 400
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with tempfile.TemporaryDirectory(prefix="memberd-crowd-", ignore_cleanup_errors=True) as folder:
         began = time.monotonic()
         agents = [
@@ -127,14 +127,5 @@ if __name__ == "__main__":
     if os.geteuid() != 0:
         print("needs root")
         sys.exit(77)
-    if os.environ.get("MEMBERD_TEST_OUTSIDE") is None:
-        # All that follows happens in a network of its own, and all processes end with this one.
-        os.environ["MEMBERD_TEST_OUTSIDE"] = os.readlink("/proc/self/ns/net")
-        os.execvp(
-            "unshare",
-            ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", sys.executable, *sys.argv],
-        )
-    assert os.readlink("/proc/self/ns/net") != os.environ["MEMBERD_TEST_OUTSIDE"], (
-        "this must not run in the machine's own network"
-    )
+    enter_own_world()
     main()

@@ -5,7 +5,6 @@ libzmq would abort the process; gossip/zmq/network_errors.cpp prevents that. Run
 Usage: icmp_test.py MEMBERD
 """
 
-import os
 import socket
 import struct
 import subprocess
@@ -14,6 +13,8 @@ import tempfile
 import time
 
 from tests.support.agents import spawn_agent
+from tests.support.machines import enter_own_world
+from tests.support.namespaces import NetworkNamespace
 
 HERE, THERE = "10.9.0.1", "10.9.0.2"
 ANSWERS = 3
@@ -47,13 +48,8 @@ def refuse_connections(agent):
 
 
 def main(memberd):
-    for command in (
-        "link set lo up",
-        "link add d0 up type veth peer name d1",
-        "link set d1 up",
-        f"addr add {HERE}/24 dev d0",
-        f"neigh add {THERE} lladdr 02:00:00:00:00:02 dev d0",
-    ):
+    NetworkNamespace().link("d0", "eth0")
+    for command in f"addr add {HERE}/24 dev d0", f"neigh add {THERE} lladdr 02:00:00:00:00:02 dev d0":
         subprocess.run(["ip", *command.split()], check=True)
     with tempfile.TemporaryDirectory() as folder, open(f"{folder}/log", "w+b") as log:
         agent = spawn_agent(
@@ -84,11 +80,5 @@ def main(memberd):
 
 
 if __name__ == "__main__":
-    if len(sys.argv) == 2:
-        root = ["--map-root-user"] if os.geteuid() != 0 else []
-        sys.exit(
-            subprocess.run(
-                ["unshare", *root, "--net", sys.executable, __file__, sys.argv[1], "inside"], check=False
-            ).returncode
-        )
+    enter_own_world()
     main(sys.argv[1])

@@ -16,6 +16,7 @@ import time
 
 from tests.support.agents import spawn_agent
 from tests.support.commands import expect, must
+from tests.support.machines import enter_own_world
 from tests.support.namespaces import NetworkNamespace
 from tests.support.waits import wait_until
 
@@ -34,7 +35,7 @@ class Lab:
         return must(*self.machines[name].inside, *command)
 
     def start(self):
-        subprocess.run("ip link set lo up; ip link add br0 type bridge; ip link set br0 up", shell=True, check=True)
+        must("ip", "link", "add", "br0", "up", "type", "bridge")
         for number, name in enumerate(self.names, 1):
             machine = self.machines[name] = NetworkNamespace(name, f"10.88.0.{number}", "br0")
             self.agents[name] = spawn_agent(
@@ -185,12 +186,9 @@ def few_reach_a_member(lab):
 def main():
     if os.geteuid() != 0 or not (shutil.which("nft") and shutil.which("ip")):
         sys.exit(77)
-    here = os.readlink("/proc/self/ns/net")
-    if not sys.argv[-1].startswith("net:"):
-        sys.exit(subprocess.run(["unshare", "--net", sys.executable, __file__, *sys.argv[1:], here]).returncode)
-    expect(here != sys.argv[-1], "the test has a network of its own")
+    enter_own_world()
     with tempfile.TemporaryDirectory(prefix="memberd-links-") as root:
-        is_partial = sys.argv[3] == "partial"
+        is_partial = sys.argv[3:] == ["partial"]
         lab = Lab(root, sys.argv[1:3], [f"m{i}" for i in range(12)] if is_partial else NAMES)
         try:
             lab.start()

@@ -16,6 +16,7 @@ import sys
 import time
 
 from tests.support.commands import must, run
+from tests.support.machines import enter_own_world, is_in_own_world
 from tests.support.repository import make_repository
 
 DEBIAN = pathlib.Path(sys.argv[1]).resolve() / "system/cross"
@@ -143,8 +144,7 @@ def main():
     if os.geteuid() != 0 or not shutil.which("debootstrap"):
         print("Needs root and debootstrap.")
         sys.exit(SKIPPED)
-    if len(sys.argv) > 2:
-        must("ip", "link", "set", "lo", "up")
+    if is_in_own_world():
         run_cluster()
         return
     clean_debian()
@@ -152,20 +152,7 @@ def main():
     build()
     check_packages()
     run_unit_tests()
-    # The agents have a network of their own, and end with the test.
-    alone = [
-        "unshare",
-        "--net",
-        "--pid",
-        "--fork",
-        "--kill-child",
-        "--mount-proc",
-        sys.executable,
-        __file__,
-        sys.argv[1],
-        "cluster",
-    ]
-    sys.exit(subprocess.run(alone, stdin=subprocess.DEVNULL, check=False).returncode)
+    enter_own_world()
 
 
 if __name__ == "__main__":

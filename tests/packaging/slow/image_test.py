@@ -10,14 +10,13 @@ packages of this build.
 import os
 import pathlib
 import shutil
-import subprocess
 import sys
 import tempfile
 import urllib.request
 
 from tests.support import SOURCES
 from tests.support.commands import expect, must, run
-from tests.support.machines import until
+from tests.support.machines import enter_own_world, is_in_own_world, until
 from tests.support.packages import clean_debian, pack
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
@@ -77,7 +76,6 @@ def expect_soon(sentence):
 def try_compose():
     """In a network namespace of its own."""
     compose = ["podman-compose", "-p", "memberd", "-f", IMAGE / "compose.yaml"]
-    must("ip", "link", "set", "lo", "up")
     must(*compose, "up", "--detach", "--no-build")
     try:
         expect_soon("All is well: 5 members")
@@ -133,7 +131,7 @@ def check_manifests(folder):
 
 
 def main():
-    if len(sys.argv) > 2:
+    if is_in_own_world():
         try_compose()
         try_chat(pathlib.Path(sys.argv[2]))
         return
@@ -148,8 +146,7 @@ def main():
         os.environ.update(CONTAINERS_STORAGE_CONF=f"{folder}/storage.conf", CONTAINERS_CONF=f"{folder}/containers.conf")
         try:
             build_images(folder)
-            inside = ["unshare", "--net", "--mount", sys.executable, __file__, BUILD, folder / "chat"]
-            sys.exit(subprocess.run(inside, stdin=subprocess.DEVNULL, check=False).returncode)
+            enter_own_world(folder / "chat")
         finally:
             run("umount", "--lazy", folder / "images/overlay")
 

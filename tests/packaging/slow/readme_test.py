@@ -11,7 +11,6 @@ import os
 import pathlib
 import re
 import shutil
-import subprocess
 import sys
 import tempfile
 import time
@@ -20,6 +19,7 @@ from tests.packaging.system import package_test as machines
 from tests.support import SOURCES
 from tests.support import inside_debian13 as cache
 from tests.support.commands import expect, must, run
+from tests.support.machines import enter_own_world, is_in_own_world
 from tests.support.packages import inside, make_debian
 from tests.support.page_steps import blocks
 
@@ -136,7 +136,7 @@ def main():
     if os.geteuid() != 0 or not shutil.which("systemd-nspawn") or not shutil.which("mmdebstrap"):
         print("Needs root, mmdebstrap and systemd-container.")
         sys.exit(machines.SKIPPED)
-    if len(sys.argv) > 2:
+    if is_in_own_world():
         on_machines(sys.argv[2])
         return
     compiler_cache = ["ccache"] if cache.has_compiler_cache() else []
@@ -149,25 +149,10 @@ def main():
     try:
         try_it()
         with tempfile.TemporaryDirectory(prefix="readme-test-", dir=BUILD) as folder:
-            # Mounts, network and processes of the test end with it.
-            apart = [
-                "unshare",
-                "--mount",
-                "--net",
-                "--pid",
-                "--fork",
-                "--kill-child",
-                "--mount-proc",
-                sys.executable,
-                __file__,
-                BUILD,
-                folder,
-            ]
-            code = subprocess.run(apart, stdin=subprocess.DEVNULL, check=False).returncode
+            enter_own_world(folder)
     finally:
         for folder in (CLONES, DEBIAN):
             shutil.rmtree(folder)
-    sys.exit(code)
 
 
 if __name__ == "__main__":

@@ -124,8 +124,7 @@ def fetch_packages(folder):
 if len(sys.argv) == 2:
     with tempfile.TemporaryDirectory(prefix="memberd-first-cluster-") as temporary:
         fetch_packages(pathlib.Path(temporary))
-        sys.argv.append(temporary)
-        enter_own_world()
+        enter_own_world(temporary)
 enter_own_world()
 PACKAGES = pathlib.Path(sys.argv[2])
 run_scenarios(argv=sys.argv[:1])

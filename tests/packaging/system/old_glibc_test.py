@@ -68,7 +68,6 @@ def run_inside(root):
     def python(*words):
         must("env", "-i", shutil.which("chroot"), root, "/python/bin/python", *words)
 
-    must("ip", "link", "set", "lo", "up")
     must("mount", "-t", "proc", "proc", root / "proc")
     must("mount", "--rbind", "/dev", root / "dev")
     python("-m", "pip", "install", "--no-index", "--find-links", "/wheels", "memberd[postgresql]")

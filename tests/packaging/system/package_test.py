@@ -12,13 +12,12 @@ import os
 import pathlib
 import re
 import shutil
-import subprocess
 import sys
 import tempfile
 import time
 
 from tests.support.commands import expect, must, run
-from tests.support.machines import Container, hide_other_containers, until
+from tests.support.machines import Container, enter_own_world, hide_other_containers, is_in_own_world, until
 from tests.support.packages import clean_debian, pack
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
@@ -242,7 +241,7 @@ def main():
     if os.geteuid() != 0 or not shutil.which("systemd-nspawn") or not shutil.which("mmdebstrap"):
         print("Needs root, mmdebstrap and systemd-container.")
         sys.exit(SKIPPED)
-    if len(sys.argv) > 2:
+    if is_in_own_world():
         test(sys.argv[2], [pathlib.Path(name) for name in sys.argv[3:]])
         return
     with tempfile.TemporaryDirectory(prefix="package-test-", dir=BUILD) as folder:
@@ -252,21 +251,7 @@ def main():
         # The development package needs a compiler. The test `find_package` builds with the same files.
         packages = [package for package in packages if "-dev_" not in package.name]
         clean_debian(BUILD, "bookworm", packages)
-        # Mounts, network and processes of the test end with it.
-        inside = [
-            "unshare",
-            "--mount",
-            "--net",
-            "--pid",
-            "--fork",
-            "--kill-child",
-            "--mount-proc",
-            sys.executable,
-            __file__,
-            BUILD,
-            folder,
-        ]
-        sys.exit(subprocess.run([*inside, *packages], stdin=subprocess.DEVNULL, check=False).returncode)
+        enter_own_world(folder, *packages)
 
 
 if __name__ == "__main__":

@@ -104,7 +104,6 @@ def main() -> None:
         sys.exit(77)
     build(folder)
     enter_own_world()
-    must("ip", "link", "set", "lo", "up")
     must("mount", "-t", "tmpfs", "tmpfs", "/run")  # The paths of sockets must be short.
     os.environ.update(MEMBERD=str(pathlib.Path(sys.argv[1]).resolve()), PATH=f"{SHIM}:{os.environ['PATH']}")
     watches = must(folder / "watch.test", "-test.list", ".").split()

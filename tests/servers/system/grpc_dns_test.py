@@ -15,7 +15,7 @@ import tempfile
 import grpc
 
 from tests.support.agents import Node
-from tests.support.machines import enter_own_world  # It also makes `support` importable.
+from tests.support.machines import enter_own_world
 from tests.support.page_steps import blocks
 from tests.support.waits import wait_until
 
@@ -49,7 +49,6 @@ def check_new_channel():
 
 def main():
     enter_own_world()
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with tempfile.TemporaryDirectory(prefix="memberd-grpc-") as folder, contextlib.ExitStack() as stack:
         machines = [start_machine(stack, pathlib.Path(folder), host) for host in HOSTS]
         for host, (server, runtime_dir) in zip(HOSTS, machines):

@@ -70,7 +70,6 @@ def serve(root: str, name: str) -> socket.socket:
 
 def main(programs: pathlib.Path) -> None:
     PICTURES.mkdir(exist_ok=True)
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with tempfile.TemporaryDirectory() as root:
         agents = {name: start(str(programs / "memberd"), root, number, name) for number, name in enumerate(SERVICES, 1)}
         try:

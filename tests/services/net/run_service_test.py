@@ -6,7 +6,6 @@ With --addresses, the machine has addresses that are not on localhost. They belo
 which needs root.
 """
 
-import os
 import pathlib
 import signal
 import socket
@@ -17,6 +16,7 @@ import time
 
 from tests.support.agents import Node, agent_command, free_ports
 from tests.support.commands import expect
+from tests.support.machines import enter_own_world
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
 WAIT = "import time; time.sleep(600)"
@@ -141,19 +141,12 @@ def check_addresses(machine):
     expect("listens only on localhost" in said, f"whoever starts it hears of it: {said}")
 
 
-def use_own_network():
-    """The rest of this program runs in a network of its own, with two addresses."""
-    if os.environ.get("MEMBERD_TEST_NETWORK") != "own":
-        os.environ["MEMBERD_TEST_NETWORK"] = "own"
-        os.execvp("unshare", ["unshare", "--net", sys.executable, *sys.argv])
-    for command in ("link set lo up", "address add 10.9.0.1/24 dev lo", "address add 10.9.0.9/24 dev lo"):
-        subprocess.run(["ip", *command.split()], check=True)
-
-
 def main():
     has_addresses = "--addresses" in sys.argv
     if has_addresses:
-        use_own_network()
+        enter_own_world()
+        for address in "10.9.0.1/24", "10.9.0.9/24":
+            subprocess.run(["ip", "address", "add", address, "dev", "lo"], check=True)
     host, port = "10.9.0.1" if has_addresses else "127.0.0.1", free_ports(1)[0]
     with tempfile.TemporaryDirectory(prefix="memberd-test-") as root:
         machine = Node("ash", f"{root}/ash", agent_command(MEMBERD, root, "ash", port, port, host), MEMBERCTL)

@@ -424,7 +424,7 @@ def run(options, folder):
         text, application = application.read_text(), folder / "wrong.py"
         assert re.search(right, text)
         application.write_text(re.sub(right, wrong, text))
-    for command in "link set lo up", "link add lan up type bridge", f"address add {DATABASE_HOST}/24 dev lan":
+    for command in "link add lan up type bridge", f"address add {DATABASE_HOST}/24 dev lan":
         must("ip", *command.split())
     hosts = [Host(number, folder, options.memberd.resolve(), application) for number in (1, 2, 3)]
     until(lambda: all(len(host.cluster.members()) == len(hosts) for host in hosts), "the agents know each other", 60)

@@ -16,7 +16,6 @@ import threading
 import unittest
 
 from tests.support.agents import start_agent
-from tests.support.commands import must
 from tests.support.machines import enter_own_world, until
 
 import memberd
@@ -32,7 +31,6 @@ NUMBERS = itertools.count()
 
 def start_module_agent():
     logging.getLogger("memberd").addHandler(logging.NullHandler())
-    must("ip", "link", "set", "lo", "up")
     agent = start_agent(MEMBERD, ROOT, "ash", 7747, 7747)
     unittest.addModuleCleanup(agent.communicate)
     unittest.addModuleCleanup(agent.kill)

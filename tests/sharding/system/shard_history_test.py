@@ -45,6 +45,7 @@ from tests.support import LIBRARY, SOURCES
 from tests.support.agents import spawn_agent
 from tests.support.commands import must
 from tests.support.machines import enter_own_world, until
+from tests.support.namespaces import NetworkNamespace
 from tests.support.postgres import Postgres
 from tests.support.safety import expect_safe
 
@@ -125,15 +126,7 @@ class Host:
         self.effects, self.deletions, self.readers = [], {}, []
         self.command = [*program, url, MODE]
         self.lock = threading.Lock()  # protects `server`
-        self.inside = ["ip", "netns", "exec", kind]
-        must("ip", "netns", "add", kind)
-        must("ip", "link", "add", kind, "up", "master", "lan", "type", "veth", "peer", "name", "eth0", "netns", kind)
-        must(
-            *self.inside,
-            "sh",
-            "-ec",
-            f"ip address add {self.address}/24 dev eth0; ip link set eth0 up; ip link set lo up",
-        )
+        self.inside = NetworkNamespace(kind, self.address, "lan").inside
         self.agent = spawn_agent(
             [
                 *self.inside,
@@ -505,11 +498,7 @@ def main():
     enter_own_world()
     print(f"--seed {OPTIONS.seed}", flush=True)
     random.seed(OPTIONS.seed)
-    must(
-        "sh",
-        "-ec",
-        f"mount -t tmpfs none /run; ip link set lo up; ip link add lan up type bridge; ip address add {HUB}/24 dev lan",
-    )
+    must("sh", "-ec", f"ip link add lan up type bridge; ip address add {HUB}/24 dev lan")
     with tempfile.TemporaryDirectory(prefix="memberd-history-") as temporary, contextlib.ExitStack() as stack:
         folder = pathlib.Path(temporary)
         if ALARMS == "sqlite":

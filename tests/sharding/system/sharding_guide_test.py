@@ -312,7 +312,6 @@ class Guide(unittest.TestCase):
 
 enter_own_world()
 for command in (
-    "link set lo up",
     "link add eth0 up type veth peer name eth1",
     "link set eth1 up",
     "address add 192.168.7.5/24 dev eth0",
