@@ -33,7 +33,7 @@ from tests.support.queries import NO_ERROR, NXDOMAIN, ask_http, read_dns, send_d
 from tests.support.safety import expect_safe
 from tests.support.waits import wait_until
 
-# The longest detection time under load (detector/README.md), and the grace of docs/MONITORING.md.
+# The longest detection time under load (DETECTION.md), and the grace of docs/MONITORING.md.
 DETECTION_S, GRACE_S = 20, 10
 HOLD_S = 1.5  # how long all answers must be right before the next change
 SERVICES = ("web", "job")  # Every machine declares the first, and some the second.
