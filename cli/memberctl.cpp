@@ -8,6 +8,7 @@
 
 #include "cli/commands/run.hpp"
 #include "cli/terminal/console.hpp"
+#include "detector/base/owned_fd.hpp"
 #include "membership/os/memory.hpp"
 #include "membership/os/worker.hpp"
 
@@ -25,7 +26,7 @@ void prepare_process() {
     while (file >= 0 && file <= STDERR_FILENO) {
         file = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
     }
-    ::close(file);
+    const memberd::OwnedFd surplus(file);
 }
 
 }  // namespace

@@ -15,6 +15,7 @@
 #include "cli/failover/store/store_address.hpp"
 #include "cli/memberd_flags.hpp"
 #include "cli/service_files/service_file.hpp"
+#include "detector/base/owned_fd.hpp"
 #include "membership/addons/keys/files/key_files.hpp"
 #include "membership/agent/agent.hpp"
 #include "membership/config/config.hpp"
@@ -246,9 +247,7 @@ void open_standard_descriptors() {
     while (fd >= 0 && fd <= STDERR_FILENO) {
         fd = open("/dev/null", O_RDWR);  // NOLINT(android-cloexec-open): like the others
     }
-    if (fd >= 0) {
-        close(fd);
-    }
+    const OwnedFd surplus(fd);
 }
 
 // The package's unit lets the agent use ports below 1024. Programs that it starts, such as checks,

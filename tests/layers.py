@@ -11,7 +11,7 @@ Rules
              with the folder. PYTHON_ORDER is the same for the imports of the Python library.
              member/ and client/subscription/ include no add-on, handoff or shard.
   public     The top of membership/ has only headers, and all of them are installed.
-  standard   detector/ includes only itself and the standard library.
+  standard   detector/ includes only itself and the standard library, except in base/owned_fd.hpp.
   forbidden  The core (detector/, and gossip/ without zmq/) has no clock, unseeded random numbers, threads, sockets,
              environment variables, logger or files. It doesn't use std::*_distribution, because results differ between
              libraries.
@@ -133,7 +133,7 @@ FORBIDDEN_HEADERS = {
     "clock": r"(ctime|time\.h|sys/time\.h|sys/timerfd\.h)",
     "randomness": r"(random|sys/random\.h)",
     "logger": r"(spdlog/.*|fmt/.*|syslog\.h)",
-    "files and terminals": r"(iostream|fstream|cstdio|stdio\.h|filesystem|syncstream|fcntl\.h)",
+    "files and terminals": r"(iostream|fstream|cstdio|stdio\.h|filesystem|syncstream|fcntl\.h|.*/owned_fd\.hpp)",
 }
 
 # Code that the core must not contain, by reason.
@@ -154,6 +154,7 @@ FORBIDDEN_CODE = {
 }
 
 TSAN_HOOKS = "gossip/zmq/sanitizers.cpp"  # wraps calls of the C library, only in builds with ThreadSanitizer
+OWNED_FD = "detector/base/owned_fd.hpp"  # no part of the core, which must not include it
 
 # What only these files outside the core may do, and why nobody else. Tests and chaos/ may.
 OWNED = [
@@ -193,6 +194,12 @@ OWNED = [
         "an address may belong to another machine tomorrow",
     ),
     (r"\bNLM_F_DUMP\b", {"membership/os/netlink.cpp"}, "the kernel may report an error inside NLMSG_DONE"),
+    (
+        r"(?<![\w.>:])(?<!void )(?:::)?close\s*\(",
+        # replaced_calls.cpp interposes close(), and atomic_file.cpp needs its result.
+        {OWNED_FD, "gossip/zmq/replaced/replaced_calls.cpp", "membership/os/atomic_file.cpp"},
+        "a descriptor without an OwnedFd leaks, or is closed twice",
+    ),
 ]
 
 # Exceptions for single files of the core.
@@ -234,7 +241,7 @@ def split(text):
 
 def in_core(path):
     folder, _, name = path.partition("/")
-    return folder == "detector" or (folder == "gossip" and not name.startswith("zmq/"))
+    return (folder == "detector" and path != OWNED_FD) or (folder == "gossip" and not name.startswith("zmq/"))
 
 
 def folder_of(path):

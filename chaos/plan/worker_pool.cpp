@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "detector/base/check.hpp"
+#include "detector/base/owned_fd.hpp"
 
 namespace memberd::sim {
 namespace {
@@ -26,7 +27,7 @@ constexpr int kThrew = 3;  // the child's output is then the exception's message
 struct Child {
     std::uint64_t job = 0;
     pid_t pid = 0;
-    int pipe = -1;
+    OwnedFd pipe;
     std::string output;
 };
 
@@ -90,7 +91,6 @@ class Pool {
     ~Pool() {
         for (const Child& child : children_) {
             ::kill(child.pid, SIGKILL);
-            ::close(child.pipe);
             while (::waitpid(child.pid, nullptr, 0) < 0 && errno == EINTR) {
             }
         }
@@ -105,25 +105,20 @@ class Pool {
     }
 
     void begin(std::uint64_t job) {
-        std::array<int, 2> ends{};
-        if (::pipe2(ends.data(), O_CLOEXEC) != 0) {
+        Pipe output;
+        if (!output.open()) {
             throw_errno("a pipe to a worker");
         }
         std::fflush(nullptr);  // otherwise the child would print the parent's buffered output again
         const pid_t parent = ::getpid();
         const pid_t pid = ::fork();
         if (pid < 0) {
-            const int error = errno;
-            ::close(ends[0]);
-            ::close(ends[1]);
-            errno = error;
             throw_errno("a worker process");
         }
         if (pid == 0) {
-            run_child(options_, parent, job, ends[1], work_);
+            run_child(options_, parent, job, output.writer.get(), work_);
         }
-        ::close(ends[1]);
-        children_.push_back({job, pid, ends[0], {}});
+        children_.push_back({job, pid, std::move(output.reader), {}});
         waiting_.push_back({job, {}, {}});
         is_done_.push_back(false);
     }
@@ -132,7 +127,7 @@ class Pool {
     void wait() {
         std::vector<pollfd> polled;
         for (const Child& child : children_) {
-            polled.push_back({child.pipe, POLLIN, 0});
+            polled.push_back({child.pipe.get(), POLLIN, 0});
         }
         if (::poll(polled.data(), polled.size(), -1) < 0) {
             if (errno == EINTR) {
@@ -162,7 +157,7 @@ class Pool {
     // Reads the child's output. Returns false once the child has ended.
     bool hear(Child& child) {
         std::array<char, 65536> buffer{};
-        const ssize_t count = ::read(child.pipe, buffer.data(), buffer.size());
+        const ssize_t count = ::read(child.pipe.get(), buffer.data(), buffer.size());
         if (count > 0) {
             child.output.append(buffer.data(), static_cast<std::size_t>(count));
             return true;
@@ -170,7 +165,6 @@ class Pool {
         if (count < 0 && (errno == EINTR || errno == EAGAIN)) {
             return true;
         }
-        ::close(child.pipe);
         int status = 0;
         while (::waitpid(child.pid, &status, 0) < 0 && errno == EINTR) {
         }

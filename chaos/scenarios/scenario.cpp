@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <bit>
-#include <charconv>
 
 #include <fmt/core.h>
 
 #include "detector/base/check.hpp"
+#include "detector/base/number.hpp"
 
 namespace memberd::sim {
 namespace {
@@ -85,29 +85,27 @@ Status ScenarioOptions::set(std::string_view setting) {
         cluster.checks = value == "on" ? Checks::On : Checks::Off;
         return {};
     }
-    double number = -1.0;
-    const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), number);
-    const bool is_number = error == std::errc{} && end == value.data() + value.size();
+    const double number = parse_number<double>(value).value_or(-1.0);
     std::string known;
     for (const Setting& own : scenario->settings) {
         known += fmt::format("{}, ", own.key);
         if (own.key == key) {
-            if (!is_number || !(number >= 0.0 && number <= own.most)) {
+            if (!(number >= 0.0 && number <= own.most)) {
                 return wrong(fmt::format("a number from 0 to {:.6g}", own.most));
             }
             numbers[std::string(key)] = number;
             return {};
         }
     }
-    if (is_number && key == "loss" && number >= 0.0 && number <= 1.0) {
+    if (key == "loss" && number >= 0.0 && number <= 1.0) {
         cluster.network.loss = number;
         return {};
     }
-    if (is_number && key == "silence_ms" && number >= 1000.0 && number <= 10'000.0) {
+    if (key == "silence_ms" && number >= 1000.0 && number <= 10'000.0) {
         set_silence(cluster.timing, from_seconds(number / 1000.0));
         return {};
     }
-    if (is_number && (key == "delay_ms" || key == "jitter_ms") && number >= 0.0 && number <= 6e4) {
+    if ((key == "delay_ms" || key == "jitter_ms") && number >= 0.0 && number <= 6e4) {
         (key == "delay_ms" ? cluster.network.delay : cluster.network.jitter) =
             from_seconds(number / 1000.0);
         return {};
@@ -225,7 +223,7 @@ std::vector<Member> first_members(std::size_t count) {
 
 Duration detection_limit(const ClusterOptions& options, std::size_t victim_count) {
     // A sole survivor has no third member to ask. It first doubts itself, and the longer, the more
-    // members it has lost (detector/README.md, "Local health").
+    // members it has lost (DETECTION.md, "Local health").
     const Timing& timing = options.timing;
     const auto doublings = static_cast<int>(std::bit_width(options.n - 1));
     const bool is_alone = victim_count + 1 >= options.n;

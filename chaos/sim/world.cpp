@@ -24,7 +24,7 @@ std::uint64_t stream_seed(std::uint64_t seed, Stream stream) {
 }
 
 WallTime wall_at(Instant now) {
-    return {kWallSecondsAtBeginning * 1'000'000'000 + (now - kBeginning).count()};
+    return from_unix_time(std::chrono::seconds(kWallSecondsAtBeginning) + (now - kBeginning));
 }
 
 WorldOptions checked(WorldOptions options) {

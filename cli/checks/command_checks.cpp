@@ -27,28 +27,25 @@ CommandChecks::CommandChecks() {
 CommandChecks::~CommandChecks() {
     for (const auto& [pid, running] : running_) {
         kill_helper(pid);
-        ::close(running.output);
     }
 }
 
 void CommandChecks::start(std::size_t id, const checks::Check& check) {
     forget(id);
-    int output[2] = {-1, -1};
-    if (::pipe2(output, O_CLOEXEC) != 0) {
+    Pipe output;
+    if (!output.open()) {
         ended_.push_back({id, {false, std::generic_category().message(errno)}});
         return;
     }
-    ::fcntl(output[0], F_SETFL, O_NONBLOCK);
+    ::fcntl(output.reader.get(), F_SETFL, O_NONBLOCK);
     CommandLine program = shell_command_line(check.target);
-    program.output = output[1];
+    program.output = output.writer.get();
     const Spawned spawned = spawn(program, {}, SIGKILL);
-    ::close(output[1]);
     if (spawned.pid < 0) {
-        ::close(output[0]);
         ended_.push_back({id, {false, std::generic_category().message(spawned.error)}});
         return;
     }
-    running_[spawned.pid] = {id, true, output[0], ""};
+    running_[spawned.pid] = {id, true, std::move(output.reader), ""};
 }
 
 void CommandChecks::stop(std::size_t id) {
@@ -72,8 +69,8 @@ void CommandChecks::forget(std::size_t id) {
 std::vector<int> CommandChecks::descriptors() const {
     std::vector<int> result;
     for (const auto& [pid, running] : running_) {
-        if (running.output >= 0) {
-            result.push_back(running.output);
+        if (running.output) {
+            result.push_back(running.output.get());
         }
     }
     return result;
@@ -82,13 +79,13 @@ std::vector<int> CommandChecks::descriptors() const {
 // Drains a check's output, so that a full pipe never blocks its command. Keeps only the start.
 void CommandChecks::read_output(Running& running) {
     std::array<char, 4096> bytes{};
-    for (int i = 0; i < 16 && running.output >= 0; ++i) {
-        const ssize_t size = ::read(running.output, bytes.data(), bytes.size());
+    for (int i = 0; i < 16 && running.output; ++i) {
+        const ssize_t size = ::read(running.output.get(), bytes.data(), bytes.size());
         if (size < 0) {
             return;
         }
         if (size == 0) {
-            ::close(std::exchange(running.output, -1));
+            running.output.reset();
             return;
         }
         running.printed.append(bytes.data(), std::min(static_cast<std::size_t>(size),
@@ -115,9 +112,6 @@ void CommandChecks::work() {
         }
         Running& running = found->second;
         read_output(running);
-        if (running.output >= 0) {
-            ::close(running.output);
-        }
         if (running.is_wanted) {
             ended_.push_back({running.id, checks::finding_of_command(status, running.printed)});
         }

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "cli/checks/check.hpp"
+#include "detector/base/owned_fd.hpp"
 
 namespace memberd::services {
 
@@ -45,7 +46,7 @@ class CommandChecks {
     struct Running {
         std::size_t id = 0;
         bool is_wanted = true;
-        int output = -1;
+        OwnedFd output;
         std::string printed;  // as much as is shown
     };
 

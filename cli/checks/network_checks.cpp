@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <string>
 #include <string_view>
 #include <sys/epoll.h>
@@ -13,6 +12,8 @@
 
 #include "cli/checks/curl_transfer.hpp"
 #include "detector/base/check.hpp"
+#include "detector/base/number.hpp"
+#include "detector/base/owned_fd.hpp"
 #include "membership/os/connect_round.hpp"
 
 namespace memberd::checks {
@@ -101,8 +102,8 @@ struct NetworkChecks::Transfer {
         if (line.starts_with(kName)) {
             const std::size_t value = line.find_first_not_of(' ', kName.size());
             if (value != std::string_view::npos) {
-                std::from_chars(bytes + value, bytes + size,
-                                static_cast<Transfer*>(self)->grpc_status);
+                int& status = static_cast<Transfer*>(self)->grpc_status;
+                status = leading_number<int>(line.substr(value)).value_or(status);
             }
         }
         return size;
@@ -192,7 +193,7 @@ struct NetworkChecks::Transfer {
 // libcurl says which sockets and which time it waits for.
 struct NetworkChecks::Loop {
     CURLM* multi = new_transfers();
-    int epoll = epoll_create1(EPOLL_CLOEXEC);
+    OwnedFd epoll{epoll_create1(EPOLL_CLOEXEC)};
     bool has_timer = false;
     bool is_timer_new = false;
     long timer_ms = 0;
@@ -208,13 +209,10 @@ struct NetworkChecks::Loop {
     Loop(const Loop&) = delete;
     Loop& operator=(const Loop&) = delete;
 
-    ~Loop() {
-        curl_multi_cleanup(multi);
-        close(epoll);
-    }
+    ~Loop() { curl_multi_cleanup(multi); }
 
     static int watch_socket(CURL*, curl_socket_t socket, int what, void* self, void*) {
-        const int epoll = static_cast<Loop*>(self)->epoll;
+        const int epoll = static_cast<Loop*>(self)->epoll.get();
         epoll_event interest{};
         interest.data.fd = socket;
         interest.events = ((what & CURL_POLL_IN) != 0 ? EPOLLIN : 0U) |
@@ -271,7 +269,7 @@ void NetworkChecks::forget(std::size_t id) {
 }
 
 int NetworkChecks::descriptor() const {
-    return loop_->epoll;
+    return loop_->epoll.get();
 }
 
 Instant NetworkChecks::wake_at() const {
@@ -296,7 +294,7 @@ void NetworkChecks::work(Instant now) {
         renew_timer();
     }
     std::array<epoll_event, 16> events{};
-    const int count = epoll_wait(loop_->epoll, events.data(), events.size(), 0);
+    const int count = epoll_wait(loop_->epoll.get(), events.data(), events.size(), 0);
     for (int i = 0; i < count; ++i) {
         const epoll_event& event = events.at(static_cast<std::size_t>(i));
         const int what = ((event.events & (EPOLLIN | EPOLLHUP)) != 0 ? CURL_CSELECT_IN : 0) |

@@ -5,9 +5,9 @@
 #include <sys/socket.h>
 #include <utility>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/time.hpp"
 #include "gossip/zmq/socket_address.hpp"
-#include "membership/os/bound_socket.hpp"
 #include "membership/os/connect_round.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/own_addresses.hpp"

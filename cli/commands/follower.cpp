@@ -27,16 +27,15 @@ Follower::Follower(Session& session) : session_(session) {
     sigaddset(&ends, SIGINT);
     sigaddset(&ends, SIGTERM);
     pthread_sigmask(SIG_BLOCK, &ends, &mask_before_);
-    signals_ = ::signalfd(-1, &ends, SFD_CLOEXEC | SFD_NONBLOCK);
+    signals_.reset(::signalfd(-1, &ends, SFD_CLOEXEC | SFD_NONBLOCK));
 }
 
 Follower::~Follower() {
     // Read the signals that have arrived. Otherwise they would kill the process when they are
     // unblocked.
     signalfd_siginfo signal{};
-    while (signals_ >= 0 && ::read(signals_, &signal, sizeof signal) > 0) {
+    while (signals_ && ::read(signals_.get(), &signal, sizeof signal) > 0) {
     }
-    ::close(signals_);
     pthread_sigmask(SIG_SETMASK, &mask_before_, nullptr);
 }
 
@@ -72,7 +71,7 @@ Result<Client*> Follower::connect() {
 // Waits for a signal or for data from the agent. Returns true if a signal has arrived.
 bool Follower::is_interrupted(milliseconds wait) const {
     const int news = client_ == nullptr ? -1 : client_->fd();
-    std::array<pollfd, 2> ready{pollfd{signals_, POLLIN, 0}, pollfd{news, POLLIN, 0}};
+    std::array<pollfd, 2> ready{pollfd{signals_.get(), POLLIN, 0}, pollfd{news, POLLIN, 0}};
     ::poll(ready.data(), ready.size(), static_cast<int>(wait.count()));
     return (ready[0].revents & POLLIN) != 0;
 }

@@ -12,6 +12,7 @@
 
 #include "cli/commands/events.hpp"
 #include "cli/terminal/session.hpp"
+#include "detector/base/owned_fd.hpp"
 #include "membership/client.hpp"
 
 namespace memberd::ctl {
@@ -46,7 +47,7 @@ class Follower {
     [[nodiscard]] bool waits_for_agent() const { return waits_for_agent_; }
 
     // Readable when a signal has arrived.
-    [[nodiscard]] int signal_fd() const { return signals_; }
+    [[nodiscard]] int signal_fd() const { return signals_.get(); }
 
     // The error message for the outcome Silent.
     [[nodiscard]] Error silence() const;
@@ -58,7 +59,7 @@ class Follower {
     Session& session_;
     Client* client_ = nullptr;
     sigset_t mask_before_{};
-    int signals_ = -1;
+    OwnedFd signals_;
     std::chrono::steady_clock::time_point current_at_{};
     bool was_current_ = false;
     bool waits_for_agent_ = false;

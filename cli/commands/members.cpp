@@ -255,7 +255,7 @@ int run_members(Session& session) {
         return kExitDone;
     }
     const Document status = status_in(members->rest());
-    const int code = session.print({}, members_text(*members, session.options(), wall_now(),
+    const int code = session.print({}, members_text(*members, session.options(), os_wall_time(),
                                                     session.console().look(), status, versions));
     if (session.options().is_called_status && !array_at(status, "faults").empty()) {
         session.console().print_error(

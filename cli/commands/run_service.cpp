@@ -282,7 +282,7 @@ failover::LeaseMachineOptions lease_options(Session& session, const StoreChoice&
     if (options.once) {
         const Moment now = os_moment();
         // Uses the cluster's time: with a wrong clock, this machine would repeat a finished job.
-        const Duration utc = Duration(now.wall.nanoseconds) + clock_behind(session);
+        const Duration utc = unix_time(now.wall) + clock_behind(session);
         result.once = {*options.once, utc - now.at.time_since_epoch()};
     }
     return result;

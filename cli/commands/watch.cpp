@@ -34,10 +34,10 @@ class EventPrinter {
         const Progress progress = gap_finder_.on_batch(batch, view);
         const bool wants_present = progress.first && session_.options().snapshot;
         if (progress.gap) {
-            print(gap_event(progress, view.seq(), wall_now()));
+            print(gap_event(progress, view.seq(), os_wall_time()));
         }
         if (progress.restarted) {
-            starts_.note_start(wall_now());
+            starts_.note_start(os_wall_time());
         }
         if (progress.gap || wants_present) {
             for (const auto& [name, member] : view.members()) {
@@ -103,8 +103,8 @@ Status show(const Batch& batch, const Progress& progress, Session& session) {
         console.print(members_json(*overview, session.options(), versions));
         return Status();
     }
-    const std::string text = members_text(*overview, session.options(), wall_now(), console.look(),
-                                          status_in(overview->rest()), versions);
+    const std::string text = members_text(*overview, session.options(), os_wall_time(),
+                                          console.look(), status_in(overview->rest()), versions);
     if (redraws) {
         console.redraw(text);
     } else {
@@ -142,7 +142,7 @@ int run_past_events(Session& session) {
     if (!events) {
         return session.fail(events.error());
     }
-    const WallTime now = wall_now();
+    const WallTime now = os_wall_time();
     const auto is_asked_for_time = [&](std::optional<WallTime> time) {
         return !time || ((!options.since || *time >= now - *options.since) &&
                          (!options.until || *time <= now - *options.until));

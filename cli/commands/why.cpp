@@ -588,8 +588,8 @@ int run_why(Session& session) {
     } else if (!why) {
         return session.fail(unknown_member(about, options.name, why.error()));
     }
-    return session.print(about.why,
-                         why_text(about, options.verbose, wall_now(), session.console().look()));
+    return session.print(
+        about.why, why_text(about, options.verbose, os_wall_time(), session.console().look()));
 }
 
 }  // namespace memberd::ctl

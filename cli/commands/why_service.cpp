@@ -418,7 +418,7 @@ int run_why_service(Session& session) {
     return session.print({{"service", about.service},
                           {"holders", about.holders ? *about.holders : Document()},
                           {"turns", terms}},
-                         why_service_text(about, wall_now(), session.console().look()) +
+                         why_service_text(about, os_wall_time(), session.console().look()) +
                              (stuck.empty() ? "" : '\n' + printable(stuck) + ".\n") +
                              (reason.empty() ? "" : "\nOn this machine: " + reason + ".\n"));
 }

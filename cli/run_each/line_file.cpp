@@ -7,7 +7,7 @@
 #include <unistd.h>
 #include <utility>
 
-#include "membership/os/bound_socket.hpp"
+#include "detector/base/owned_fd.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/text_lines.hpp"
 

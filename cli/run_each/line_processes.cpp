@@ -46,14 +46,13 @@ LineProcesses::LineProcesses(std::vector<std::string> command, Environment envir
     sigemptyset(&children);
     sigaddset(&children, SIGCHLD);
     ::pthread_sigmask(SIG_BLOCK, &children, nullptr);
-    ended_ = ::signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK);
+    ended_.reset(::signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK));
 }
 
 LineProcesses::~LineProcesses() {
     for (const auto& [line, process] : processes_) {
         kill(process);
     }
-    ::close(ended_);
 }
 
 void LineProcesses::want(Instant now, const Lines& lines) {
@@ -136,7 +135,7 @@ void LineProcesses::start(Instant now, const std::string& line, Process& process
 
 void LineProcesses::reap(Instant now) {
     std::array<char, 4096> news{};
-    while (::read(ended_, news.data(), news.size()) > 0) {
+    while (::read(ended_.get(), news.data(), news.size()) > 0) {
     }
     int status = 0;
     pid_t pid = 0;

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "cli/run_each/line_file.hpp"
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/time.hpp"
 #include "membership/os/spawn.hpp"
 
@@ -47,7 +48,7 @@ class LineProcesses {
     [[nodiscard]] int error() const { return error_; }
 
     // Readable when a process has ended.
-    [[nodiscard]] int descriptor() const { return ended_; }
+    [[nodiscard]] int descriptor() const { return ended_.get(); }
 
     [[nodiscard]] Instant wake_at() const;
 
@@ -75,7 +76,7 @@ class LineProcesses {
     const std::vector<std::string> command_;
     const Environment environment_;
     const Say say_;
-    int ended_;
+    OwnedFd ended_;
     int error_ = 0;
     bool has_started_ = false;
     std::map<std::string, Process> processes_;  // by line

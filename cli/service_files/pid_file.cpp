@@ -1,12 +1,12 @@
 #include "cli/service_files/pid_file.hpp"
 
 #include <cerrno>
-#include <charconv>
 #include <fcntl.h>
 #include <fstream>
 #include <unistd.h>
 #include <vector>
 
+#include "detector/base/number.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/text_lines.hpp"
 
@@ -20,7 +20,7 @@ double start_of(const ServiceOwner& process) {
     const double after_boot =
         static_cast<double>(process.started) / static_cast<double>(sysconf(_SC_CLK_TCK));
     const double age = seconds(os_now().time_since_epoch()) - after_boot;
-    return static_cast<double>(os_wall_time().nanoseconds) / 1e9 - age;
+    return seconds(unix_time(os_wall_time())) - age;
 }
 
 // The wall-clock time at which this machine or container began, as the clock said then. The kernel
@@ -60,8 +60,7 @@ bool PidFile::follow() {
     stream >> word;  // Only the first word is the pid; PostgreSQL adds more lines.
     const std::vector<TextLine> lines = text_lines(word);
     id_ = lines.empty() ? "" : lines.front().text;
-    pid_t pid = 0;
-    std::from_chars(id_.data(), id_.data() + id_.size(), pid);
+    const pid_t pid = leading_number<pid_t>(id_).value_or(0);
     if (pid <= 0) {
         id_.clear();
         return true;  // A file without a pid is no failure: the daemon may be writing it.

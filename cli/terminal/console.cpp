@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <optional>
 #include <poll.h>
 #include <sys/ioctl.h>
@@ -10,6 +9,7 @@
 #include <unistd.h>
 
 #include "cli/terminal/text.hpp"
+#include "detector/base/number.hpp"
 
 namespace memberd::ctl {
 namespace {
@@ -26,10 +26,8 @@ std::optional<winsize> size_of(int descriptor) {
 
 // The value of COLUMNS, or 0 if it is not a sensible number.
 std::size_t parse_columns(const char* text) {
-    const std::string_view digits = text == nullptr ? "" : text;
-    std::size_t columns = 0;
-    const auto [end, error] = std::from_chars(digits.begin(), digits.end(), columns);
-    return error == std::errc() && end == digits.end() && columns < kColumnsUnlimited ? columns : 0;
+    const auto columns = parse_number<std::size_t>(text == nullptr ? "" : text).value_or(0);
+    return columns < kColumnsUnlimited ? columns : 0;
 }
 
 }  // namespace

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 
+#include "detector/base/number.hpp"
 #include "membership/addons/services/consul_tags.hpp"
 #include "membership/config/ephemeral_tag.hpp"
 
@@ -55,8 +55,7 @@ std::string ephemeral_time_text(const Document& member) {
 }
 
 std::string ephemeral_tag_text(std::string_view tag) {
-    std::uint32_t count = 0;
-    std::from_chars(tag.data(), tag.data() + tag.size(), count);
+    const auto count = leading_number<std::uint32_t>(tag).value_or(0);
     return count == 0 ? "" : duration_text(std::chrono::seconds(count));
 }
 

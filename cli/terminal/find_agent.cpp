@@ -11,6 +11,7 @@
 
 #include <fmt/format.h>
 
+#include "detector/base/owned_fd.hpp"
 #include "membership/local_api/reason_codes.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/os/child.hpp"
@@ -121,14 +122,13 @@ int try_connect(const std::string& path) {
         return ENAMETOOLONG;
     }
     std::memcpy(address.sun_path, path.data(), path.size());
-    const int descriptor = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (descriptor < 0) {
+    const OwnedFd descriptor(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    if (!descriptor) {
         return errno;
     }
     const int result =
-        ::connect(descriptor, reinterpret_cast<const sockaddr*>(&address), sizeof address);
-    const int error = result != 0 ? errno : is_turned_away(descriptor) ? EUSERS : 0;
-    ::close(descriptor);
+        ::connect(descriptor.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address);
+    const int error = result != 0 ? errno : is_turned_away(descriptor.get()) ? EUSERS : 0;
     // EAGAIN means that the agent exists, but is busy or suspended. It may still answer in time.
     return error == EAGAIN ? 0 : error;
 }

@@ -11,29 +11,13 @@
 
 #include "detector/base/time.hpp"
 #include "membership/config/words.hpp"
+#include "membership/os/os_clock.hpp"
 
 namespace memberd::ctl {
-
-// Wall-clock time in microseconds, as in the agent's documents.
-using WallTime = std::chrono::sys_time<std::chrono::microseconds>;
-
-// The wall-clock time, for display. The clock can be set, so measure no duration with it.
-WallTime wall_now();
-
-// Reads RFC 3339, such as "2026-01-02T03:04:05.678901Z" or "2026-01-02T04:04:05+01:00". Returns
-// nothing for any other text.
-std::optional<WallTime> parse_time(std::string_view text);
-
-// Writes RFC 3339 in UTC with microseconds.
-std::string rfc3339(WallTime time);
 
 // "03:04:05.678" and "2026-01-02 03:04:05" in the local time zone.
 std::string clock_text(WallTime time);
 std::string date_text(WallTime time);
-
-// Reads a point in time: "14:30" or "14:30:05" (the latest such moment), "2026-01-02",
-// "2026-01-02 14:30", or RFC 3339. Without a zone, it is local time.
-std::optional<WallTime> parse_moment(std::string_view text, WallTime now);
 
 // "0.213 ms", "12.3 ms", "1.24 s".
 std::string round_trip_text(double ms);

@@ -1,7 +1,6 @@
 #include "cli/terminal/options.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
 #include <sstream>
 #include <string_view>
@@ -17,6 +16,7 @@
 #include "cli/terminal/help.hpp"
 #include "cli/terminal/option_table.hpp"
 #include "cli/terminal/text.hpp"
+#include "detector/base/number.hpp"
 #include "gossip/wire/endpoint.hpp"
 #include "gossip/zmq/cluster_keys.hpp"
 #include "membership/config/duration.hpp"
@@ -27,12 +27,8 @@ namespace memberd::ctl {
 namespace {
 
 std::optional<double> number(std::string_view text) {
-    double value = 0.0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-    if (error != std::errc() || end != text.data() + text.size() || !std::isfinite(value)) {
-        return std::nullopt;
-    }
-    return value;
+    const auto value = parse_number<double>(text);
+    return value && std::isfinite(*value) ? value : std::nullopt;
 }
 
 // These put the value of an option into its target, which stays as it is if the option isn't given.
@@ -80,7 +76,7 @@ Status read_age(std::string_view option,
         target = ago;
         return {};
     }
-    const WallTime now = wall_now();
+    const WallTime now = os_wall_time();
     const auto moment = parse_moment(*word, now);
     if (!moment || *moment > now) {
         return wrong_usage(fmt::format(

@@ -1,7 +1,6 @@
 #include "cli/terminal/run_options.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <csignal>
 #include <cstdlib>
 #include <cstring>
@@ -14,6 +13,7 @@
 #include "cli/service_files/offer.hpp"
 #include "cli/service_files/service_file.hpp"
 #include "cli/terminal/option_table.hpp"
+#include "detector/base/number.hpp"
 #include "membership/addons/leases/rules/lease_name.hpp"
 #include "membership/addons/leases/rules/lease_timing.hpp"
 #include "membership/config/duration.hpp"
@@ -22,16 +22,6 @@ namespace memberd::ctl {
 namespace {
 
 constexpr std::uint32_t kActiveMax = 100;
-
-template <typename Number>
-std::optional<Number> whole(std::string_view text) {
-    Number value{};
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-    if (error != std::errc() || end != text.data() + text.size()) {
-        return std::nullopt;
-    }
-    return value;
-}
 
 template <typename Target>
 Status set_duration(std::string_view option, const std::string& text, Target& target) {
@@ -64,7 +54,7 @@ Status set_service(RunOptions& options, const RawRunOptions& raw) {
     options.offer.service = word.substr(0, colon);
     options.lease_name = options.offer.service;
     if (colon != std::string::npos) {
-        const auto port = whole<std::uint16_t>(std::string_view(word).substr(colon + 1));
+        const auto port = parse_number<std::uint16_t>(std::string_view(word).substr(colon + 1));
         if (!port || *port == 0) {
             return wrong_usage(fmt::format("--service must be NAME or NAME:PORT, not '{}'", word));
         }
@@ -141,7 +131,7 @@ Status set_freeze_timeout(RunOptions& options, const RawRunOptions& raw) {
 
 Status set_active(RunOptions& options, const RawRunOptions& raw) {
     if (!raw.active.empty()) {
-        const auto active = whole<std::uint32_t>(raw.active);
+        const auto active = parse_number<std::uint32_t>(raw.active);
         if (!active || *active < 1 || *active > kActiveMax) {
             return wrong_usage(fmt::format("--active must be a number from 1 to {}, not '{}'",
                                            kActiveMax, raw.active));
@@ -162,7 +152,7 @@ Status set_active(RunOptions& options, const RawRunOptions& raw) {
 
 Status set_choice(RunOptions& options, const RawRunOptions& raw) {
     if (!raw.prefer.empty()) {
-        options.policy.preference = whole<std::int64_t>(raw.prefer);
+        options.policy.preference = parse_number<std::int64_t>(raw.prefer);
         if (!options.policy.preference) {
             return wrong_usage(
                 fmt::format("--prefer must be a whole number, not '{}'", raw.prefer));
@@ -215,7 +205,7 @@ std::optional<int> signal_of(std::string_view word) {
             return number;
         }
     }
-    const auto number = whole<int>(word);
+    const auto number = parse_number<int>(word);
     return number && *number >= 1 && *number <= SIGRTMAX ? number : std::nullopt;
 }
 

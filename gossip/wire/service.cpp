@@ -1,7 +1,6 @@
 #include "gossip/wire/service.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <limits>
 #include <string>
 #include <string_view>
@@ -9,6 +8,7 @@
 
 #include <xxhash.h>
 
+#include "detector/base/number.hpp"
 #include "gossip/wire/elements.hpp"
 
 namespace memberd {
@@ -98,11 +98,7 @@ std::uint32_t hash_of(const std::vector<std::uint8_t>& details) {
 // The tags of a service instance that members of 0.1.0 can read: as many as fit their size limit,
 // plus one with the hash of the extended fields (details), which hold all tags.
 Tags short_tags(const ServiceInstance& instance, std::uint32_t details) {
-    std::string hash(kHashDigits, '0');
-    for (std::size_t i = kHashDigits; i-- > 0; details >>= 4U) {
-        hash[i] = "0123456789abcdef"[details & 15U];
-    }
-    Tags tags{{std::string(kDetailsTag), std::move(hash)}};
+    Tags tags{{std::string(kDetailsTag), hex_text(details, kHashDigits)}};
     for (const auto& tag : instance.tags) {
         tags.push_back(tag);
         if (encoded_bytes(instance, tags) > kServiceInstanceBytesMax) {
@@ -397,8 +393,8 @@ bool read_instance(Reader& reader, NumberedInstance* numbered) {
             return;
         }
         if (key == kDetailsTag) {
-            std::from_chars(value.data(), value.data() + value.size(), numbered->missing_details,
-                            16);
+            numbered->missing_details =
+                leading_number<std::uint32_t>(value, 16).value_or(numbered->missing_details);
         } else {
             numbered->instance.tags.emplace_back(key, value);
         }

@@ -74,22 +74,6 @@ Result<ConnectProbe> ConnectProbe::create() {
     return ConnectProbe(fd);
 }
 
-ConnectProbe::ConnectProbe(ConnectProbe&& other) noexcept
-    : epoll_fd_(std::exchange(other.epoll_fd_, -1)),
-      pending_(std::exchange(other.pending_, {})),
-      refusals_(std::move(other.refusals_)),
-      admitted_(std::move(other.admitted_)),
-      outcomes_(std::move(other.outcomes_)) {}
-
-ConnectProbe::~ConnectProbe() {
-    for (const Pending& pending : pending_) {
-        close(pending.fd);
-    }
-    if (epoll_fd_ >= 0) {
-        close(epoll_fd_);
-    }
-}
-
 void ConnectProbe::test_peer(Instant now, const Endpoint& peer, std::uint64_t tag, Bytes message) {
     begin_test(now, {peer, tag}, message);
 }
@@ -99,7 +83,7 @@ void ConnectProbe::begin_test(Instant now, const Refusal& about, Bytes message) 
         refusals_.size() >= kPendingMax || !make_room()) {
         return;
     }
-    start({-1, about, {message.begin(), message.end()}, now + kTimeout});
+    start({{}, about, {message.begin(), message.end()}, now + kTimeout});
 }
 
 void ConnectProbe::diagnose(Instant now, const Endpoint& peer) {
@@ -107,14 +91,12 @@ void ConnectProbe::diagnose(Instant now, const Endpoint& peer) {
         return test.is_diagnosis && test.about.peer == peer;
     };
     if (pending_.size() < kPendingMax && std::ranges::none_of(pending_, is_same)) {
-        start({-1, {peer}, {}, now + kTimeout, true});
+        start({{}, {peer}, {}, now + kTimeout, true});
     }
 }
 
 void ConnectProbe::test_socket(const Endpoint& peer) {
-    if (const int fd = open_socket(socket_address(peer)); fd >= 0) {
-        close(fd);
-    } else {
+    if (!OwnedFd(open_socket(socket_address(peer)))) {
         note_outcome({peer, errno});
     }
 }
@@ -123,7 +105,6 @@ void ConnectProbe::test_socket(const Endpoint& peer) {
 bool ConnectProbe::make_room() {
     const auto diagnosis = std::ranges::find(pending_, true, &Pending::is_diagnosis);
     if (pending_.size() >= kPendingMax && diagnosis != pending_.end()) {
-        close(diagnosis->fd);
         pending_.erase(diagnosis);
     }
     return pending_.size() < kPendingMax;
@@ -131,7 +112,8 @@ bool ConnectProbe::make_room() {
 
 void ConnectProbe::start(Pending test) {
     const SocketAddress address = socket_address(test.about.peer);
-    const int fd = test.fd = open_socket(address);
+    test.fd.reset(open_socket(address));
+    const int fd = test.fd.get();
     if (fd < 0) {
         conclude(test, errno);
         return;
@@ -141,12 +123,10 @@ void ConnectProbe::start(Pending test) {
     if (answer == 0 || errno != EINPROGRESS) {
         // On loopback, the result is known at once, and so is an error of this machine.
         conclude(test, answer == 0 ? connect_error(fd) : errno);
-        close(fd);
         return;
     }
     epoll_event event{EPOLLOUT | EPOLLERR | EPOLLHUP, {.fd = fd}};
-    if (epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, fd, &event) != 0) {
-        close(fd);
+    if (epoll_ctl(epoll_fd_.get(), EPOLL_CTL_ADD, fd, &event) != 0) {
         return;
     }
     pending_.push_back(std::move(test));
@@ -211,16 +191,18 @@ void ConnectProbe::collect(Instant now) {
         return;
     }
     std::array<epoll_event, kPendingMax> events{};
-    const int count = epoll_wait(epoll_fd_, events.data(), static_cast<int>(events.size()), 0);
+    const int count =
+        epoll_wait(epoll_fd_.get(), events.data(), static_cast<int>(events.size()), 0);
     for (int i = 0; i < count; ++i) {
         const int fd = events[static_cast<std::size_t>(i)].data.fd;
-        const auto answered = std::ranges::find(pending_, fd, &Pending::fd);
+        const auto answered =
+            std::ranges::find(pending_, fd, [](const Pending& test) { return test.fd.get(); });
         if (answered == pending_.end()) {
             continue;
         }
         if (answered->about.is_about_keys) {
             const bool is_new = events[static_cast<std::size_t>(i)].events == EPOLLOUT;
-            if (is_new && ask_for_mechanism(epoll_fd_, fd)) {
+            if (is_new && ask_for_mechanism(epoll_fd_.get(), fd)) {
                 continue;
             }
             if (has_named_curve(fd)) {
@@ -229,13 +211,11 @@ void ConnectProbe::collect(Instant now) {
         } else {
             conclude(*answered, connect_error(fd));
         }
-        close(fd);
         pending_.erase(answered);
     }
     std::erase_if(pending_, [this, now](const Pending& pending) {
         if (pending.deadline <= now) {
             note_outcome({pending.about.peer, ETIMEDOUT, pending.is_diagnosis});
-            close(pending.fd);
         }
         return pending.deadline <= now;
     });

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/result.hpp"
 #include "detector/base/time.hpp"
 #include "gossip/wire/endpoint.hpp"
@@ -47,10 +48,6 @@ class ConnectProbe {
 
     static Result<ConnectProbe> create();
 
-    ConnectProbe(ConnectProbe&& other) noexcept;
-    ConnectProbe& operator=(ConnectProbe&&) = delete;
-    ~ConnectProbe();
-
     // Begins to test a peer. If a test of this peer is under way, its result counts for both, with
     // the higher tag. Does nothing if too many are under way. `tag` is for the caller's use.
     //
@@ -78,11 +75,11 @@ class ConnectProbe {
     [[nodiscard]] Instant next_deadline() const;
 
     // Readable when refusal() may have a result.
-    [[nodiscard]] int fd() const { return epoll_fd_; }
+    [[nodiscard]] int fd() const { return epoll_fd_.get(); }
 
   private:
     struct Pending {
-        int fd = -1;
+        OwnedFd fd;
         Refusal about;
         std::vector<std::uint8_t> message;
         Instant deadline;
@@ -99,7 +96,7 @@ class ConnectProbe {
     void note_outcome(const Outcome& outcome);
     void collect(Instant now);
 
-    int epoll_fd_;
+    OwnedFd epoll_fd_;
     std::vector<Pending> pending_;
     std::deque<Refusal> refusals_;
     std::deque<Admitted> admitted_;

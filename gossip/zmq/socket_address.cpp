@@ -6,6 +6,7 @@
 #include <netinet/tcp.h>
 #include <unistd.h>
 
+#include "detector/base/owned_fd.hpp"
 #include "gossip/zmq/options.hpp"
 
 namespace memberd {
@@ -87,14 +88,8 @@ bool is_stream(int fd) {
 
 int open_listener(const Endpoint& where, bool is_further) {
     const int family = where.is_ipv4() ? AF_INET : AF_INET6;
-    const int fd = socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd >= 0 && !start_listening(fd, where, is_further)) {
-        const int number = errno;
-        close(fd);
-        errno = number;
-        return -1;
-    }
-    return fd;
+    OwnedFd fd(socket(family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+    return fd && start_listening(fd.get(), where, is_further) ? fd.release() : -1;
 }
 
 }  // namespace memberd

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "detector/base/check.hpp"
+#include "detector/base/owned_fd.hpp"
 #include "gossip/wire/codec.hpp"
 #include "gossip/zmq/accept_limit.hpp"
 #include "gossip/zmq/cppzmq.hpp"
@@ -142,8 +143,8 @@ Status ZmqTransport::bind(const Endpoint& where) {
 
 Status ZmqTransport::listen(const Endpoint& where, const ClusterKey* key) {
     const std::string doing = "cannot listen on " + to_string(where);
-    const int fd = open_listener(where, owns_port_);
-    if (fd < 0) {
+    OwnedFd fd(open_listener(where, owns_port_));
+    if (!fd) {
         return zmq_error(doing, errno);
     }
     Status bound = zmq_try(doing, [&] {
@@ -153,14 +154,14 @@ Status ZmqTransport::listen(const Endpoint& where, const ClusterKey* key) {
             parts_.in->set(zmq::sockopt::curve_secretkey, zmq::buffer(key->secret_key));
         }
         parts_.in->set(zmq::sockopt::ipv6, !where.is_ipv4());
-        parts_.in->set(zmq::sockopt::use_fd, fd);
+        parts_.in->set(zmq::sockopt::use_fd, fd.get());
         parts_.in->bind(zmq_address(where));
         bound_text_ = parts_.in->get(zmq::sockopt::last_endpoint);
     });
     if (!bound) {
-        close(fd);
         return bound;
     }
+    fd.release();  // libzmq closes it.
     bound_ =
         parse_endpoint(std::string_view(bound_text_).substr(std::strlen("tcp://"))).value_or(where);
     listening_ = true;

@@ -108,12 +108,8 @@ Result<UsableKeys> open_keyring(const std::string& directory, spdlog::logger& lo
     return keys;
 }
 
-std::int64_t unix_seconds() {
-    return os_wall_time().nanoseconds / 1'000'000'000;
-}
-
 void note_restart(CrashLoop& restarts, spdlog::logger& log) {
-    note_start(restarts, unix_seconds());
+    note_start(restarts, unix_seconds(os_wall_time()));
     if (restarts.is_out) {
         log.error(
             "this agent crashes again and again, so the member owns no keys until it has run "
@@ -150,7 +146,8 @@ void drop_state_of_original(Stored& stored, const AgentConfig& config, spdlog::l
         to_string(*original));
     SavedState& state = stored.state;
     state = {state.generation, state.peers, {state.overrides.tags, state.overrides.seeds, {}}};
-    state.saved_at_s = unix_seconds();  // A clone misses none of its original's peers.
+    // A clone misses none of its original's peers.
+    state.saved_at_s = unix_seconds(os_wall_time());
     if (!is_own_address(*original)) {
         remove_registrations_at(split_host_port(to_string(*original))->host,
                                 config.consul_register);
@@ -160,7 +157,8 @@ void drop_state_of_original(Stored& stored, const AgentConfig& config, spdlog::l
 // Begins a new generation, and saves it before any peer hears of it, so that no later run can reuse
 // it. A new data directory gets an id.
 void begin_generation(Stored& stored, std::uint64_t new_id) {
-    stored.state.generation = next_generation(stored.state.generation, unix_seconds());
+    stored.state.generation =
+        next_generation(stored.state.generation, unix_seconds(os_wall_time()));
     stored.state.id = stored.state.id == 0 ? new_id : stored.state.id;
     if (!stored.file) {
         return;

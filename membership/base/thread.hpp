@@ -13,6 +13,7 @@
 #include <thread>
 #include <unistd.h>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/result.hpp"
 
 namespace memberd {
@@ -61,7 +62,7 @@ class Bell {
     Bell(const Bell&) = delete;
     Bell& operator=(const Bell&) = delete;
 
-    ~Bell() { ::close(fd_); }
+    ~Bell() { const OwnedFd last(fd_); }
 
     void ring() const { ::eventfd_write(fd_, 1); }
 
@@ -74,7 +75,7 @@ class Bell {
     [[nodiscard]] int fd() const { return fd_; }
 
     // A child must call this after fork(). With the inherited eventfd, it would wake its parent.
-    void renew() { ::close(fd_.exchange(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK))); }
+    void renew() { const OwnedFd old(fd_.exchange(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK))); }
 
   private:
     std::atomic<int> fd_ = -1;

@@ -20,6 +20,7 @@
 #include <utility>
 #include <vector>
 
+#include "detector/base/owned_fd.hpp"
 #include "membership/base/process.hpp"
 #include "membership/base/thread.hpp"
 
@@ -95,7 +96,7 @@ struct LeaseState {
             stop_stand_in();
         }
         LivingLeases::living().remove(this);
-        ::close(socket);
+        socket.reset();  // At once: a child that is forked from now on would keep its copy.
     }
 
     void follow();
@@ -109,7 +110,7 @@ struct LeaseState {
     const std::function<void(const std::string&)> on_end;
     bool is_job = false;
     const pid_t owner = ::getpid();
-    int socket;  // to the helper
+    OwnedFd socket;  // to the helper
     pid_t helper = -1;
     std::atomic<std::int64_t> deadline_ns{0};
     std::atomic<std::uint64_t> token{0};
@@ -131,7 +132,7 @@ struct LeaseState {
 
 void LivingLeases::leave_to_parent() {
     for (LeaseState* const lease : leases_) {
-        ::close(std::exchange(lease->socket, -1));
+        lease->socket.reset();
     }
     leases_.clear();
 }
@@ -141,7 +142,7 @@ void LeaseState::follow() {
     bool is_told = false;
     bool is_killed = false;
     while (true) {
-        pollfd ready{socket, POLLIN, 0};
+        pollfd ready{socket.get(), POLLIN, 0};
         ::poll(&ready, 1, kLeasePollMs);
         update();
         std::unique_lock lock(mutex);
@@ -171,7 +172,7 @@ void LeaseState::call_on_end(const std::string& reason) {
     is_in_on_end = true;
     Result<Thread> reading = Thread::start([this] {
         while (is_in_on_end && deadline_ns != 0) {
-            pollfd ready{socket, POLLIN, 0};
+            pollfd ready{socket.get(), POLLIN, 0};
             ::poll(&ready, 1, kLeasePollMs);
             update();
         }
@@ -195,7 +196,7 @@ void LeaseState::update() {
     const std::lock_guard lock(mutex);
     std::array<char, 4096> bytes{};
     while (!is_closed) {
-        const ssize_t size = ::recv(socket, bytes.data(), bytes.size(), MSG_DONTWAIT);
+        const ssize_t size = ::recv(socket.get(), bytes.data(), bytes.size(), MSG_DONTWAIT);
         if (size < 0 && (errno == EAGAIN || errno == EINTR)) {
             break;
         }
@@ -250,13 +251,13 @@ void LeaseState::release() {
     {
         const std::lock_guard lock(mutex);
         if (is_job && !has_ended) {
-            [[maybe_unused]] const ssize_t size = ::send(socket, "done\n", 5, MSG_NOSIGNAL);
+            [[maybe_unused]] const ssize_t size = ::send(socket.get(), "done\n", 5, MSG_NOSIGNAL);
         }
         released_ns = boot_now_ns();
         has_ended = true;
         deadline_ns = 0;
     }
-    ::shutdown(socket, SHUT_WR);
+    ::shutdown(socket.get(), SHUT_WR);
     if (thread.is_joinable() && thread.id() != std::this_thread::get_id()) {
         thread.join();
     }
@@ -281,6 +282,7 @@ Result<Lease> Lease::take_with_freeze_timeout(
         return Error{ErrorCode::System,
                      "no socket for a lease: " + std::generic_category().message(errno)};
     }
+    OwnedFd helper_end(sockets[1]);
     auto state = std::make_unique<LeaseState>(options.on_end, sockets[0]);
     std::vector<std::string> words{"memberctl", "--runtime-dir", runtime_dir, "lock",
                                    name,        "--report"};
@@ -297,7 +299,7 @@ Result<Lease> Lease::take_with_freeze_timeout(
     }
     const int error =
         start_program(words, {sockets[1], sockets[1]}, ProgramSignals::Inherited, state->helper);
-    ::close(sockets[1]);
+    helper_end.reset();
     if (error != 0) {
         return Error{ErrorCode::System,
                      "memberctl can't be run: " + std::generic_category().message(error)};

@@ -21,9 +21,7 @@ namespace memberd {
 namespace {
 
 WallTime wall_time(const spdlog::details::log_msg& message) {
-    return WallTime{
-        std::chrono::duration_cast<std::chrono::nanoseconds>(message.time.time_since_epoch())
-            .count()};
+    return from_unix_time(message.time.time_since_epoch());
 }
 
 std::string_view level_text(spdlog::level::level_enum level) {

@@ -36,7 +36,7 @@ constexpr std::size_t kThreadsNeeded = 4;
 // A member that ends and rejoins within the same second still needs a higher generation.
 std::uint64_t new_generation() {
     static std::atomic<std::uint64_t> last = 0;
-    const std::int64_t now = os_wall_time().nanoseconds / 1'000'000'000;
+    const std::int64_t now = unix_seconds(os_wall_time());
     std::uint64_t before = last;
     std::uint64_t next = 0;
     do {
@@ -126,9 +126,6 @@ JoinedSource::JoinedSource(OnLog on_log) : on_log_(std::move(on_log)) {}
 
 JoinedSource::~JoinedSource() {  // NOLINT(bugprone-exception-escape)
     end();
-    if (program_end_ >= 0) {
-        ::close(program_end_);
-    }
 }
 
 Result<std::unique_ptr<JoinedSource>> JoinedSource::create(AgentConfig config,
@@ -181,7 +178,7 @@ Result<std::unique_ptr<JoinedSource>> JoinedSource::create(AgentConfig config,
         }
         source->loop_ = *std::move(loop);
     }
-    source->program_end_ = ends[0];
+    source->program_end_.reset(ends[0]);
     source->name_ = config.name;
     Result<LocalServices> services = LocalServices::create(ends[1], config.name);
     if (!services) {

@@ -16,6 +16,7 @@
 #include <utility>
 #include <vector>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/result.hpp"
 #include "membership/addons/keys/files/key_files.hpp"
 #include "membership/base/thread.hpp"
@@ -60,7 +61,7 @@ class JoinedSource final : public ClusterSource {
         service_uses_->note(service);
     }
 
-    int connect() override { return std::exchange(program_end_, -1); }
+    int connect() override { return program_end_.release(); }
 
     [[nodiscard]] bool is_driven() const override { return loop_ != nullptr; }
 
@@ -92,7 +93,7 @@ class JoinedSource final : public ClusterSource {
     std::unique_ptr<Running> running_;
     std::string name_;
     std::shared_ptr<ServiceUses> service_uses_;  // shared with the member's thread
-    int program_end_ = -1;          // the program's end of the connection for registrations
+    OwnedFd program_end_;           // the program's end of the connection for registrations
     std::unique_ptr<LoopFd> loop_;  // null: there is a thread
     Bell bell_;
     View view_;

@@ -4,6 +4,7 @@
 
 #include <memory>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/result.hpp"
 #include "detector/base/time.hpp"
 
@@ -13,10 +14,6 @@ class LoopFd {
   public:
     static Result<std::unique_ptr<LoopFd>> create();
 
-    LoopFd(const LoopFd&) = delete;
-    LoopFd& operator=(const LoopFd&) = delete;
-    ~LoopFd();
-
     // Watches `other` until it is closed.
     void add(int other) const;
     // Replaces the deadline, which is on the clock of os_now().
@@ -25,13 +22,13 @@ class LoopFd {
     // don't wake the child.
     void leave_to_parent() const;
 
-    [[nodiscard]] int fd() const { return fd_; }
+    [[nodiscard]] int fd() const { return fd_.get(); }
 
   private:
     LoopFd(int fd, int timer) : fd_(fd), timer_(timer) {}
 
-    const int fd_;
-    const int timer_;
+    OwnedFd fd_;
+    OwnedFd timer_;
 };
 
 }  // namespace memberd

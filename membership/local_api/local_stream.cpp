@@ -59,14 +59,14 @@ std::string group_name(gid_t id) {
 }  // namespace
 
 void LocalStream::run_once() {
-    if (fd_ < 0 && Clock::now() >= retry_at_) {
+    if (!fd_ && Clock::now() >= retry_at_) {
         connect();
     }
     received_.erase(0, std::exchange(taken_, 0));
     flush();
     std::array<char, 65'536> buffer;  // NOLINT(cppcoreguidelines-pro-type-member-init)
-    while (fd_ >= 0 && received_.size() < kUnreadBytesMax) {
-        const ssize_t count = ::recv(fd_, buffer.data(), buffer.size(), 0);
+    while (fd_ && received_.size() < kUnreadBytesMax) {
+        const ssize_t count = ::recv(fd_.get(), buffer.data(), buffer.size(), 0);
         if (count < 0 && errno == EINTR) {
             continue;
         }
@@ -87,17 +87,17 @@ std::string_view LocalStream::received() const {
 }
 
 bool LocalStream::send(std::string_view bytes) {
-    if (fd_ < 0) {
+    if (!fd_) {
         return false;
     }
     unsent_ += bytes;
     flush();
-    return fd_ >= 0;
+    return static_cast<bool>(fd_);
 }
 
 void LocalStream::flush() {
     while (has_unsent()) {
-        const ssize_t count = ::send(fd_, unsent_.data(), unsent_.size(), MSG_NOSIGNAL);
+        const ssize_t count = ::send(fd_.get(), unsent_.data(), unsent_.size(), MSG_NOSIGNAL);
         if (count >= 0) {
             unsent_.erase(0, static_cast<std::size_t>(count));
         } else if (errno == EAGAIN) {
@@ -117,15 +117,15 @@ int LocalStream::connect_to(const std::string& path) {
     }
     std::memcpy(address.sun_path, path.data(), path.size());
     const auto* const to = reinterpret_cast<const sockaddr*>(&address);
-    return ::connect(fd_, to, sizeof address) == 0 ? 0 : errno;
+    return ::connect(fd_.get(), to, sizeof address) == 0 ? 0 : errno;
 }
 
 void LocalStream::connect() {
     received_.clear();
     taken_ = 0;
     unsent_.clear();
-    fd_ = open_ ? open_() : ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    error_ = fd_ < 0 ? errno : open_ ? 0 : connect_to(path_);
+    fd_.reset(open_ ? open_() : ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    error_ = !fd_ ? errno : open_ ? 0 : connect_to(path_);
     if (error_ == EACCES && !other_path_.empty() && connect_to(other_path_) == 0) {
         error_ = 0;
     }
@@ -140,11 +140,10 @@ void LocalStream::connect() {
 // The pause before the next attempt grows and is random, so that the clients of an agent don't all
 // come back at once after it has restarted.
 void LocalStream::disconnect() {
-    if (fd_ >= 0) {
+    if (fd_) {
         // close() alone would leave the socket in the epoll set while a forked child has a copy.
-        ::epoll_ctl(epoll_fd_, EPOLL_CTL_DEL, fd_, nullptr);
-        ::close(fd_);
-        fd_ = -1;
+        ::epoll_ctl(epoll_fd_, EPOLL_CTL_DEL, fd_.get(), nullptr);
+        fd_.reset();
     }
     const auto now = Clock::now();
     const auto pause = kReconnectFirst * (1U << static_cast<unsigned>(failures_));
@@ -156,10 +155,7 @@ void LocalStream::disconnect() {
 }
 
 void LocalStream::leave_to_parent() {
-    if (fd_ >= 0) {
-        ::close(fd_);
-    }
-    fd_ = -1;
+    fd_.reset();
     epoll_fd_ = -1;
     failures_ = 0;
     retry_at_ = {};
@@ -169,8 +165,8 @@ void LocalStream::watch_with(int epoll_fd) {
     epoll_fd_ = epoll_fd;
     epoll_event interest{};
     interest.events = EPOLLIN;
-    if (epoll_fd >= 0 && fd_ >= 0) {
-        ::epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd_, &interest);
+    if (epoll_fd >= 0 && fd_) {
+        ::epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd_.get(), &interest);
     }
 }
 

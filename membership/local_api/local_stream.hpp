@@ -14,6 +14,7 @@
 #include <string_view>
 #include <utility>
 
+#include "detector/base/owned_fd.hpp"
 #include "membership/local_protocol.hpp"
 
 namespace memberd {
@@ -57,9 +58,9 @@ class LocalStream {
     // Adds the connection to this epoll descriptor, now and whenever it is made again.
     void watch_with(int epoll_fd);
 
-    [[nodiscard]] int fd() const { return fd_; }
+    [[nodiscard]] int fd() const { return fd_.get(); }
 
-    [[nodiscard]] bool has_unsent() const { return fd_ >= 0 && !unsent_.empty(); }
+    [[nodiscard]] bool has_unsent() const { return fd_ && !unsent_.empty(); }
 
     [[nodiscard]] const std::string& path() const { return path_; }
 
@@ -81,7 +82,7 @@ class LocalStream {
     const std::string path_;
     const std::string other_path_;
     const std::function<int()> open_;
-    int fd_ = -1;
+    OwnedFd fd_;
     int epoll_fd_ = -1;
     std::string received_;
     std::size_t taken_ = 0;  // of received_

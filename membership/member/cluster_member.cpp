@@ -54,7 +54,7 @@ void ClusterMember::run_once(const Moment& now, Duration late) {
 void ClusterMember::set_time(const Moment& now) {
     core.now = now.at;
     core.wall = now.wall;
-    core.engine.set_clock(Duration(now.wall.nanoseconds) - now.at.time_since_epoch());
+    core.engine.set_clock(unix_time(now.wall) - now.at.time_since_epoch());
 }
 
 void ClusterMember::resume(Duration gap) {

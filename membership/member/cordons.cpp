@@ -6,6 +6,7 @@
 #include <utility>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "membership/member/core/arguments.hpp"
 #include "membership/member/core/cordoned_view.hpp"
@@ -23,14 +24,13 @@ constexpr Duration kAnnounceForOthersAfter = 5s;
 constexpr Duration kTombstoneTtl = 1h;     // after its end
 constexpr Duration kRecheckAfter = 300ms;  // A cordon has spread by then.
 constexpr Duration kSettled = 1500ms;
-constexpr std::int64_t kSecondInNanoseconds = 1'000'000'000;
 
 Document document_of(const Cordon& cordon) {
     return {{"member", cordon.member},
             {"service", cordon.service},
             {"reason", cordon.reason},
             {"by", cordon.by},
-            {"ends", rfc3339(WallTime{cordon.ends * kSecondInNanoseconds})}};
+            {"ends", rfc3339(WallTime{std::chrono::seconds(cordon.ends)})}};
 }
 
 std::string subject_of(const Cordon& cordon) {
@@ -84,7 +84,7 @@ Cordons::Cordons(AgentCore& core, OwnProfile& profile, ViewUpdater& view)
       view_(view),
       fresh_(kCordonCountMax) {
     for (const auto& [cordon, is_announced_here] : core_.saved.cordons) {
-        const WallTime ends{cordon.ends * kSecondInNanoseconds};
+        const WallTime ends{std::chrono::seconds(cordon.ends)};
         known_.push_back(
             {cordon, is_announced_here, {core_.moment(), std::nullopt, ends}, core_.now});
     }
@@ -108,7 +108,7 @@ const Cordon* Cordons::about(std::string_view member) const {
 
 std::uint64_t Cordons::next_number(const Known* before) const {
     const auto now =
-        static_cast<std::uint64_t>(std::max<std::int64_t>(core_.wall.nanoseconds / 1'000'000, 1));
+        static_cast<std::uint64_t>(std::max<std::int64_t>(unix_milliseconds(core_.wall), 1));
     return before == nullptr ? now : std::max(now, before->cordon.number + 1);
 }
 
@@ -217,8 +217,8 @@ Status Cordons::add(Cordon wanted, Duration lasts, bool force) {
     // State the cordon's expiry in the cluster's time, because this machine's clock may be wrong.
     const Duration behind = core_.engine.clock_behind(core_.now);
     wanted.number = next_number(known);
-    wanted.ends = static_cast<std::uint32_t>(
-        (ends.utc(core_.moment()).nanoseconds + behind.count()) / kSecondInNanoseconds);
+    wanted.ends =
+        static_cast<std::uint32_t>(unix_seconds(time_after(ends.utc(core_.moment()), behind)));
     const std::vector<Known> before = known_;
     if (known == nullptr) {
         known = &known_.emplace_back();
@@ -328,7 +328,7 @@ void Cordons::learn(const Cordon& cordon) {
     // A cordon's expiry is in the cluster's time, so correct for this machine's clock offset.
     const Duration behind = core_.engine.clock_behind(core_.now);
     const Instant ends =
-        instant_of(WallTime{cordon.ends * kSecondInNanoseconds - behind.count()}, core_.moment());
+        instant_of(WallTime{std::chrono::seconds(cordon.ends)}, core_.moment()) - behind;
     if (known == nullptr) {
         const bool is_forgotten = core_.now >= ends + kTombstoneTtl && !is_announced(cordon);
         if (is_forgotten || known_.size() >= kKnownMax) {
@@ -417,8 +417,7 @@ void Cordons::clock_was_set() {
     bool has_news = false;
     for (Known& known : known_) {
         known.ends.clock_was_set(core_.moment());
-        const auto ends = static_cast<std::uint32_t>(known.ends.utc(core_.moment()).nanoseconds /
-                                                     kSecondInNanoseconds);
+        const auto ends = static_cast<std::uint32_t>(unix_seconds(known.ends.utc(core_.moment())));
         const Duration change =
             std::chrono::seconds(std::int64_t{ends} - std::int64_t{known.cordon.ends});
         if (known.is_announced_here && std::chrono::abs(change) > kClockPrecision) {

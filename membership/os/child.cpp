@@ -16,6 +16,8 @@
 
 #include <fmt/format.h>
 
+#include "detector/base/owned_fd.hpp"
+
 namespace memberd {
 namespace {
 
@@ -23,19 +25,18 @@ using Clock = std::chrono::steady_clock;
 
 constexpr std::chrono::seconds kStopTimeout{2};
 
-// A file in memory with this text, ready to read, or -1. A pipe would block if the program doesn't
-// read.
-int file_with(std::string_view text) {
-    const int file = ::memfd_create("memberctl", MFD_CLOEXEC);
-    while (file >= 0 && !text.empty()) {
-        const ssize_t written = ::write(file, text.data(), text.size());
+// A file in memory with this text, ready to read, or none. A pipe would block if the program
+// doesn't read.
+OwnedFd file_with(std::string_view text) {
+    OwnedFd file(::memfd_create("memberctl", MFD_CLOEXEC));
+    while (file && !text.empty()) {
+        const ssize_t written = ::write(file.get(), text.data(), text.size());
         if (written <= 0) {
-            ::close(file);
-            return -1;
+            return {};
         }
         text.remove_prefix(static_cast<std::size_t>(written));
     }
-    ::lseek(file, 0, SEEK_SET);
+    ::lseek(file.get(), 0, SEEK_SET);
     return file;
 }
 
@@ -82,19 +83,21 @@ Ran run_to_end(const std::vector<std::string>& command,
                std::chrono::seconds limit,
                const std::string& input) {
     Ran ran;
-    std::array<int, 2> ends{};
-    if (::pipe2(ends.data(), O_CLOEXEC) != 0) {
+    Pipe output;
+    if (!output.open()) {
         return ran;
     }
-    const int file = input.empty() ? ::open("/dev/null", O_RDONLY | O_CLOEXEC) : file_with(input);
+    OwnedFd file =
+        input.empty() ? OwnedFd(::open("/dev/null", O_RDONLY | O_CLOEXEC)) : file_with(input);
     pid_t child = 0;
     const int error =
-        file < 0 ? errno
-                 : start_program(command, {file, ends[1], ends[1]}, ProgramSignals::Default, child);
-    ::close(file);
-    ::close(ends[1]);
+        !file ? errno
+              : start_program(command, {file.get(), output.writer.get(), output.writer.get()},
+                              ProgramSignals::Default, child);
+    file.reset();
+    output.writer.reset();
     if (error == 0) {
-        const bool has_ended = read_all(ends[0], Clock::now() + limit, ran.output);
+        const bool has_ended = read_all(output.reader.get(), Clock::now() + limit, ran.output);
         if (!has_ended) {
             ::kill(child, SIGKILL);
         }
@@ -103,7 +106,6 @@ Ran run_to_end(const std::vector<std::string>& command,
     } else {
         ran.output = command.front() + " can't be started";
     }
-    ::close(ends[0]);
     return ran;
 }
 
@@ -111,29 +113,29 @@ Result<RunResult> run_limited(const std::vector<std::string>& command,
                               const std::string& input,
                               Duration limit,
                               int interrupt) {
-    const int file = file_with(input);
-    if (file < 0) {
+    OwnedFd file = file_with(input);
+    if (!file) {
         return Error{ErrorCode::System, "no memory for the input of " + command.front()};
     }
     pid_t pid = -1;
-    const int error = start_program(command, {file}, ProgramSignals::OwnGroup, pid);
-    ::close(file);
+    const int error = start_program(command, {file.get()}, ProgramSignals::OwnGroup, pid);
+    file.reset();
     if (error != 0) {
         return Error{ErrorCode::NotFound, fmt::format("{} can't be started: {}", command.front(),
                                                       std::generic_category().message(error))};
     }
-    const auto process = static_cast<int>(::syscall(SYS_pidfd_open, pid, 0));
+    const OwnedFd process(static_cast<int>(::syscall(SYS_pidfd_open, pid, 0)));
     RunResult result;
-    const int first = wait_for_one(
-        process, interrupt, Clock::now() + std::chrono::ceil<std::chrono::milliseconds>(limit));
+    const int first =
+        wait_for_one(process.get(), interrupt,
+                     Clock::now() + std::chrono::ceil<std::chrono::milliseconds>(limit));
     if (first != 0) {
         result.end = first == 1 ? RunEnd::Interrupted : RunEnd::TimedOut;
         ::kill(-pid, SIGTERM);
-        wait_for_one(process, -1, Clock::now() + kStopTimeout);
+        wait_for_one(process.get(), -1, Clock::now() + kStopTimeout);
         ::kill(-pid, SIGKILL);
     }
     const int status = reap(pid);
-    ::close(process);
     result.code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
     return result;
 }

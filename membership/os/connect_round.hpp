@@ -10,9 +10,9 @@
 #include <span>
 #include <vector>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/time.hpp"
 #include "gossip/wire/endpoint.hpp"
-#include "membership/os/bound_socket.hpp"
 
 namespace memberd {
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <cstddef>
 #include <cstdlib>
 #include <cstring>
@@ -20,6 +19,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
+#include "detector/base/number.hpp"
 #include "membership/os/netlink.hpp"
 #include "membership/os/own_addresses.hpp"
 
@@ -47,12 +47,10 @@ std::optional<Endpoint> address_in_table(std::string_view hexadecimal) {
         return std::nullopt;
     }
     for (std::size_t i = 0; i < colon; i += 8, at += 4) {
-        std::uint32_t word = 0;
-        std::from_chars(hexadecimal.data() + i, hexadecimal.data() + i + 8, word, 16);
+        const auto word = leading_number<std::uint32_t>(hexadecimal.substr(i, 8), 16).value_or(0);
         std::memcpy(address.ip.data() + at, &word, sizeof word);
     }
-    std::from_chars(hexadecimal.data() + colon + 1, hexadecimal.data() + hexadecimal.size(),
-                    address.port, 16);
+    address.port = leading_number<std::uint16_t>(hexadecimal.substr(colon + 1), 16).value_or(0);
     return address;
 }
 

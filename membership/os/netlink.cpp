@@ -6,7 +6,7 @@
 #include <sys/socket.h>
 #include <vector>
 
-#include "membership/os/bound_socket.hpp"
+#include "detector/base/owned_fd.hpp"
 
 namespace memberd {
 namespace {

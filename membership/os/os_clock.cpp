@@ -2,13 +2,11 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
-#include <cmath>
-#include <cstdio>
-#include <cstdlib>
 #include <ctime>
 #include <fstream>
 #include <unistd.h>
+
+#include "detector/base/number.hpp"
 
 namespace memberd {
 namespace {
@@ -38,9 +36,8 @@ std::uint64_t os_machine_boot() {
     std::string digits = kernel_boot_id();
     std::erase(digits, '-');
     digits.resize(kDigits);
-    std::uint64_t boot = 0;
-    const auto read = std::from_chars(digits.data(), digits.data() + kDigits, boot, 16);
-    return read.ec == std::errc{} ? boot | std::uint64_t{1} << 63U : 0;
+    const auto boot = leading_number<std::uint64_t>(digits, 16);
+    return boot ? *boot | std::uint64_t{1} << 63U : 0;
 }
 
 std::string os_clock_id() {
@@ -69,7 +66,7 @@ Duration os_cpu_time() {
 }
 
 WallTime os_wall_time() {
-    return WallTime{read_clock(CLOCK_REALTIME)};
+    return from_unix_time(Duration(read_clock(CLOCK_REALTIME)));
 }
 
 Moment os_moment() {
@@ -77,41 +74,16 @@ Moment os_moment() {
 }
 
 WallTime wall_time_of(Instant then, const Moment& now) {
-    return WallTime{now.wall.nanoseconds - (now.at - then).count()};
+    return time_after(now.wall, then - now.at);
 }
 
 Instant instant_of(WallTime then, const Moment& now) {
-    return now.at + Duration(then.nanoseconds - now.wall.nanoseconds);
+    return now.at + time_between(now.wall, then);
 }
 
 Duration clock_change(const Moment& before, const Moment& now) {
-    const Duration change(now.wall.nanoseconds - wall_time_of(now.at, before).nanoseconds);
+    const Duration change = time_between(wall_time_of(now.at, before), now.wall);
     return std::chrono::abs(change) >= kClockPrecision ? change : Duration::zero();
-}
-
-std::string rfc3339(WallTime wall) {
-    std::int64_t second = wall.nanoseconds / kNanosecondsPerSecond;
-    std::int64_t rest = wall.nanoseconds % kNanosecondsPerSecond;
-    if (rest < 0) {
-        --second;
-        rest += kNanosecondsPerSecond;
-    }
-    const auto time = static_cast<std::time_t>(second);
-    std::tm utc{};
-    gmtime_r(&time, &utc);
-    std::array<char, 80> text{};
-    std::snprintf(text.data(), text.size(), "%04d-%02d-%02dT%02d:%02d:%02d.%06dZ",
-                  utc.tm_year + 1900, utc.tm_mon + 1, utc.tm_mday, utc.tm_hour, utc.tm_min,
-                  utc.tm_sec, static_cast<int>(rest / 1000));
-    return text.data();
-}
-
-WallTime wall_time_in(const std::string& rfc3339) {
-    std::tm utc{};
-    const char* const fraction = strptime(rfc3339.c_str(), "%Y-%m-%dT%H:%M:%S", &utc);
-    const double part = fraction == nullptr ? 0 : std::strtod(fraction, nullptr);
-    return WallTime{static_cast<std::int64_t>(timegm(&utc)) * kNanosecondsPerSecond +
-                    std::llround(part * 1e6) * 1000};
 }
 
 }  // namespace memberd

@@ -10,6 +10,7 @@
 #include <string>
 
 #include "detector/base/time.hpp"
+#include "membership/base/wall_time.hpp"
 
 namespace memberd {
 
@@ -27,11 +28,6 @@ std::uint64_t os_machine_boot();
 int poll_timeout(Instant now, Instant until);
 
 Duration os_cpu_time();
-
-// Nanoseconds since 1970, UTC.
-struct WallTime {
-    std::int64_t nanoseconds = 0;
-};
 
 WallTime os_wall_time();
 
@@ -53,10 +49,5 @@ inline constexpr Duration kClockPrecision = std::chrono::seconds(2);
 // By how much the wall clock was stepped forward between these moments; negative for back, and zero
 // if it wasn't.
 Duration clock_change(const Moment& before, const Moment& now);
-
-// RFC 3339 with microseconds, UTC: "2024-05-01T12:00:00.000001Z".
-std::string rfc3339(WallTime wall);
-// Reads what rfc3339() has written.
-WallTime wall_time_in(const std::string& rfc3339);
 
 }  // namespace memberd

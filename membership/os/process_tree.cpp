@@ -1,7 +1,6 @@
 #include "membership/os/process_tree.hpp"
 
 #include <array>
-#include <charconv>
 #include <csignal>
 #include <dirent.h>
 #include <fcntl.h>
@@ -11,27 +10,26 @@
 #include <string_view>
 #include <unistd.h>
 
+#include "detector/base/number.hpp"
+#include "detector/base/owned_fd.hpp"
+
 namespace memberd {
 namespace {
 
 // The parent of a process according to /proc, or 0.
 pid_t parent_of(pid_t pid) {
-    const int file =
-        ::open(("/proc/" + std::to_string(pid) + "/stat").c_str(), O_RDONLY | O_CLOEXEC);
-    if (file < 0) {
+    const OwnedFd file(
+        ::open(("/proc/" + std::to_string(pid) + "/stat").c_str(), O_RDONLY | O_CLOEXEC));
+    if (!file) {
         return 0;
     }
     std::array<char, 512> bytes{};
-    const ssize_t size = ::read(file, bytes.data(), bytes.size());
-    ::close(file);
+    const ssize_t size = ::read(file.get(), bytes.data(), bytes.size());
     const std::string_view text(bytes.data(), size > 0 ? static_cast<std::size_t>(size) : 0);
     // "PID (NAME) STATE PARENT ...", and NAME may contain anything.
     const std::size_t name_end = text.rfind(')');
-    pid_t parent = 0;
-    if (name_end != std::string_view::npos && name_end + 4 < text.size()) {
-        std::from_chars(text.data() + name_end + 4, text.data() + text.size(), parent);
-    }
-    return parent;
+    const bool has_parent = name_end != std::string_view::npos && name_end + 4 < text.size();
+    return has_parent ? leading_number<pid_t>(text.substr(name_end + 4)).value_or(0) : 0;
 }
 
 std::map<pid_t, pid_t> all_parents() {
@@ -51,9 +49,7 @@ std::vector<pid_t> all_processes() {
         return result;
     }
     while (const dirent* const entry = ::readdir(folder)) {  // NOLINT(concurrency-mt-unsafe)
-        const std::string_view name = entry->d_name;
-        pid_t pid = 0;
-        std::from_chars(name.data(), name.data() + name.size(), pid);
+        const pid_t pid = leading_number<pid_t>(entry->d_name).value_or(0);
         if (pid > 0) {
             result.push_back(pid);
         }

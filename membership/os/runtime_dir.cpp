@@ -151,27 +151,13 @@ Result<LockFile> LockFile::acquire(const std::string& directory, const std::stri
     return lock;
 }
 
-LockFile::LockFile(LockFile&& other) noexcept
-    : directory_(std::exchange(other.directory_, -1)),
-      file_(std::exchange(other.file_, -1)) {}
-
 bool LockFile::is_in(const std::string& directory) const {
     struct stat held {};
 
     struct stat there {};
 
-    return stat(directory.c_str(), &there) == 0 && fstat(directory_, &held) == 0 &&
+    return stat(directory.c_str(), &there) == 0 && fstat(directory_.get(), &held) == 0 &&
            held.st_ino == there.st_ino && held.st_dev == there.st_dev;
-}
-
-// Doesn't remove the file: another process could hold a lock on it, and a third would then lock a
-// new file of the same name.
-LockFile::~LockFile() {
-    for (const int fd : {file_, directory_}) {
-        if (fd >= 0) {
-            close(fd);
-        }
-    }
 }
 
 Result<RuntimeDir> RuntimeDir::acquire(const std::string& path) {

@@ -6,6 +6,7 @@
 
 #include <string>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/result.hpp"
 
 namespace memberd {
@@ -22,18 +23,16 @@ class LockFile {
     // "runtime directory" gives "runtime directory /x is in use by process 17".
     static Result<LockFile> acquire(const std::string& directory, const std::string& what);
 
-    LockFile(LockFile&& other) noexcept;
-    LockFile& operator=(LockFile&& other) = delete;
-    ~LockFile();
-
     // False if the locked directory has been removed, even if a new one has the same path.
     [[nodiscard]] bool is_in(const std::string& directory) const;
 
   private:
     LockFile(int directory, int file) : directory_(directory), file_(file) {}
 
-    int directory_;
-    int file_;
+    OwnedFd directory_;
+    // Never removed: another process could hold a lock on it, and a third would then lock a new
+    // file of the same name.
+    OwnedFd file_;
 };
 
 // Creates the directory and any missing parents, locks it, and removes sockets that an earlier

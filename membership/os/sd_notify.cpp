@@ -8,6 +8,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "detector/base/owned_fd.hpp"
+
 namespace memberd {
 
 ServiceNotifier::ServiceNotifier() {
@@ -27,14 +29,13 @@ void ServiceNotifier::notify(std::string_view lines) const {
     if (path_.front() == '@') {
         address.sun_path[0] = '\0';  // "@name" is a Linux socket without a file
     }
-    const int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0) {
+    const OwnedFd fd(socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+    if (!fd) {
         return;
     }
     const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + path_.size());
-    sendto(fd, lines.data(), lines.size(), MSG_NOSIGNAL,
+    sendto(fd.get(), lines.data(), lines.size(), MSG_NOSIGNAL,
            reinterpret_cast<const sockaddr*>(&address), size);
-    close(fd);
 }
 
 void ServiceNotifier::notify_reloading() const {

@@ -52,11 +52,10 @@ ServiceOwner owner_of(int connection) {
     return owner.started != 0 ? owner : ServiceOwner{};
 }
 
-int watch_process(const ServiceOwner& owner) {
-    const auto fd = static_cast<int>(syscall(SYS_pidfd_open, owner.pid, 0));
-    if (fd >= 0 && !is_running(owner)) {
-        close(fd);  // The process has ended, and its pid may have been reused.
-        return -1;
+OwnedFd watch_process(const ServiceOwner& owner) {
+    OwnedFd fd(static_cast<int>(syscall(SYS_pidfd_open, owner.pid, 0)));
+    if (fd && !is_running(owner)) {
+        return {};  // The process has ended, and its pid may have been reused.
     }
     return fd;
 }

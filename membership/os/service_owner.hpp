@@ -7,6 +7,8 @@
 #include <cstdint>
 #include <sys/types.h>
 
+#include "detector/base/owned_fd.hpp"
+
 namespace memberd {
 
 struct ServiceOwner {
@@ -26,9 +28,9 @@ ServiceOwner owner_with(pid_t pid);
 // The process at the other end of a Unix socket. Its `pid` is 0 if it can't be seen.
 ServiceOwner owner_of(int connection);
 
-// A descriptor that is readable once the process has ended. -1 if it has ended, or if the kernel
+// A descriptor that is readable once the process has ended. None if it has ended, or if the kernel
 // gives none: before Linux 5.3, in some sandboxes, and while no descriptor is free.
-int watch_process(const ServiceOwner& owner);
+OwnedFd watch_process(const ServiceOwner& owner);
 
 bool is_running(const ServiceOwner& owner);
 

@@ -12,6 +12,7 @@
 
 #include <fmt/format.h>
 
+#include "detector/base/owned_fd.hpp"
 #include "membership/base/process.hpp"
 
 namespace memberd {
@@ -76,9 +77,8 @@ std::vector<std::string> environment_with(const Environment& changed) {
     }
     if (program.is_helper) {
         ::setpgid(0, 0);
-        const int nothing = ::open("/dev/null", O_RDONLY);
-        ::dup2(nothing, STDIN_FILENO);
-        ::close(nothing);
+        const OwnedFd nothing(::open("/dev/null", O_RDONLY));
+        ::dup2(nothing.get(), STDIN_FILENO);
     }
     if (program.output >= 0) {
         ::dup2(program.output, STDOUT_FILENO);
@@ -104,8 +104,8 @@ CommandLine shell_command_line(const std::string& line) {
 }
 
 Spawned spawn(const CommandLine& program, const Environment& changed, int death_signal, int group) {
-    int report[2] = {-1, -1};  // exec closes it; an error is written to it.
-    if (::pipe2(report, O_CLOEXEC) != 0) {
+    Pipe report;  // exec closes it; an error is written to it.
+    if (!report.open()) {
         return {-1, errno};
     }
     const std::vector<char*> arguments = pointers_to(program.arguments);
@@ -115,22 +115,22 @@ Spawned spawn(const CommandLine& program, const Environment& changed, int death_
     const std::vector<char*> environment = pointers_to(variables);
     const pid_t pid = copy_process();
     if (pid == 0) {
-        execute(program, arguments.data(), environment.data(), death_signal, group, report[1]);
+        execute(program, arguments.data(), environment.data(), death_signal, group,
+                report.writer.get());
     }
     int error = pid < 0 ? errno : 0;
-    ::close(report[1]);
+    report.writer.reset();
     if (pid > 0) {
         int told = 0;
         ssize_t size = 0;
         do {
-            size = ::read(report[0], &told, sizeof told);
+            size = ::read(report.reader.get(), &told, sizeof told);
         } while (size < 0 && errno == EINTR);
         if (size == sizeof told) {
             error = told;
             ::waitpid(pid, nullptr, 0);
         }
     }
-    ::close(report[0]);
     return {error == 0 ? pid : -1, error};
 }
 

@@ -29,43 +29,38 @@ void StartNote::write(const std::string& runtime_dir, const std::string& missing
         if (!RuntimeDir::acquire(runtime_dir)) {
             return;
         }
-        const int file = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0644);
-        if (file < 0) {
-            return;
+        OwnedFd file(open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0644));
+        if (!file || flock(file.get(), LOCK_EX | LOCK_NB) != 0) {
+            return;  // A reader may hold the lock at this moment.
         }
-        if (flock(file, LOCK_EX | LOCK_NB) != 0) {
-            close(file);  // A reader holds the lock at this moment.
-            return;
-        }
-        fchmod(file, 0644);  // whatever the umask
+        fchmod(file.get(), 0644);  // whatever the umask
         path_ = path;
-        file_ = file;
+        file_ = std::move(file);
     }
     const std::string text = missing.substr(0, kNoteBytesMax);
-    if (pwrite(file_, text.data(), text.size(), 0) < 0 ||
-        ftruncate(file_, static_cast<off_t>(text.size())) != 0) {
+    if (pwrite(file_.get(), text.data(), text.size(), 0) < 0 ||
+        ftruncate(file_.get(), static_cast<off_t>(text.size())) != 0) {
         remove();  // The disk is full, for example.
     }
 }
 
 void StartNote::remove() {
-    if (file_ >= 0) {
+    if (file_) {
         unlink(path_.c_str());
-        close(std::exchange(file_, -1));
+        file_.reset();
         path_.clear();
     }
 }
 
 std::string read_start_note(const std::string& runtime_dir) {
-    const int file =
-        open(note_path(runtime_dir).c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    if (file < 0) {
+    const OwnedFd file(
+        open(note_path(runtime_dir).c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
+    if (!file) {
         return "";
     }
     std::array<char, kNoteBytesMax> text{};
-    const bool is_held = flock(file, LOCK_SH | LOCK_NB) != 0;
-    const ssize_t size = is_held ? pread(file, text.data(), text.size(), 0) : 0;
-    close(file);
+    const bool is_held = flock(file.get(), LOCK_SH | LOCK_NB) != 0;
+    const ssize_t size = is_held ? pread(file.get(), text.data(), text.size(), 0) : 0;
     return {text.data(), static_cast<std::size_t>(size < 0 ? 0 : size)};
 }
 

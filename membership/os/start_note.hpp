@@ -7,6 +7,8 @@
 
 #include <string>
 
+#include "detector/base/owned_fd.hpp"
+
 namespace memberd {
 
 class StartNote {
@@ -23,7 +25,7 @@ class StartNote {
 
   private:
     std::string path_;
-    int file_ = -1;
+    OwnedFd file_;
 };
 
 // What the agent of this runtime directory waits for. Empty if there is none that waits.

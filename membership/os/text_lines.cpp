@@ -8,7 +8,7 @@
 #include <unistd.h>
 #include <utility>
 
-#include "membership/os/bound_socket.hpp"
+#include "detector/base/owned_fd.hpp"
 
 namespace memberd {
 

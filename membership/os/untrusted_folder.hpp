@@ -8,8 +8,8 @@
 #include <cstddef>
 #include <string>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/result.hpp"
-#include "membership/os/bound_socket.hpp"
 
 namespace memberd {
 

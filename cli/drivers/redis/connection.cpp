@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <chrono>
 #include <fstream>
 #include <hiredis/hiredis.h>
@@ -14,6 +13,7 @@
 
 #include <fmt/format.h>
 
+#include "detector/base/number.hpp"
 #include "membership/os/text_lines.hpp"
 
 namespace memberd::redis {
@@ -62,9 +62,7 @@ std::int64_t Fields::number(std::string_view name) const {
 }
 
 std::int64_t number_in(std::string_view text) {
-    std::int64_t number = 0;
-    std::from_chars(text.data(), text.data() + text.size(), number);
-    return number;
+    return leading_number<std::int64_t>(text).value_or(0);
 }
 
 Connection::Connection(Context context, Login login)

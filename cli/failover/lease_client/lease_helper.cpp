@@ -15,8 +15,8 @@
 #include "cli/failover/lease_client/application_output.hpp"
 #include "cli/failover/lease_client/links.hpp"
 #include "cli/service_files/agent_link.hpp"
+#include "detector/base/owned_fd.hpp"
 #include "membership/addons/leases/rules/lease_machine.hpp"
-#include "membership/os/bound_socket.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::failover {

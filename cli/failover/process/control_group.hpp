@@ -6,8 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/result.hpp"
-#include "membership/os/bound_socket.hpp"
 
 namespace memberd::failover {
 

@@ -1,6 +1,5 @@
 #include "cli/failover/process/mounts.hpp"
 
-#include <charconv>
 #include <fcntl.h>
 #include <sched.h>
 #include <sstream>
@@ -10,6 +9,7 @@
 
 #include <fmt/format.h>
 
+#include "detector/base/number.hpp"
 #include "membership/os/text_lines.hpp"
 
 namespace memberd::failover {
@@ -19,10 +19,10 @@ namespace {
 std::string unescaped(const std::string& text) {
     std::string result;
     for (std::size_t i = 0; i < text.size(); ++i) {
-        int code = 0;
-        if (text[i] == '\\' && i + 3 < text.size() &&
-            std::from_chars(&text[i + 1], &text[i + 1] + 3, code, 8).ec == std::errc()) {
-            result += static_cast<char>(code);
+        const bool is_escape = text[i] == '\\' && i + 3 < text.size();
+        if (const auto code =
+                is_escape ? leading_number<int>(text.substr(i + 1, 3), 8) : std::nullopt) {
+            result += static_cast<char>(*code);
             i += 3;
         } else {
             result += text[i];

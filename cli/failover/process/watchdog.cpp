@@ -124,7 +124,7 @@ bool is_gone(int life) {
 // `supervisor` is the parent of this process. It alone has the other end of the pipe `life`, and
 // writes to it when it waits for this process. `group` is null if the machine allows none.
 [[noreturn]] void run_reaper(const WatchdogOptions& options,
-                             int socket,
+                             OwnedFd socket,
                              int life,
                              const ControlGroup* group,
                              pid_t supervisor) {
@@ -141,10 +141,10 @@ bool is_gone(int life) {
         if (::getppid() != reaper) {
             ::_exit(1);
         }
-        run_watchdog(options, socket, {group, std::move(mounts)});
+        run_watchdog(options, socket.get(), {group, std::move(mounts)});
     }
-    ::send(socket, &watchdog, sizeof watchdog, MSG_NOSIGNAL);
-    ::close(socket);  // The supervisor must notice the end of the watchdog.
+    ::send(socket.get(), &watchdog, sizeof watchdog, MSG_NOSIGNAL);
+    socket.reset();  // The supervisor must notice the end of the watchdog.
     bool is_fenced = false;
     if (watchdog > 0) {
         take_another_name();
@@ -174,25 +174,25 @@ Result<Watchdog> Watchdog::create(WatchdogOptions options) {
     Processes processes;
     std::vector<OwnedFd> write_ends;
     for (const std::size_t program : options.captured) {
-        if (int ends[2] = {-1, -1}; ::pipe2(ends, O_CLOEXEC) == 0) {
-            processes.outputs.emplace(program, OwnedFd(ends[0]));
-            options.programs.at(program).output = write_ends.emplace_back(ends[1]).get();
+        if (Pipe output; output.open()) {
+            processes.outputs.emplace(program, std::move(output.reader));
+            options.programs.at(program).output =
+                write_ends.emplace_back(std::move(output.writer)).get();
         }
     }
     int sockets[2] = {-1, -1};
     if (::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) != 0) {
         return Error{ErrorCode::System, std::generic_category().message(errno)};
     }
+    OwnedFd own_end(sockets[0]);
+    OwnedFd watchdog_end(sockets[1]);
     const pid_t self = ::getpid();
     const bool has_reaper = options.contains && !options.make_outside;
-    int life[2] = {-1, -1};
-    if (has_reaper && ::pipe2(life, O_CLOEXEC) != 0) {
-        const int error = errno;
-        ::close(sockets[0]);
-        ::close(sockets[1]);
-        return Error{ErrorCode::System, std::generic_category().message(error)};
+    Pipe life;
+    if (has_reaper && !life.open()) {
+        return Error{ErrorCode::System, std::generic_category().message(errno)};
     }
-    processes.life = life[1];
+    processes.life = std::move(life.writer);
     if (options.contains) {
         // If only the watchdog is killed, this process inherits what it had started.
         ::prctl(PR_SET_CHILD_SUBREAPER, 1);
@@ -204,22 +204,22 @@ Result<Watchdog> Watchdog::create(WatchdogOptions options) {
     }
     processes.child = copy_process();
     if (processes.child == 0) {
-        ::close(sockets[0]);
+        own_end.reset();
         const ControlGroup* const group = processes.group ? &*processes.group : nullptr;
         if (has_reaper) {
-            ::close(life[1]);
-            run_reaper(options, sockets[1], life[0], group, self);
+            processes.life.reset();
+            run_reaper(options, std::move(watchdog_end), life.reader.get(), group, self);
         }
-        run_watchdog(options, sockets[1], {group});
+        run_watchdog(options, watchdog_end.get(), {group});
     }
     const int error = errno;
-    ::close(sockets[1]);
-    ::close(life[0]);
+    watchdog_end.reset();
+    life.reader.reset();
     processes.watchdog = processes.child;
     const bool is_told = !has_reaper || processes.child < 0 ||
-                         ::recv(sockets[0], &processes.watchdog, sizeof processes.watchdog, 0) ==
+                         ::recv(own_end.get(), &processes.watchdog, sizeof processes.watchdog, 0) ==
                              sizeof processes.watchdog;
-    Watchdog result(sockets[0], std::move(processes), options);
+    Watchdog result(own_end.release(), std::move(processes), options);
     if (!is_told || result.processes_.watchdog < 0) {
         return Error{ErrorCode::System,
                      std::generic_category().message(result.processes_.child < 0 ? error : EAGAIN)};
@@ -250,7 +250,6 @@ Watchdog::~Watchdog() {
         send({WatchdogAction::Kind::Leave, 0, 0});
         ::waitpid(processes_.watchdog, nullptr, 0);
     }
-    ::close(processes_.life);
 }
 
 void Watchdog::send(const WatchdogAction& action) const {
@@ -362,7 +361,7 @@ bool Watchdog::destroy() {
     }
     if (contains_ && child > 0) {
         if (!std::exchange(has_told_reaper_, true)) {
-            [[maybe_unused]] const ssize_t size = ::write(life, "", 1);
+            [[maybe_unused]] const ssize_t size = ::write(life.get(), "", 1);
         }
         ::kill(child, SIGCONT);  // A stopped reaper couldn't kill the programs.
     } else if (contains_ && !is_stopping) {

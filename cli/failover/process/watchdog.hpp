@@ -33,6 +33,7 @@
 #include "cli/failover/process/orderly_stop.hpp"
 #include "cli/failover/process/programs.hpp"
 #include "cli/failover/process/survivors.hpp"
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/result.hpp"
 #include "detector/base/time.hpp"
 #include "membership/os/spawn.hpp"
@@ -142,7 +143,7 @@ class Watchdog {
         pid_t child = -1;  // of this process: the reaper if there is one, else the watchdog
         pid_t watchdog = -1;
         std::optional<ControlGroup> group = {};
-        int life = -1;  // The reaper learns from this pipe that this process has ended.
+        OwnedFd life;  // The reaper learns from this pipe that this process has ended.
     };
 
     Watchdog(int socket, Processes processes, const WatchdogOptions& options);

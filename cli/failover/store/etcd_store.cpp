@@ -1,7 +1,6 @@
 // Talks to etcd 3.4 or later. Calls wait for the network: give run() and watch() a thread each.
 #include <algorithm>
 #include <atomic>
-#include <charconv>
 #include <chrono>
 #include <mutex>
 #include <random>
@@ -16,6 +15,7 @@
 #include "cli/failover/store/store_address.hpp"
 #include "cli/failover/store/store_client.hpp"
 #include "cli/terminal/document.hpp"
+#include "detector/base/number.hpp"
 #include "detector/base/result.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/os/text_lines.hpp"
@@ -53,8 +53,7 @@ bool read_entry(const Document& kv, std::size_t prefix_size, std::string& key, E
         return false;
     }
     key.erase(0, prefix_size);
-    const std::string revision = text_at(kv, "mod_revision");
-    std::from_chars(revision.data(), revision.data() + revision.size(), entry.revision);
+    entry.revision = leading_number<std::uint64_t>(text_at(kv, "mod_revision")).value_or(0);
     entry.value = from_base64(text_at(kv, "value"));
     return entry.revision != 0;
 }

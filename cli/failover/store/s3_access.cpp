@@ -1,6 +1,5 @@
 // find_access() of s3_client.hpp
 #include <algorithm>
-#include <charconv>
 #include <fstream>
 #include <initializer_list>
 #include <map>
@@ -11,6 +10,7 @@
 #include <utility>
 
 #include "cli/failover/store/s3_client.hpp"
+#include "detector/base/number.hpp"
 #include "gossip/wire/endpoint.hpp"
 #include "membership/config/words.hpp"
 #include "membership/os/own_addresses.hpp"
@@ -107,13 +107,10 @@ bool covers(const std::string& entry, const Endpoint& address) {
     const std::size_t slash = std::min(entry.find('/'), entry.size());
     const auto network = ip_address(entry.substr(0, slash));
     const int all_bits = address.is_ipv4() ? 32 : 128;
-    int bits = all_bits;
-    if (slash < entry.size()) {
-        const char* const end = entry.data() + entry.size();
-        const auto [rest, error] = std::from_chars(entry.data() + slash + 1, end, bits);
-        if (error != std::errc{} || rest != end || bits < 0 || bits > all_bits) {
-            return false;
-        }
+    const int bits =
+        slash < entry.size() ? parse_number<int>(entry.substr(slash + 1)).value_or(-1) : all_bits;
+    if (bits < 0 || bits > all_bits) {
+        return false;
     }
     return network && OwnAddress{*network, 0, bits}.shares_network({address, 0, all_bits});
 }

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "membership/os/os_clock.hpp"
 
@@ -215,7 +216,7 @@ ObjectReply S3Client::ask_once(const ObjectRequest& request, std::chrono::millis
                       std::move(exchange.text), ""};
     reply.region = exchange.header("x-amz-bucket-region");
     if (const std::time_t date = curl_getdate(exchange.header("Date").c_str(), nullptr); date > 0) {
-        reply.clock_error = std::chrono::seconds(os_wall_time().nanoseconds / 1'000'000'000 - date);
+        reply.clock_error = std::chrono::seconds(unix_seconds(os_wall_time()) - date);
     }
     const bool is_refused = done && !reply.is_done();
     reply.may_ask_again =

@@ -42,7 +42,7 @@ Error unusable(std::string why) {
 }
 
 std::uint64_t utc_milliseconds() {
-    return static_cast<std::uint64_t>(os_wall_time().nanoseconds / 1'000'000);
+    return static_cast<std::uint64_t>(unix_milliseconds(os_wall_time()));
 }
 
 class S3Store final : public StoreClient {

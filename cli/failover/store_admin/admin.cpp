@@ -1,6 +1,5 @@
 #include "cli/failover/store_admin/admin.hpp"
 
-#include <charconv>
 #include <utility>
 
 #include <nlohmann/json.hpp>
@@ -8,6 +7,7 @@
 #include "cli/failover/store/base64.hpp"
 #include "cli/failover/store/http_client.hpp"
 #include "cli/terminal/document.hpp"
+#include "detector/base/number.hpp"
 #include "membership/local_api/parse_json.hpp"
 
 namespace memberd::store {
@@ -17,10 +17,7 @@ constexpr std::chrono::seconds kLongWork{60};
 
 // The gateway writes 64-bit numbers as text, and leaves out zeros.
 std::uint64_t number_in(const Document& document, std::string_view key) {
-    const std::string text = ctl::text_at(document, key);
-    std::uint64_t result = 0;
-    std::from_chars(text.data(), text.data() + text.size(), result);
-    return result;
+    return leading_number<std::uint64_t>(ctl::text_at(document, key)).value_or(0);
 }
 
 std::string first_of(const Document& texts) {

@@ -83,8 +83,8 @@ Status check_access(const DiscoveredStore& found, const std::string& key_folder)
 }
 
 std::string new_store_id(const std::string& old) {
-    const std::string result = fmt::format(
-        "{:010}-{:08x}", os_wall_time().nanoseconds / 1'000'000'000, std::random_device()());
+    const std::string result =
+        fmt::format("{:010}-{:08x}", unix_seconds(os_wall_time()), std::random_device()());
     return result > old ? result : old + '+';  // The clock may be wrong.
 }
 

@@ -1,6 +1,5 @@
 // A lease store that memberd doesn't manage, such as a bucket: `memberctl setup --store ADDRESS`,
 // and `memberctl store`.
-#include <charconv>
 #include <chrono>
 #include <filesystem>
 #include <thread>
@@ -17,6 +16,7 @@
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/settings_file.hpp"
 #include "cli/terminal/text.hpp"
+#include "detector/base/number.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/child.hpp"
 #include "membership/os/os_clock.hpp"
@@ -172,7 +172,7 @@ std::string advice_on_version(const std::string& version) {
     constexpr int kFixedPatch = 26;
     int patch = kFixedPatch;
     if (version.starts_with(kSeries)) {
-        std::from_chars(version.data() + kSeries.size(), version.data() + version.size(), patch);
+        patch = leading_number<int>(version.substr(kSeries.size())).value_or(patch);
     }
     return patch >= kFixedPatch ? ""
                                 : fmt::format(

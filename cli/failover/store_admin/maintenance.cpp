@@ -32,7 +32,7 @@ bool has_time_slot(Admin& anywhere, const std::string& own) {
             ids.push_back(member.id);
         }
     }
-    return may_defragment(std::move(ids), own, os_wall_time().nanoseconds / 1'000'000'000);
+    return may_defragment(std::move(ids), own, unix_seconds(os_wall_time()));
 }
 
 // Once its file has exceeded the quota, etcd refuses all writes until the NOSPACE alarm is cleared.

@@ -8,6 +8,7 @@
 #include <unistd.h>
 #include <vector>
 
+#include "detector/base/owned_fd.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/process_tree.hpp"
 
@@ -30,8 +31,7 @@ sigset_t passed_signals() {
 }
 
 bool has_terminal() {
-    const int terminal = ::open("/dev/tty", O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
-    return terminal >= 0 && ::close(terminal) == 0;
+    return OwnedFd(::open("/dev/tty", O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK)).get() >= 0;
 }
 
 }  // namespace

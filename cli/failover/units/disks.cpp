@@ -1,7 +1,6 @@
 #include "cli/failover/units/disks.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <csignal>
 #include <cstdint>
 #include <fcntl.h>
@@ -27,8 +26,9 @@
 
 #include "cli/failover/process/mounts.hpp"
 #include "cli/failover/process/survivors.hpp"
+#include "detector/base/number.hpp"
+#include "detector/base/owned_fd.hpp"
 #include "membership/base/thread.hpp"
-#include "membership/os/bound_socket.hpp"
 #include "membership/os/process_tree.hpp"
 #include "membership/os/service_owner.hpp"
 #include "membership/os/text_lines.hpp"
@@ -390,10 +390,10 @@ std::string mount_of(const std::string& unit) {
     const std::string name = unit.substr(0, unit.size() - kEnd.size());
     std::string result = "/";
     for (std::size_t i = 0; i < name.size(); ++i) {
-        int code = 0;
-        if (name.compare(i, 2, "\\x") == 0 && i + 4 <= name.size() &&
-            std::from_chars(&name[i + 2], &name[i + 2] + 2, code, 16).ec == std::errc()) {
-            result += static_cast<char>(code);
+        const bool is_escape = name.compare(i, 2, "\\x") == 0 && i + 4 <= name.size();
+        if (const auto code =
+                is_escape ? leading_number<int>(name.substr(i + 2, 2), 16) : std::nullopt) {
+            result += static_cast<char>(*code);
             i += 3;
         } else {
             result += name[i] == '-' ? '/' : name[i];

@@ -4,7 +4,6 @@
 #include <arpa/inet.h>
 #include <array>
 #include <cerrno>
-#include <charconv>
 #include <cstddef>
 #include <cstring>
 #include <linux/filter.h>
@@ -22,8 +21,10 @@
 #include <utility>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "cli/failover/vip/reset_connections.hpp"
+#include "detector/base/number.hpp"
 #include "membership/addons/leases/rules/lease_timing.hpp"
 #include "membership/os/own_addresses.hpp"
 
@@ -58,10 +59,9 @@ struct AddressRequest {
 std::vector<std::uint8_t> hardware_address(const std::string& interface) {
     ifreq request{};
     interface.copy(request.ifr_name, IFNAMSIZ - 1);
-    const int socket = ::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    const bool good = ::ioctl(socket, SIOCGIFHWADDR, &request) == 0 &&
+    const OwnedFd socket(::socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+    const bool good = ::ioctl(socket.get(), SIOCGIFHWADDR, &request) == 0 &&
                       request.ifr_hwaddr.sa_family == ARPHRD_ETHER;
-    ::close(socket);
     const auto* const bytes = reinterpret_cast<const std::uint8_t*>(request.ifr_hwaddr.sa_data);
     return good ? std::vector<std::uint8_t>(bytes, bytes + 6) : std::vector<std::uint8_t>();
 }
@@ -123,18 +123,16 @@ Result<FloatingAddress> FloatingAddress::open(const std::string& text) {
     result.text_ = text.substr(0, slash);
     const bool is_v6 = result.text_.find(':') != std::string::npos;
     result.bytes_.resize(is_v6 ? 16 : 4);
-    const auto [end, error] =
-        std::from_chars(text.data() + slash + 1, text.data() + at, result.bits_);
+    result.bits_ = parse_number<std::uint8_t>(text.substr(slash + 1, at - slash - 1)).value_or(0);
     if (::inet_pton(is_v6 ? AF_INET6 : AF_INET, result.text_.c_str(), result.bytes_.data()) != 1 ||
-        error != std::errc() || end != text.data() + at || result.bits_ == 0 ||
-        result.bits_ > result.bytes_.size() * 8) {
+        result.bits_ == 0 || result.bits_ > result.bytes_.size() * 8) {
         return wrong;
     }
     result.interface_ = text.substr(at + 1);
-    result.netlink_ = ::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE);
-    result.neighbours_ = is_v6 ? ::socket(AF_INET6, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_ICMPV6)
-                               : open_arp_socket(result.bytes_);
-    if (result.neighbours_ < 0) {
+    result.netlink_.reset(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_ROUTE));
+    result.neighbours_.reset(is_v6 ? ::socket(AF_INET6, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_ICMPV6)
+                                   : open_arp_socket(result.bytes_));
+    if (!result.neighbours_) {
         return Error{ErrorCode::System, "--vip needs root, or CAP_NET_ADMIN and CAP_NET_RAW"};
     }
     const Status good = result.check();
@@ -147,24 +145,6 @@ Result<FloatingAddress> FloatingAddress::open(const std::string& text) {
         return removed.error();
     }
     return result;
-}
-
-FloatingAddress::FloatingAddress(FloatingAddress&& other) noexcept
-    : text_(std::move(other.text_)),
-      bytes_(std::move(other.bytes_)),
-      bits_(other.bits_),
-      interface_(std::move(other.interface_)),
-      held_on_(std::exchange(other.held_on_, 0)),
-      netlink_(std::exchange(other.netlink_, -1)),
-      neighbours_(std::exchange(other.neighbours_, -1)),
-      other_(std::move(other.other_)),
-      unanswered_(other.unanswered_) {}
-
-FloatingAddress::~FloatingAddress() {
-    if (netlink_ >= 0) {
-        ::close(netlink_);
-        ::close(neighbours_);
-    }
 }
 
 std::string FloatingAddress::id() const {
@@ -192,7 +172,7 @@ Status FloatingAddress::check() const {
 std::string FloatingAddress::weakness() const {
     ifreq request{};
     interface_.copy(request.ifr_name, IFNAMSIZ - 1);
-    if (::ioctl(netlink_, SIOCGIFFLAGS, &request) != 0) {
+    if (::ioctl(netlink_.get(), SIOCGIFFLAGS, &request) != 0) {
         return "";  // check() says why.
     }
     const auto flags = static_cast<unsigned>(request.ifr_flags);
@@ -280,8 +260,8 @@ Status FloatingAddress::change(std::uint16_t type,
     }
     std::array<std::uint8_t, 1024> answer{};
     int error = 0;
-    if (::send(netlink_, &request, request.header.nlmsg_len, 0) < 0 ||
-        ::recv(netlink_, answer.data(), answer.size(), 0) <
+    if (::send(netlink_.get(), &request, request.header.nlmsg_len, 0) < 0 ||
+        ::recv(netlink_.get(), answer.data(), answer.size(), 0) <
             static_cast<ssize_t>(sizeof(nlmsghdr) + sizeof(nlmsgerr))) {
         error = errno;
     } else {
@@ -313,7 +293,7 @@ void FloatingAddress::ask_for_others() {
         return;
     }
     ArpPacket old{};
-    while (::recv(neighbours_, old.data(), old.size(), MSG_DONTWAIT) >= 0) {
+    while (::recv(neighbours_.get(), old.data(), old.size(), MSG_DONTWAIT) >= 0) {
     }
     ask_v4(hardware, {0, 0, 0, 0});
 }
@@ -333,7 +313,7 @@ void FloatingAddress::follow_other() {
 std::string FloatingAddress::take_message() {
     ArpPacket packet{};
     while (held_on_ != 0 && bytes_.size() == 4 &&
-           ::recv(neighbours_, packet.data(), packet.size(), MSG_DONTWAIT) ==
+           ::recv(neighbours_.get(), packet.data(), packet.size(), MSG_DONTWAIT) ==
                static_cast<ssize_t>(packet.size())) {
         const std::vector<std::uint8_t> hardware(packet.begin() + kArpHardware,
                                                  packet.begin() + kArpSender);
@@ -370,7 +350,7 @@ void FloatingAddress::ask_v4(const std::vector<std::uint8_t>& hardware,
     all_hosts.sll_ifindex = static_cast<int>(held_on_);
     all_hosts.sll_halen = 6;
     std::fill_n(std::begin(all_hosts.sll_addr), 6, std::uint8_t{255});
-    ::sendto(neighbours_, packet.data(), packet.size(), MSG_DONTWAIT,
+    ::sendto(neighbours_.get(), packet.data(), packet.size(), MSG_DONTWAIT,
              reinterpret_cast<const sockaddr*>(&all_hosts), sizeof all_hosts);
 }
 
@@ -388,8 +368,8 @@ void FloatingAddress::announce_v6(const std::vector<std::uint8_t>& hardware) con
     all_hosts.sin6_scope_id = held_on_;
     ::inet_pton(AF_INET6, "ff02::1", &all_hosts.sin6_addr);
     const int hops = 255;  // Neighbours ignore any other number.
-    ::setsockopt(neighbours_, IPPROTO_IPV6, IPV6_MULTICAST_HOPS, &hops, sizeof hops);
-    ::sendto(neighbours_, packet.data(), packet.size(), MSG_DONTWAIT,
+    ::setsockopt(neighbours_.get(), IPPROTO_IPV6, IPV6_MULTICAST_HOPS, &hops, sizeof hops);
+    ::sendto(neighbours_.get(), packet.data(), packet.size(), MSG_DONTWAIT,
              reinterpret_cast<const sockaddr*>(&all_hosts), sizeof all_hosts);
 }
 

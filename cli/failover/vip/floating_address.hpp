@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/result.hpp"
 #include "detector/base/time.hpp"
 
@@ -15,10 +16,6 @@ class FloatingAddress {
     // Reads ADDRESS/BITS@INTERFACE, such as 10.0.0.9/24@eth0; '%' may replace '@'. The interface
     // needn't exist yet. Refuses the machine's own address, which a failover would remove.
     static Result<FloatingAddress> open(const std::string& text);
-
-    FloatingAddress(FloatingAddress&& other) noexcept;
-    FloatingAddress& operator=(FloatingAddress&&) = delete;
-    ~FloatingAddress();
 
     // Why hold() would fail now. NotFound: there is no such interface yet.
     [[nodiscard]] Status check() const;
@@ -72,10 +69,10 @@ class FloatingAddress {
     // An interface may go away and come back with another number and hardware address.
     std::string interface_;
     unsigned held_on_ = 0;  // the number of the interface that has the address; 0: none
-    int netlink_ = -1;
+    OwnedFd netlink_;
     // The socket for announcements stays open, because closing it blocks for half a second. With
     // IPv4, it also receives other machines' ARP packets about the virtual IP.
-    int neighbours_ = -1;
+    OwnedFd neighbours_;
     std::string other_;   // hardware address of the machine that take_message() has told of
     int unanswered_ = 0;  // requests since that machine's latest packet
 };

@@ -13,6 +13,7 @@
 #include <unistd.h>
 #include <vector>
 
+#include "detector/base/owned_fd.hpp"
 #include "membership/os/netlink.hpp"
 
 namespace memberd::failover {
@@ -97,8 +98,8 @@ void find_connections(std::uint8_t family, std::vector<Connection>& found) {
 }  // namespace
 
 void reset_connections(std::span<const std::uint8_t> address, Connections which) {
-    const int kernel = ::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG);
-    if (kernel < 0) {
+    const OwnedFd kernel(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_SOCK_DIAG));
+    if (!kernel) {
         return;
     }
     std::vector<Connection> found;
@@ -107,10 +108,9 @@ void reset_connections(std::span<const std::uint8_t> address, Connections which)
     for (const Connection& connection : found) {
         if (is_at(connection.socket, address) &&
             (which == Connections::All || is_idle(connection))) {
-            destroy_socket(kernel, connection.socket);
+            destroy_socket(kernel.get(), connection.socket);
         }
     }
-    ::close(kernel);
 }
 
 }  // namespace memberd::failover

@@ -13,6 +13,7 @@
 #include <unistd.h>
 #include <utility>
 
+#include "detector/base/owned_fd.hpp"
 #include "membership/os/child.hpp"
 #include "membership/os/worker.hpp"
 
@@ -27,30 +28,26 @@ constexpr int kUnreadLooksMax = 3;
 
 struct Helper {
     pid_t pid = -1;
-    int input = -1;   // closing it ends the helper
-    int output = -1;  // the helper's log lines
-    int error = 0;    // as errno, if it can't be started
+    OwnedFd input;   // closing it ends the helper
+    OwnedFd output;  // the helper's log lines
+    int error = 0;   // as errno, if it can't be started
 };
 
 Helper start_helper(const std::vector<std::string>& command) {
-    std::array<int, 2> input{-1, -1};
-    std::array<int, 2> output{-1, -1};
+    Pipe input;
+    Pipe output;
     Helper helper;
-    if (pipe2(input.data(), O_CLOEXEC) != 0 || pipe2(output.data(), O_CLOEXEC) != 0) {
+    if (!input.open() || !output.open()) {
         helper.error = errno;
     } else {
-        helper.error = start_program(command, {input[0], output[1], output[1]},
-                                     ProgramSignals::Default, helper.pid);
+        helper.error =
+            start_program(command, {input.reader.get(), output.writer.get(), output.writer.get()},
+                          ProgramSignals::Default, helper.pid);
     }
-    close(input[0]);
-    close(output[1]);
-    if (helper.error != 0) {
-        close(input[1]);
-        close(output[0]);
-        return helper;
+    if (helper.error == 0) {
+        helper.input = std::move(input.writer);
+        helper.output = std::move(output.reader);
     }
-    helper.input = input[1];
-    helper.output = output[0];
     return helper;
 }
 
@@ -78,7 +75,7 @@ struct CheckHelper::State {
     std::shared_ptr<spdlog::logger> log;
     std::mutex mutex;
     std::condition_variable changed;
-    int input = -1;        // of the helper that runs
+    OwnedFd input;         // of the helper that runs
     int unread_looks = 0;  // in a row, that have found no helper, or bytes in its stdin
     bool must_end = false;
     bool has_thread = false;
@@ -92,9 +89,7 @@ CheckHelper::CheckHelper(std::shared_ptr<spdlog::logger> log) : state_(std::make
 CheckHelper::~CheckHelper() {
     const std::lock_guard lock(state_->mutex);
     state_->must_end = true;
-    if (state_->input >= 0) {
-        close(std::exchange(state_->input, -1));
-    }
+    state_->input.reset();
     state_->changed.notify_all();
 }
 
@@ -110,11 +105,11 @@ void CheckHelper::advance() {
     const std::lock_guard lock(state_->mutex);
     start_thread();
     int unread = 0;
-    if (state_->input >= 0 && ioctl(state_->input, FIONREAD, &unread) == 0 && unread == 0) {
+    if (state_->input && ioctl(state_->input.get(), FIONREAD, &unread) == 0 && unread == 0) {
         const Source none = Source::None;
-        [[maybe_unused]] const ssize_t written = write(state_->input, &none, 1);
+        [[maybe_unused]] const ssize_t written = write(state_->input.get(), &none, 1);
     }
-    const bool is_well = state_->command.empty() || (state_->input >= 0 && unread == 0);
+    const bool is_well = state_->command.empty() || (state_->input && unread == 0);
     state_->unread_looks = is_well ? 0 : std::min(state_->unread_looks + 1, kUnreadLooksMax);
 }
 
@@ -137,9 +132,9 @@ void CheckHelper::start_thread() {
 
 void CheckHelper::read_again(Source source) {
     const std::lock_guard lock(state_->mutex);
-    if (state_->input >= 0) {
+    if (state_->input) {
         // Ignore a failed write: the pipe to the health check process fills only if that one hangs.
-        [[maybe_unused]] const ssize_t written = write(state_->input, &source, 1);
+        [[maybe_unused]] const ssize_t written = write(state_->input.get(), &source, 1);
     }
 }
 
@@ -147,22 +142,20 @@ void CheckHelper::run(const std::shared_ptr<State>& state) {
     std::chrono::milliseconds pause = kFirstPause;
     std::unique_lock lock(state->mutex);
     while (!state->must_end) {
-        const Helper helper = start_helper(state->command);
+        Helper helper = start_helper(state->command);
         if (helper.error != 0) {
             state->log->error(
                 "service files and health checks are ignored: {} can't be started: {}",
                 state->command.front(), std::generic_category().message(helper.error));
         } else {
-            state->input = helper.input;
+            state->input = std::move(helper.input);
             const auto begin = std::chrono::steady_clock::now();
             lock.unlock();
-            log_lines(helper.output, *state->log);
-            close(helper.output);
+            log_lines(helper.output.get(), *state->log);
+            helper.output.reset();
             waitpid(helper.pid, nullptr, 0);
             lock.lock();
-            if (state->input >= 0) {
-                close(std::exchange(state->input, -1));
-            }
+            state->input.reset();
             if (std::chrono::steady_clock::now() - begin > kLastPause) {
                 pause = kFirstPause;
             }

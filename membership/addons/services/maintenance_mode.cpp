@@ -16,7 +16,6 @@ namespace {
 constexpr std::uint64_t kMaintenanceSecondsMax = 365ULL * 86'400;
 // The reason is short, because it is announced with each instance.
 constexpr std::size_t kMaintenanceReasonMax = 100;
-constexpr std::int64_t kNanosecondsASecond = 1'000'000'000;
 
 Deadline end_of(const std::optional<Maintenance>& maintenance, const Moment& now) {
     if (!maintenance || maintenance->ends == 0) {
@@ -24,7 +23,7 @@ Deadline end_of(const std::optional<Maintenance>& maintenance, const Moment& now
     }
     const Instant at(std::chrono::seconds(maintenance->boot_ends));
     return {now, maintenance->boot_ends == 0 ? std::nullopt : std::optional(at),
-            WallTime{maintenance->ends * kNanosecondsASecond}};
+            WallTime{std::chrono::seconds(maintenance->ends)}};
 }
 
 }  // namespace
@@ -101,7 +100,7 @@ bool MaintenanceMode::set(std::optional<Maintenance> maintenance, const Deadline
 void MaintenanceMode::save_end() {
     std::optional<Maintenance>& maintenance = core_.saved.overrides.maintenance;
     if (maintenance && ends_.at() != kNever) {
-        maintenance->ends = ends_.utc(core_.moment()).nanoseconds / kNanosecondsASecond;
+        maintenance->ends = unix_seconds(ends_.utc(core_.moment()));
         maintenance->boot_ends = ends_.at().time_since_epoch() / std::chrono::seconds(1);
     }
     core_.must_save = true;
@@ -145,7 +144,7 @@ Document MaintenanceMode::document() const {
         return cordon == nullptr ? Document()
                                  : Document{{"reason", text_of(*cordon)}, {"ends", Document()}};
     }
-    const WallTime ends{maintenance->ends * kNanosecondsASecond};
+    const WallTime ends{std::chrono::seconds(maintenance->ends)};
     return {{"reason", maintenance->reason},
             {"ends", maintenance->ends == 0 ? Document() : Document(rfc3339(ends))}};
 }

@@ -147,7 +147,7 @@ Document OfferedServices::jobs(const Moment& now) const {
         const WallTime ended = wall_time_of(job.at, now);
         list.push_back({{"name", job.name},
                         {"result", job.result},
-                        {"ended_s", ended.nanoseconds / 1'000'000'000},
+                        {"ended_s", unix_seconds(ended)},
                         {"period_s", job.period_s}});
     }
     return list;

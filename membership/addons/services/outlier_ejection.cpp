@@ -78,7 +78,7 @@ void OutlierEjection::count(Instant now,
             known = {.ends = now + ejection, .ejection = ejection, .is_ejected = true};
             changes.push_back({Change::Kind::Ejected, name, ejection});
         }
-        each = known.is_over() ? close(suspicions, each, changes) : std::next(each);
+        each = known.is_over() ? close_suspicion(suspicions, each, changes) : std::next(each);
     }
     if (suspicions.empty()) {
         services_.erase(service);
@@ -94,15 +94,14 @@ void OutlierEjection::advance(Instant now, std::vector<Change>& changes) {
                 known.ends = now + kTrialMax;
                 changes.push_back({Change::Kind::Readmitted, name});
             }
-            each = now >= known.ends ? close(suspicions, each, changes) : std::next(each);
+            each = now >= known.ends ? close_suspicion(suspicions, each, changes) : std::next(each);
         }
     }
     std::erase_if(services_, [](const auto& entry) { return entry.second.empty(); });
 }
 
-OutlierEjection::Suspicions::iterator OutlierEjection::close(Suspicions& suspicions,
-                                                             Suspicions::iterator which,
-                                                             std::vector<Change>& changes) {
+OutlierEjection::Suspicions::iterator OutlierEjection::close_suspicion(
+    Suspicions& suspicions, Suspicions::iterator which, std::vector<Change>& changes) {
     if (which->second.ejection > Duration::zero()) {
         changes.push_back({Change::Kind::Recovered, which->first});
     }

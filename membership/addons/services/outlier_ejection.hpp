@@ -70,9 +70,9 @@ class OutlierEjection {
 
     using Suspicions = std::map<std::string, Suspicion>;  // by instance
 
-    static Suspicions::iterator close(Suspicions& suspicions,
-                                      Suspicions::iterator which,
-                                      std::vector<Change>& changes);
+    static Suspicions::iterator close_suspicion(Suspicions& suspicions,
+                                                Suspicions::iterator which,
+                                                std::vector<Change>& changes);
 
     std::map<std::string, Suspicions> services_;
 };

@@ -15,7 +15,7 @@ namespace {
 
 std::uint64_t version_after(const Declaration* before, WallTime now) {
     const auto now_ms =
-        static_cast<std::uint64_t>(std::max<std::int64_t>(1, now.nanoseconds / 1'000'000));
+        static_cast<std::uint64_t>(std::max<std::int64_t>(1, unix_milliseconds(now)));
     return before == nullptr ? now_ms : std::max(before->version + 1, now_ms);
 }
 

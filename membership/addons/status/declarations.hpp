@@ -45,8 +45,7 @@ struct Declaration {
 
     // Each agent checks the expiry itself: an absent member can't announce its maintenance's end.
     [[nodiscard]] bool may_be_absent(WallTime now) const {
-        return is_in_maintenance &&
-               (maintenance_ends == 0 || now.nanoseconds / 1'000'000'000 < maintenance_ends);
+        return is_in_maintenance && (maintenance_ends == 0 || unix_seconds(now) < maintenance_ends);
     }
 };
 

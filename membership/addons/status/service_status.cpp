@@ -234,13 +234,12 @@ void note_outage_begin(const StatusSources& sources,
     const WallTime ended = wall_time_of(since->second, sources.now);
     service_status.unserved_since = rfc3339(ended);
     std::erase_if(service_status.failures, [&ended](const ServiceStatus::Failure& failure) {
-        return wall_time_in(failure.last_at).nanoseconds <
-               ended.nanoseconds - std::chrono::nanoseconds(kOldFailure).count();
+        return time_between(wall_time_in(failure.last_at), ended) > kOldFailure;
     });
 }
 
 bool has_lasted(const std::string& since, Duration length, WallTime now) {
-    return !since.empty() && wall_time_in(since).nanoseconds <= now.nanoseconds - length.count();
+    return !since.empty() && time_between(wall_time_in(since), now) >= length;
 }
 
 Fault outage_of(const std::string& service, const ServiceStatus& service_status) {

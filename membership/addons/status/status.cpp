@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <map>
 #include <set>
 #include <string>
@@ -12,6 +11,7 @@
 
 #include <fmt/format.h>
 
+#include "detector/base/number.hpp"
 #include "gossip/wire/link_tags.hpp"
 #include "membership/addons/status/cluster_status.hpp"
 #include "membership/addons/status/connection_status.hpp"
@@ -352,7 +352,7 @@ std::size_t unnamed_count(const MemberInfo& reporter) {
     std::size_t count = 0;
     if (const auto tag = reporter.tags.find(std::string(kBrokenLinkCountTag));
         tag != reporter.tags.end()) {
-        std::from_chars(tag->second.data(), tag->second.data() + tag->second.size(), count);
+        count = leading_number<std::size_t>(tag->second).value_or(0);
     }
     return count - std::min(count, kBrokenLinksNamedMax);
 }
@@ -488,9 +488,7 @@ Document listed_services(const ClusterStatus& status, std::size_t detail) {
 }  // namespace
 
 std::string age_text(const std::string& since, WallTime now) {
-    return since.empty()
-               ? ""
-               : duration_text(Duration(now.nanoseconds - wall_time_in(since).nanoseconds));
+    return since.empty() ? "" : duration_text(time_between(wall_time_in(since), now));
 }
 
 const Expectations& StatusSources::expectations() const {

@@ -457,7 +457,7 @@ bool StatusKeeper::has_lost_holder(const SharedView& view) const {
 void StatusKeeper::drop_outlived(std::vector<FailureTag>& failures, WallTime now) {
     const auto before = std::exchange(outlived_, {});
     std::erase_if(failures, [&](const FailureTag& failure) {
-        const Duration age(now.nanoseconds - wall_time_in(failure.last_at).nanoseconds);
+        const Duration age = time_between(wall_time_in(failure.last_at), now);
         const bool is_outlived =
             failure.kind == FailedProgram::Kind::Gone && failure.count == 1 &&
             age >= kTransitionMax &&

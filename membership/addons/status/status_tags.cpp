@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <utility>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "detector/base/number.hpp"
 #include "gossip/wire/messages.hpp"
 #include "gossip/wire/msgpack.hpp"
 #include "membership/addons/status/declarations.hpp"
@@ -49,7 +49,7 @@ std::optional<FailureTag> failure_in(std::string_view text) {
     result.last_at = take_until(text, ' ');
     result.service = take_until(text, '/');
     result.reason = text;
-    std::from_chars(count.data(), count.data() + count.size(), result.count);
+    result.count = leading_number<std::uint64_t>(count).value_or(result.count);
     if (kind == kKinds.end() || result.service.empty()) {
         return std::nullopt;  // A format of a later version.
     }

@@ -30,7 +30,6 @@ EventBatch EventFeed::publish() {
 
 void EventFeed::serve_history(const Requester& requester, const local::Request& request) {
     constexpr std::uint64_t kSecondsMax = 1'000'000'000;
-    constexpr std::int64_t kNanosecondsInSecond = 1'000'000'000;
     Arguments arguments(request.arguments);
     const std::uint64_t age = arguments.number("since_s", 0, kSecondsMax, kSecondsMax);
     const std::uint64_t last =
@@ -38,8 +37,7 @@ void EventFeed::serve_history(const Requester& requester, const local::Request& 
     if (!core_.replies.accepts(requester, arguments)) {
         return;
     }
-    const WallTime since{core_.wall.nanoseconds -
-                         static_cast<std::int64_t>(age) * kNanosecondsInSecond};
+    const WallTime since = core_.wall - std::chrono::seconds(age);
     core_.replies.reply({requester}, std::make_shared<const Pages>(local::encode_elements(
                                          0, history_.find(rfc3339(since), last))));
 }

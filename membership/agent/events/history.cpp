@@ -14,6 +14,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "detector/base/owned_fd.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/parse_json.hpp"
 
@@ -33,11 +34,6 @@ class History::Store {
         : directory_(std::move(directory)),
           events_max_(events_max),
           log_(std::move(log)) {}
-
-    Store(const Store&) = delete;
-    Store& operator=(const Store&) = delete;
-
-    ~Store() { close_file(); }
 
     void load();
     void on_events(const std::vector<Event>& events);
@@ -67,13 +63,12 @@ class History::Store {
     void write(const Document& event);
     bool append(std::string_view line);
     void open_file();
-    void close_file();
     Document ring_document(const Event& event);
 
     std::string directory_;
     std::size_t events_max_;
     std::shared_ptr<spdlog::logger> log_;
-    int file_ = -1;
+    OwnedFd file_;
     std::size_t lines_ = 0;  // in the present file
     bool is_losing_ = false;
     // The share of keys moved, by old and new owner, summed until a ring event's last part arrives.
@@ -238,7 +233,7 @@ void History::Store::write(const Document& event) {
     if (directory_.empty()) {
         return;
     }
-    if (file_ < 0) {  // The disk may have been full or read-only until now.
+    if (!file_) {  // The disk may have been full or read-only until now.
         open_file();
     }
     const bool is_written =
@@ -251,7 +246,7 @@ void History::Store::write(const Document& event) {
     }
     if (is_written && ++lines_ >= events_max_) {
         const std::string path = directory_ + "/events.jsonl";
-        close_file();
+        file_.reset();
         std::rename(path.c_str(), (directory_ + "/events.1.jsonl").c_str());
         open_file();
         lines_ = 0;
@@ -260,26 +255,20 @@ void History::Store::write(const Document& event) {
 
 // Writes the whole line, or nothing of it.
 bool History::Store::append(std::string_view line) {
-    const off_t end = file_ < 0 ? -1 : ::lseek(file_, 0, SEEK_END);
-    const ssize_t size = end < 0 ? -1 : ::write(file_, line.data(), line.size());
+    const off_t end = !file_ ? -1 : ::lseek(file_.get(), 0, SEEK_END);
+    const ssize_t size = end < 0 ? -1 : ::write(file_.get(), line.data(), line.size());
     if (size == static_cast<ssize_t>(line.size())) {
         return true;
     }
     if (size > 0) {
-        errno = ::ftruncate(file_, end) == 0 ? ENOSPC : errno;
+        errno = ::ftruncate(file_.get(), end) == 0 ? ENOSPC : errno;
     }
     return false;
 }
 
 void History::Store::open_file() {
-    file_ = ::open((directory_ + "/events.jsonl").c_str(),
-                   O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
-}
-
-void History::Store::close_file() {
-    if (file_ >= 0) {
-        ::close(std::exchange(file_, -1));
-    }
+    file_.reset(::open((directory_ + "/events.jsonl").c_str(),
+                       O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644));
 }
 
 }  // namespace memberd

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <fcntl.h>
 #include <system_error>
 #include <tuple>
@@ -11,6 +10,7 @@
 
 #include <xxhash.h>
 
+#include "detector/base/number.hpp"
 #include "membership/member_info.hpp"
 #include "membership/os/text_lines.hpp"
 
@@ -23,12 +23,7 @@ constexpr std::size_t kDeclarationsBytesMax = std::size_t{64} << 20U;
 constexpr std::size_t kReadAtOnceBytes = std::size_t{64} << 10U;
 
 std::string checksum(std::string_view text) {
-    const std::uint64_t hash = XXH3_64bits(text.data(), text.size());
-    std::string digits(16, '0');
-    for (std::size_t i = 16; i-- > 0;) {
-        digits[i] = "0123456789abcdef"[hash >> (60 - 4 * i) & 15];
-    }
-    return digits;
+    return hex_text(XXH3_64bits(text.data(), text.size()), 16);
 }
 
 // If the line begins with `word` and a blank, returns the rest.
@@ -38,13 +33,6 @@ std::optional<std::string_view> after_word(std::string_view line, std::string_vi
         return std::nullopt;
     }
     return line.substr(word.size() + 1);
-}
-
-template <typename Number>
-bool read_number(std::string_view digits, Number& number) {
-    const char* end = digits.data() + digits.size();
-    const auto [stop, error] = std::from_chars(digits.data(), end, number);
-    return error == std::errc{} && stop == end;
 }
 
 // Each function below parses one kind of state file line; false if it is another kind or malformed.

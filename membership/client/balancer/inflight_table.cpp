@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "detector/base/owned_fd.hpp"
 #include "membership/ring/ring.hpp"
 
 namespace memberd {
@@ -43,17 +44,16 @@ bool clear(int file, std::size_t block) {
 }
 
 // Any user may create files in /dev/shm, so trust the shared file only if it is private to ours.
-int open_file(const std::string& path) {
-    const int file =
-        ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
+OwnedFd open_file(const std::string& path) {
+    OwnedFd file(
+        ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600));
 
     struct stat status {};
 
-    if (file >= 0 &&
-        (::fstat(file, &status) != 0 || !S_ISREG(status.st_mode) || status.st_uid != ::geteuid() ||
-         (status.st_mode & 077U) != 0 || status.st_nlink != 1)) {
-        ::close(file);
-        return -1;
+    if (file &&
+        (::fstat(file.get(), &status) != 0 || !S_ISREG(status.st_mode) ||
+         status.st_uid != ::geteuid() || (status.st_mode & 077U) != 0 || status.st_nlink != 1)) {
+        return {};
     }
     return file;
 }
@@ -90,20 +90,19 @@ void MachineRequests::open() {
     }
     const std::lock_guard lock(mutex_);
     if (!is_opened_) {
-        file_ = open_file(file_path());
+        file_ = open_file(file_path()).release();
         is_opened_ = true;
     }
 }
 
 void MachineRequests::open_again() {
-    const int file = open_file(file_path());
-    if (file < 0) {
+    const OwnedFd file = open_file(file_path());
+    if (!file) {
         return;
     }
     const std::size_t count = blocks_count_.exchange(0);
     // Replace the descriptor atomically, because other threads may be writing to it.
-    ::dup3(file, file_, O_CLOEXEC);
-    ::close(file);
+    ::dup3(file.get(), file_, O_CLOEXEC);
     while (blocks_count_ < count && claim_block()) {
     }
 }
@@ -238,10 +237,7 @@ void MachineRequests::tidy() {
 
 void MachineRequests::leave_to_parent() {
     is_inherited_ = true;
-    const int file = file_.exchange(-1);
-    if (file >= 0) {
-        ::close(file);
-    }
+    const OwnedFd inherited(file_.exchange(-1));
 }
 
 RequestsTold::RequestsTold(std::shared_ptr<MachineRequests> machine, std::string_view instance)

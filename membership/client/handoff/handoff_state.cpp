@@ -6,6 +6,8 @@
 #include <set>
 #include <sstream>
 
+#include "detector/base/number.hpp"
+
 namespace memberd::handoff {
 namespace {
 
@@ -23,7 +25,6 @@ constexpr std::uint32_t kConfirmedDigit = 7;
 constexpr std::uint32_t kLimitUnitMs = 100;
 constexpr std::size_t kCopiesDigitMax = 9;
 
-constexpr std::string_view kHexDigits = "0123456789abcdef";
 constexpr std::size_t kPinDigitsMax = 8;
 constexpr std::size_t kPinsBytesMax = 400;
 // What the agent accepts for the value of one tag, and how many tags.
@@ -111,11 +112,7 @@ Pins pins_for(const std::vector<std::uint64_t>& hashes) {
     for (std::size_t digits = kPinDigitsMax;; --digits) {
         std::set<std::string> pins;
         for (const std::uint64_t hash : hashes) {
-            std::string pin;
-            for (std::size_t i = 1; i <= digits; ++i) {
-                pin += kHexDigits[(hash >> (64 - 4 * i)) & 0xfU];
-            }
-            pins.insert(std::move(pin));
+            pins.insert(hex_text(hash >> (64 - 4 * digits), digits));
         }
         if (pins.size() * (digits + 1) <= kPinsBytesMax) {  // One digit always fits.
             return {pins.begin(), pins.end()};

@@ -1,25 +1,13 @@
 #include "membership/client/subscription/backlogs.hpp"
 
 #include <algorithm>
-#include <array>
-#include <ctime>
+#include <chrono>
 #include <iterator>
 #include <utility>
 
+#include "membership/base/wall_time.hpp"
+
 namespace memberd {
-namespace {
-
-std::string present_event_time() {
-    timespec now{};
-    ::clock_gettime(CLOCK_REALTIME, &now);
-    std::tm utc{};
-    ::gmtime_r(&now.tv_sec, &utc);
-    std::array<char, 32> text{};
-    std::string time(text.data(), std::strftime(text.data(), text.size(), "%FT%T.", &utc));
-    return time + std::to_string(1'000'000 + now.tv_nsec / 1000).substr(1) + 'Z';
-}
-
-}  // namespace
 
 void RingBacklog::offer(const Ownership& present) {
     if (latest_ && latest_->table.ring().digest() == present.table.ring().digest() &&
@@ -61,7 +49,7 @@ void EventBacklog::add_problem(const Problem& present, std::uint64_t seq) {
     if (std::exchange(told_, present) != present) {
         Event& event = waiting_.events.emplace_back();
         event.seq = seq;
-        event.time = present_event_time();
+        event.time = rfc3339(from_unix_time(std::chrono::system_clock::now().time_since_epoch()));
         event.type = EventType::Problem;
         event.problem = present;
     }

@@ -11,6 +11,7 @@
 #include <unistd.h>
 #include <utility>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/random.hpp"
 #include "membership/client/subscription/client_internals.hpp"
 #include "membership/local_api/json_fields.hpp"
@@ -61,7 +62,7 @@ struct Client::Impl {
     pid_t process = ::getpid();
     ZmqStream control;
     std::optional<ZmqStream> events;
-    int epoll_fd = -1;
+    OwnedFd epoll_fd;
     std::uint64_t next_request_id = 1;
 
     Follow follow;
@@ -113,7 +114,6 @@ Client::Impl::~Impl() {
     }
     control.stream.disconnect();
     events.reset();
-    ::close(epoll_fd);
 }
 
 // A child after fork() has copies of its parent's connections. It closes them, and connects itself.
@@ -124,7 +124,7 @@ void Client::Impl::leave_to_parent() {
     snapshot_id = 0;
     if (events) {
         events->stream.leave_to_parent();
-        ::close(std::exchange(epoll_fd, -1));
+        epoll_fd.reset();
         follow.require_snapshot();
         heard_at = Clock::now();
         resync_at = heard_at;
@@ -271,10 +271,10 @@ void Client::Impl::handle_messages() {
         leave_to_parent();
     }
     if (events) {
-        if (epoll_fd < 0) {
-            epoll_fd = ::epoll_create1(EPOLL_CLOEXEC);
-            control.stream.watch_with(epoll_fd);
-            events->stream.watch_with(epoll_fd);
+        if (!epoll_fd) {
+            epoll_fd.reset(::epoll_create1(EPOLL_CLOEXEC));
+            control.stream.watch_with(epoll_fd.get());
+            events->stream.watch_with(epoll_fd.get());
         }
         receive_publications();
     }
@@ -367,7 +367,7 @@ Status Client::follow() {
     impl_->events.emplace(local::events_path(impl_->runtime_dir), ZmqStream::Kind::Subscriber);
     impl_->heard_at = Clock::now();
     impl_->handle_messages();
-    if (impl_->epoll_fd < 0) {
+    if (!impl_->epoll_fd) {
         impl_->events.reset();
         return Error{ErrorCode::System,
                      "watching the agent's sockets: " + std::generic_category().message(errno)};
@@ -415,7 +415,7 @@ std::string Client::refusal() const {
 }
 
 int Client::fd() const {
-    return impl_->epoll_fd;
+    return impl_->epoll_fd.get();
 }
 
 }  // namespace memberd

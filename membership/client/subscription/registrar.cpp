@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <arpa/inet.h>
-#include <charconv>
 #include <cstdint>
 #include <cstdio>
 #include <exception>
@@ -10,6 +9,7 @@
 #include <sys/socket.h>
 #include <utility>
 
+#include "detector/base/number.hpp"
 #include "membership/base/thread.hpp"
 #include "membership/client/subscription/port_checks.hpp"
 #include "membership/local_api/local_requests.hpp"
@@ -40,13 +40,11 @@ bool is_address(const std::string& text) {
     if (colon == std::string::npos) {
         return false;
     }
-    std::uint16_t port = 0;
-    const char* const end = text.data() + text.size();
-    const auto number = std::from_chars(text.data() + colon + 1, end, port);
+    const auto port = parse_number<std::uint16_t>(text.substr(colon + 1));
     const bool is_ipv6 = text.front() == '[' && text[colon - 1] == ']';
     const std::string host = is_ipv6 ? text.substr(1, colon - 2) : text.substr(0, colon);
     in6_addr ip{};
-    return number.ptr == end && port != 0 &&
+    return port.value_or(0) != 0 &&
            ::inet_pton(is_ipv6 ? AF_INET6 : AF_INET, host.c_str(), &ip) == 1;
 }
 

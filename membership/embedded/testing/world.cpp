@@ -14,6 +14,7 @@
 #include <spdlog/details/null_mutex.h>
 #include <spdlog/sinks/base_sink.h>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/random.hpp"
 #include "detector/timing.hpp"
 #include "gossip/joining/restart.hpp"
@@ -27,7 +28,7 @@ using namespace std::chrono_literals;
 
 constexpr Duration kWayMin = 100us;
 constexpr Duration kWayMax = 1ms;
-constexpr WallTime kStart{1'767'225'600'000'000'000};  // 2026
+constexpr WallTime kStart{std::chrono::seconds(1'767'225'600)};  // 2026
 constexpr std::uint16_t kPort = 7748;
 // TCP sends a lost packet again after this time, and then after twice as long each time.
 constexpr Duration kSentAgainAfter = 200ms;
@@ -95,7 +96,7 @@ struct World::Network {
     explicit Network(std::uint64_t seed) : random(seed) {}
 
     [[nodiscard]] Moment moment() const {
-        return {now, {kStart.nanoseconds + now.time_since_epoch().count()}};
+        return {now, time_after(kStart, now.time_since_epoch())};
     }
 
     [[nodiscard]] Node* find(const std::string& name) const;
@@ -324,12 +325,6 @@ class World::Network::NodeSource final : public ClusterSource {
           name_(node()->member->core.config.name),
           view_(node()->member->core.recorder.view().copy()) {}
 
-    ~NodeSource() override {
-        if (program_end_ >= 0) {
-            ::close(program_end_);
-        }
-    }
-
     Batch poll() override {
         Batch batch;
         if (node() != nullptr) {
@@ -362,7 +357,7 @@ class World::Network::NodeSource final : public ClusterSource {
         return std::chrono::steady_clock::time_point(network_.now.time_since_epoch());
     }
 
-    int connect() override { return std::exchange(program_end_, -1); }
+    int connect() override { return program_end_.release(); }
 
     [[nodiscard]] bool is_driven() const override { return true; }
 
@@ -403,7 +398,7 @@ class World::Network::NodeSource final : public ClusterSource {
 
     Network& network_;
     const std::size_t index_;
-    int program_end_;
+    OwnedFd program_end_;
     const std::function<void(LogLevel, std::string_view)> on_log_;
     const std::shared_ptr<WorldLines> lines_;
     const std::string name_;
@@ -463,7 +458,7 @@ Cluster World::add(const std::string& profile, const JoinOptions& options) {
     config.bind = node->address;
     const Moment now = network.moment();
     std::uint64_t& generation = network.generations[config.name];
-    generation = next_generation(generation, now.wall.nanoseconds / 1'000'000'000);
+    generation = next_generation(generation, unix_seconds(now.wall));
     const Entropy entropy{network.random.next() | 1U, network.random.next(), index + 1};
     const auto lines = std::make_shared<Network::WorldLines>();
     node->member = std::make_unique<EmbeddedMember>(

@@ -26,7 +26,7 @@ void apply_cordons(ServiceInstance& instance, const Cordon& cordon) {
 }  // namespace
 
 std::string text_of(const Cordon& cordon) {
-    const std::string ends = rfc3339(WallTime{std::int64_t{cordon.ends} * 1'000'000'000});
+    const std::string ends = rfc3339(WallTime{std::chrono::seconds(cordon.ends)});
     return fmt::format("{}{}by {} until {} {} UTC", cordon.reason,
                        cordon.reason.empty() ? "" : "; ", cordon.by, ends.substr(0, 10),
                        ends.substr(11, 5));

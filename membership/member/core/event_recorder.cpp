@@ -103,7 +103,7 @@ void EventRecorder::shift_times(Duration change) {
     const SharedMembers members = view_.members();
     for (const auto& [name, known] : members) {
         MemberInfo member = known;
-        member.since = rfc3339(WallTime{wall_time_in(member.since).nanoseconds + change.count()});
+        member.since = rfc3339(time_after(wall_time_in(member.since), change));
         view_.amend(member);
     }
     shared_view_.reset();

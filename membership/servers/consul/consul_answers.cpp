@@ -22,8 +22,7 @@ constexpr std::size_t kQuestionsMax = 100'000;
 // all services, if members have about six instances each.
 constexpr std::size_t kBodyBytesMax = std::size_t{16} << 20U;
 constexpr std::size_t kBodyBytesPerMemberMax = std::size_t{16} << 10U;
-constexpr std::int64_t kSecond = 1'000'000'000;
-constexpr std::int64_t kDeadListed = 3600 * kSecond;
+constexpr std::chrono::hours kDeadListed{1};
 
 using Subjects = std::set<std::string, std::less<>>;
 
@@ -143,7 +142,7 @@ Answers::Answer Answers::latest(const Question& question,
     if (is_paced && !must_answer && (seen == entry.index || (seen < entry.index && body))) {
         return {entry.index, seen == entry.index ? nullptr : body};
     }
-    const auto milliseconds = static_cast<std::uint64_t>(os_wall_time().nanoseconds / 1'000'000);
+    const auto milliseconds = static_cast<std::uint64_t>(unix_milliseconds(os_wall_time()));
     const auto make = [&] {
         AnswerText text = question.answer(snapshot, scope_, revisions_, entry.text);
         SharedText made = text.body();
@@ -174,13 +173,13 @@ Answers::Answer Answers::latest(const Question& question,
 
 // Invalidates the answers that the new snapshot may change.
 void Answers::follow(const Snapshot& snapshot) {
-    const std::int64_t now = os_wall_time().nanoseconds;
-    const std::int64_t minute = now / (60 * kSecond);
+    const WallTime now = os_wall_time();
+    const std::int64_t minute = unix_seconds(now) / 60;
     if (view_ == snapshot.view && minute_ == minute) {
         return;
     }
     Scope scope = scope_;
-    scope.dead_before = rfc3339(WallTime{now - kDeadListed});
+    scope.dead_before = rfc3339(now - kDeadListed);
     scope.index = &index_;
     follow_members(snapshot);
     const Subjects changed =

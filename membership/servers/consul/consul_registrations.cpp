@@ -65,7 +65,7 @@ std::uint64_t runtime_dir_id(const std::string& runtime_dir) {
     if (const Document saved = parse_json(text_of_file(path)); saved.is_number_unsigned()) {
         return saved.get<std::uint64_t>();
     }
-    const auto id = static_cast<std::uint64_t>(os_wall_time().nanoseconds);
+    const auto id = static_cast<std::uint64_t>(unix_time(os_wall_time()).count());
     static_cast<void>(replace_file(path, std::to_string(id)));  // At worst, clients report again.
     return id;
 }
@@ -102,7 +102,7 @@ void Registrations::load() {
         const Moment now = os_moment();
         saved_at_ = now;
         for (const auto& [check, report] : saved.items()) {
-            const WallTime at{report.value("at", std::int64_t{0})};
+            const WallTime at = from_unix_time(Duration(report.value("at", std::int64_t{0})));
             // Skip a result from before a reboot, which has ended its program. Agents up to 0.6.0
             // didn't save the boot, so their result's time decides.
             if (report.contains("boot") ? report["boot"] != machine_boot_
@@ -436,7 +436,7 @@ void Registrations::save_reports() {
         const std::lock_guard lock(mutex_);
         saved_at_ = os_moment();
         for (const auto& [id, report] : reports_) {
-            saved[id] = {{"at", wall_time_of(report.at, saved_at_).nanoseconds},
+            saved[id] = {{"at", unix_time(wall_time_of(report.at, saved_at_)).count()},
                          {"boot", machine_boot_},
                          {"problem", report.problem()},
                          {"status", report.status},

@@ -2,8 +2,9 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <utility>
+
+#include "detector/base/number.hpp"
 
 namespace memberd::consul {
 
@@ -14,12 +15,10 @@ std::optional<Duration> go_duration(std::string_view text) {
     }
     double sum = 0;
     while (!text.empty()) {
-        double number = 0;
-        const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-        if (error != std::errc{} || number < 0) {
+        const double number = take_number<double>(text).value_or(-1);
+        if (number < 0) {
             return std::nullopt;
         }
-        text.remove_prefix(static_cast<std::size_t>(end - text.data()));
         const std::string_view unit = text.substr(0, text.find_first_of("0123456789."));
         text.remove_prefix(unit.size());
         constexpr std::array<std::pair<std::string_view, double>, 4> kUnits{

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "detector/base/owned_fd.hpp"
 #include "gossip/zmq/socket_address.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/own_addresses.hpp"
@@ -218,7 +219,7 @@ void DnsServer::serve_udp() {
 void DnsServer::accept(int fd) {
     bufferevent* const client = bufferevent_socket_new(base_, fd, BEV_OPT_CLOSE_ON_FREE);
     if (client == nullptr) {
-        close(fd);
+        const OwnedFd refused(fd);
         return;
     }
     clients_[client] = os_now() + std::chrono::seconds(kTcpSecondsMax);

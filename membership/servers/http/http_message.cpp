@@ -1,12 +1,12 @@
 #include "membership/servers/http/http_message.hpp"
 
-#include <charconv>
 #include <optional>
 #include <utility>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "detector/base/number.hpp"
 #include "gossip/wire/endpoint.hpp"
 
 namespace memberd {
@@ -19,14 +19,6 @@ std::string_view take_until(std::string_view& text, std::string_view end) {
     return piece;
 }
 
-int hex_digit(char c) {
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    const char lower = static_cast<char>(c | 0x20);
-    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
-}
-
 // Replaces each %XX by its byte. Returns nothing if one is incomplete.
 std::optional<std::string> percent_decoded(std::string_view text, bool plus_is_space) {
     std::string decoded;
@@ -35,12 +27,11 @@ std::optional<std::string> percent_decoded(std::string_view text, bool plus_is_s
             decoded += plus_is_space && text[i] == '+' ? ' ' : text[i];
             continue;
         }
-        const int high = i + 2 < text.size() ? hex_digit(text[i + 1]) : -1;
-        const int low = high >= 0 ? hex_digit(text[i + 2]) : -1;
-        if (low < 0) {
+        const auto byte = parse_number<std::uint8_t>(text.substr(i + 1, 2), 16);
+        if (!byte || i + 2 >= text.size()) {
             return std::nullopt;
         }
-        decoded += static_cast<char>(high * 16 + low);
+        decoded += static_cast<char>(*byte);
         i += 2;
     }
     return decoded;
@@ -94,14 +85,7 @@ bool read_target(std::string_view target, HttpRequest& request) {
 
 std::optional<std::uint64_t> number_in(const HttpRequest& request, const char* key) {
     const auto found = request.query.find(key);
-    std::uint64_t number = 0;
-    if (found == request.query.end()) {
-        return std::nullopt;
-    }
-    const std::string& text = found->second;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-    return error == std::errc{} && end == text.data() + text.size() ? std::optional(number)
-                                                                    : std::nullopt;
+    return found == request.query.end() ? std::nullopt : parse_number<std::uint64_t>(found->second);
 }
 
 const char* reason_of(int status) {

@@ -1,13 +1,13 @@
 #include "membership/servers/http/prometheus_targets.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <string>
 #include <string_view>
 #include <utility>
 
 #include <nlohmann/json.hpp>
 
+#include "detector/base/number.hpp"
 #include "membership/service_document.hpp"
 
 namespace memberd {
@@ -26,12 +26,12 @@ void add_target(const MemberInfo& member, ServiceInstance instance, Document& ta
     }
     std::string_view path = tag->second;
     if (path.starts_with(':')) {
-        const auto [end, error] =
-            std::from_chars(path.data() + 1, path.data() + path.size(), instance.port);
-        if (error != std::errc{}) {
+        path.remove_prefix(1);
+        const auto port = take_number<std::uint16_t>(path);
+        if (!port) {
             return;
         }
-        path.remove_prefix(static_cast<std::size_t>(end - path.data()));
+        instance.port = *port;
     }
     std::string address = service_address(member.address, instance);
     if (address.empty()) {

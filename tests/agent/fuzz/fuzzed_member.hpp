@@ -63,7 +63,8 @@ struct FuzzedMember : private LoopHooks {
         first.entropy = {1, 1, 1};
         first.self = first_profile(first.config, first.config.attributes, 1, first.config.bind);
         first.log = std::make_shared<spdlog::logger>("without sinks");
-        first.at = {Instant(std::chrono::seconds(1000)), WallTime{1'700'000'000'000'000'000}};
+        first.at = {Instant(std::chrono::seconds(1000)),
+                    WallTime{std::chrono::seconds(1'700'000'000)}};
         return first;
     }
 
@@ -85,7 +86,7 @@ struct FuzzedMember : private LoopHooks {
     // Leaves the output to the caller.
     void pass(Duration time) {
         core.now += time;
-        core.wall.nanoseconds += time.count();
+        core.wall = time_after(core.wall, time);
         core.engine.advance(core.now, core.out);
     }
 

@@ -228,7 +228,7 @@ TEST_F(AgentLife, AJoinIsKeptOnlyIfItWorks) {
 TEST_F(AgentLife, AMemberThatCrashesAgainAndAgainOwnsNoKeys) {
     TestAgent agent(directory_.path(), "a");
     SavedState state;
-    const std::int64_t now = os_wall_time().nanoseconds / 1'000'000'000;
+    const std::int64_t now = unix_seconds(os_wall_time());
     state.restarts.starts = {now - 4, now - 3, now - 2, now - 1};
     std::filesystem::create_directory(agent.data_dir());
     std::ofstream(agent.data_dir() + "/state") << encode_state(state);

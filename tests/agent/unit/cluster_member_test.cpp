@@ -22,7 +22,7 @@ class MemberLoop : public ::testing::Test, public LoopHooks, public Transport {
     }
 
     std::string run_after(Duration time, Duration late = 0s, Duration clock_step = 0s) {
-        const WallTime wall{rig.core.wall.nanoseconds + (time + clock_step).count()};
+        const WallTime wall = time_after(rig.core.wall, time + clock_step);
         member.run_once({rig.core.now + time, wall}, late);
         return std::exchange(calls, "");
     }

@@ -12,7 +12,7 @@ using namespace std::chrono_literals;
 
 // So many seconds after the boot, and on the wall clock.
 Moment moment(std::int64_t boot_s, std::int64_t wall_s) {
-    return {Instant(std::chrono::seconds(boot_s)), WallTime{wall_s * 1'000'000'000}};
+    return {Instant(std::chrono::seconds(boot_s)), WallTime{std::chrono::seconds(wall_s)}};
 }
 
 Instant after_boot(std::int64_t seconds) {

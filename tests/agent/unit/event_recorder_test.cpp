@@ -28,15 +28,17 @@ class EventRecorderTest : public ::testing::Test {
         announced.claim = Claim{7, 1, 0, state};
         announced.profile = pool_.acquire(profile);
         announced.services = std::exchange(services_, {});
-        recorder_.record(announced, pool_, {{}, WallTime{++wall_ * 1000}}, events_);
+        recorder_.record(announced, pool_, {{}, next_wall()}, events_);
         pool_.release(announced.profile);
     }
 
     // The events since the last call, including those about the ring.
     std::vector<Event> pop_events() {
-        recorder_.renew_ring(WallTime{++wall_ * 1000}, events_);
+        recorder_.renew_ring(next_wall(), events_);
         return std::exchange(events_, {});
     }
+
+    WallTime next_wall() { return WallTime(std::chrono::microseconds(++wall_)); }
 
     static std::vector<std::string> types(const std::vector<Event>& events) {
         std::vector<std::string> names;
@@ -247,9 +249,9 @@ TEST_F(EventRecorderTest, ALinkEventChangesNothingButTheLink) {
     auto folded = view_from_snapshot(before);
     ASSERT_TRUE(folded);
 
-    recorder_.record_link("b", LinkCondition::Broken, WallTime{++wall_ * 1000}, events_);
-    recorder_.record_link("nobody", LinkCondition::Broken, WallTime{++wall_ * 1000}, events_);
-    recorder_.record_link("b", LinkCondition::Mended, WallTime{++wall_ * 1000}, events_);
+    recorder_.record_link("b", LinkCondition::Broken, next_wall(), events_);
+    recorder_.record_link("nobody", LinkCondition::Broken, next_wall(), events_);
+    recorder_.record_link("b", LinkCondition::Mended, next_wall(), events_);
     const auto events = pop_events();
 
     ASSERT_EQ(types(events), (Types{"link", "link"}));
@@ -272,26 +274,26 @@ TEST_F(EventRecorderTest, ALinkEventChangesNothingButTheLink) {
 
 TEST_F(EventRecorderTest, ABrokenLinkStaysInTheViewUntilItIsMendedOrUnknown) {
     change("b", MemberState::Alive);
-    recorder_.record_link("b", LinkCondition::Broken, WallTime{++wall_ * 1000}, events_);
+    recorder_.record_link("b", LinkCondition::Broken, next_wall(), events_);
     change("b", MemberState::Suspect);
     EXPECT_TRUE(recorder_.view().find("b")->has_broken_link);
     EXPECT_TRUE(
         view_from_snapshot(to_snapshot(recorder_.view().copy()))->find("b")->has_broken_link);
 
     pop_events();
-    recorder_.forget_link("b", WallTime{++wall_ * 1000}, events_);
-    recorder_.forget_link("b", WallTime{++wall_ * 1000}, events_);
+    recorder_.forget_link("b", next_wall(), events_);
+    recorder_.forget_link("b", next_wall(), events_);
     EXPECT_EQ(types(pop_events()), (Types{"updated"}));
     EXPECT_FALSE(recorder_.view().find("b")->has_broken_link);
 
-    recorder_.record_link("b", LinkCondition::Broken, WallTime{++wall_ * 1000}, events_);
+    recorder_.record_link("b", LinkCondition::Broken, next_wall(), events_);
     change("b", MemberState::Dead);
     EXPECT_FALSE(recorder_.view().find("b")->has_broken_link);
 }
 
 TEST_F(EventRecorderTest, AnUnknownLinkStateIsIgnored) {
     change("b", MemberState::Alive);
-    recorder_.record_link("b", LinkCondition::Broken, WallTime{1000}, events_);
+    recorder_.record_link("b", LinkCondition::Broken, WallTime{WallTime::duration(1)}, events_);
     Document later = to_document(pop_events()[1]);
     ASSERT_EQ(later["type"], "link");
     later["state"] = "stretched";
@@ -333,12 +335,6 @@ TEST_F(EventRecorderTest, ALargeChangeOfTheRingComesInPartsAndAHugeOneWithoutDet
     EXPECT_TRUE(events.back().truncated);
     EXPECT_TRUE(events.back().moved.empty());
     EXPECT_EQ(events.back().parts, 1U);
-}
-
-TEST(Rfc3339, HasMicrosecondsAndUtc) {
-    EXPECT_EQ(rfc3339(WallTime{0}), "1970-01-01T00:00:00.000000Z");
-    EXPECT_EQ(rfc3339(WallTime{1'714'564'800'000'001'999}), "2024-05-01T12:00:00.000001Z");
-    EXPECT_EQ(rfc3339(WallTime{-1}), "1969-12-31T23:59:59.999999Z");
 }
 
 }  // namespace

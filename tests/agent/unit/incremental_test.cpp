@@ -40,7 +40,7 @@ class Incremental : public ::testing::TestWithParam<std::uint64_t> {
     // Lets a second pass, in which up to three members change.
     void step() {
         now.at += std::chrono::seconds(1);
-        now.wall.nanoseconds += 1'000'000'000;
+        now.wall += std::chrono::seconds(1);
         for (std::uint64_t i = random.below(4); i > 0; --i) {
             const Event event = random_event();
             plain.apply(event);
@@ -61,7 +61,7 @@ class Incremental : public ::testing::TestWithParam<std::uint64_t> {
 
     const std::vector<std::string> services{"web", "db", "mail", "job", std::string(kStoreService)};
     Random random{GetParam()};
-    Moment now{Instant(std::chrono::seconds(1000)), WallTime{1'790'000'000'000'000'000}};
+    Moment now{Instant(std::chrono::seconds(1000)), WallTime{std::chrono::seconds(1'790'000'000)}};
     View plain = first_view();
     SharedView view{plain};
     LostServices lost;

@@ -13,33 +13,6 @@ namespace {
 using std::chrono::hours;
 using std::chrono::seconds;
 
-TEST(CtlFormat, ReadsTheTimesThatItWrites) {
-    for (const char* text : {"2026-01-02T03:04:05.678901Z", "1970-01-01T00:00:00.000000Z",
-                             "2024-02-29T23:59:59.999999Z"}) {
-        const auto time = parse_time(text);
-        ASSERT_TRUE(time) << text;
-        EXPECT_EQ(rfc3339(*time), text);
-    }
-}
-
-TEST(CtlFormat, ReadsOtherFormsOfATime) {
-    const auto time = parse_time("2026-01-02T03:04:05Z");
-    ASSERT_TRUE(time);
-    EXPECT_EQ(parse_time("2026-01-02T04:34:05+01:30"), time);
-    EXPECT_EQ(parse_time("2026-01-01T22:04:05-05:00"), time);
-    EXPECT_EQ(parse_time("2026-01-02t03:04:05.0000000001z"), time);
-    EXPECT_EQ(*parse_time("2026-01-02T03:04:05.5Z") - *time, std::chrono::milliseconds{500});
-}
-
-TEST(CtlFormat, RefusesTextThatIsNotATime) {
-    for (const char* text :
-         {"", "now", "2026-01-02", "2026-13-02T03:04:05Z", "2026-02-30T03:04:05Z",
-          "2026-01-02T24:04:05Z", "2026-01-02T03:04:05", "2026-01-02T03:04:05.Z",
-          "2026-01-02T03:04:05Zx", "2026-01-02T03:04:05+1:00", "-026-01-02T03:04:05Z"}) {
-        EXPECT_FALSE(parse_time(text)) << text;
-    }
-}
-
 TEST(CtlFormat, WritesDurationsWithOneUnit) {
     EXPECT_EQ(duration_text(Duration{0}), "0 s");
     EXPECT_EQ(duration_text(seconds{-5}), "0 s");

@@ -103,7 +103,7 @@ TEST_F(S3StoreTest, FindsItsWriteWhoseAnswerWasLost) {
 
 // So they also grow if somebody deletes the object.
 TEST_F(S3StoreTest, NumbersItsWritesByTheClock) {
-    const auto now = static_cast<std::uint64_t>(os_wall_time().nanoseconds / 1'000'000);
+    const auto now = static_cast<std::uint64_t>(unix_milliseconds(os_wall_time()));
     EXPECT_GE(ash->run(write_if(0, "new")).newest_write, now);
 }
 

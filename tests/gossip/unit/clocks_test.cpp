@@ -42,7 +42,7 @@ class OwnClock : public ::testing::Test {
         AgentCore& core = rig.core;
         for (int i = 0; i < 100; ++i) {
             rig.pass(100ms);
-            core.engine.set_clock(Duration(core.wall.nanoseconds) - core.now.time_since_epoch());
+            core.engine.set_clock(unix_time(core.wall) - core.now.time_since_epoch());
             core.engine.advance(core.now, core.out);
             answer_pings(others_ahead_s);
         }
@@ -64,7 +64,7 @@ class OwnClock : public ::testing::Test {
                 envelope.instance = send.to.port;
                 envelope.generation = 1;
                 envelope.incarnation = 0;
-                const auto clock = static_cast<std::uint64_t>(core.wall.nanoseconds / 1'000'000 +
+                const auto clock = static_cast<std::uint64_t>(unix_milliseconds(core.wall) +
                                                               1000 * others_ahead_s);
                 std::vector<std::uint8_t> bytes;
                 Encoder(bytes).message(envelope,

@@ -24,6 +24,8 @@ CLEAN = {
     "membership/agent/agent.cpp": '#include <thread>\n#include "gossip/zmq/transport.hpp"\n'
     "auto t = steady_clock::now();\n",
     "membership/os/os_clock.cpp": "auto t = system_clock::now();\n",
+    "detector/base/owned_fd.hpp": "#include <unistd.h>\n::close(fd);\n",
+    "cli/term.cpp": "void close(); void Term::close() { file.close(); bus->close(); pclose(a); }\n",
     "membership/base/thread.cpp": "std::thread a(run);\n",
     "membership/client/e.cpp": "std::this_thread::yield(); std::thread::id a; Random b = random.fork(); "
     "std::ifstream file(path);\n",
@@ -108,6 +110,9 @@ BROKEN = [
     ("owner", "an address may belong to another machine", "cli/c.cpp", "getifaddrs(&list);\n"),
     ("owner", "no thread left", "membership/a.hpp", "std::vector<std::thread> threads;\n"),
     ("owner", "no thread left", "cli/d.cpp", "auto result = std::async(work);\n"),
+    ("owner", "without an OwnedFd", "cli/closes.cpp", "return ::close(fd);\n"),
+    ("owner", "without an OwnedFd", "gossip/zmq/closes.cpp", "close(fd);\n"),
+    ("forbidden", "owned_fd.hpp", "gossip/closes.cpp", '#include "detector/base/owned_fd.hpp"\n'),
     ("owner", "no process left", "cli/e.cpp", "if (::fork() == 0) {}\n"),
     ("owner", "no process left", "membership/client/f.cpp", "std::system(command);\n"),
     ("owner", "a full disk must leave the old file", "membership/client/g.cpp", "std::ofstream(path) << text;\n"),

@@ -329,7 +329,8 @@ TEST_F(ListenProbeTest, ARestartOfTheAgentChangesNothing) {
         Document saved = Document::parse(all[0].saved(Moment{now, {}}, "ash", member).dump());
         change(saved);
         probe = {};
-        all = {RegisteredService::from_saved(Moment{now, {}}, saved).value()};
+        all.clear();
+        all.push_back(RegisteredService::from_saved(Moment{now, {}}, saved).value());
         probe.resume(now, member, all[0]);
         return all[0].shown(member).state;
     };

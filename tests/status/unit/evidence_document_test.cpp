@@ -69,7 +69,7 @@ TEST(EvidenceDocument, IsOneTimelineThatNamesItsSources) {
                        piece_of("b", EvidenceKind::PingUnanswered, "", 10s),
                        piece_of("b", EvidenceKind::DeclaredDead, "c", 13s)};
     answer.evidence[1].entry.phi = std::numeric_limits<double>::infinity();
-    const Document document = to_document(answer, Instant(20s), WallTime{20'000'000'000});
+    const Document document = to_document(answer, Instant(20s), WallTime{std::chrono::seconds(20)});
 
     EXPECT_EQ(document["name"], "x");
     EXPECT_EQ(document["agent"], "me");
@@ -87,7 +87,7 @@ TEST(EvidenceDocument, IsOneTimelineThatNamesItsSources) {
     EXPECT_EQ(list[1]["phi"], 8.13);
     EXPECT_EQ(list[2]["source"], "me");
     EXPECT_EQ(list[2]["other"], "b");
-    EXPECT_TRUE(to_document(WhyAnswer{}, Instant(20s), WallTime{0})["state"].is_null());
+    EXPECT_TRUE(to_document(WhyAnswer{}, Instant(20s), WallTime())["state"].is_null());
 }
 
 }  // namespace

@@ -90,9 +90,9 @@ TEST_F(FindProblem, ASoleSurvivorMissesEphemeralPeersOnlyForTheirSetTime) {
     members_["b"].since = rfc3339(situation_.now);
     situation_.status.is_alone = true;
 
-    situation_.now.nanoseconds += 9'999'000'000;
+    situation_.now += std::chrono::milliseconds(9999);
     EXPECT_EQ(kind(), ProblemKind::Alone);
-    situation_.now.nanoseconds += 1'000'000;
+    situation_.now += std::chrono::milliseconds(1);
     EXPECT_EQ(kind(), ProblemKind::None);
 }
 

@@ -72,7 +72,7 @@ class Losses {
     }
 
     void poll(Duration at) {
-        wall_ = WallTime{at.count()};
+        wall_ = from_unix_time(at);
         watch_.note({Instant(1h) + at, wall_}, members_);
     }
 

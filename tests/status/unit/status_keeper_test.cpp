@@ -58,7 +58,7 @@ class StatusKeeperTest : public ::testing::Test {
     // A second later.
     std::vector<TagList> choices(const LocalFacts& facts = {}) {
         now.at += std::chrono::seconds(1);
-        now.wall.nanoseconds += 1'000'000'000;
+        now.wall += std::chrono::seconds(1);
         keeper.observe(std::make_shared<const SharedView>(View(1, 1, "", members)), now);
         return keeper.tags(facts, now);
     }
@@ -69,7 +69,7 @@ class StatusKeeperTest : public ::testing::Test {
         return {tags.begin(), tags.end()};
     }
 
-    Moment now{Instant(std::chrono::seconds(1000)), WallTime{1'790'000'000'000'000'000}};
+    Moment now{Instant(std::chrono::seconds(1000)), WallTime{std::chrono::seconds(1'790'000'000)}};
     Members members;
     StatusKeeper keeper{"ash", "prod", now.at};
 };
@@ -124,7 +124,7 @@ TEST(DeclarationLedger, AnOldDiskCannotBringBackAMemberWhoseNameAnEphemeralOneHa
         DeclarationLedger first("ash", "prod");
         first.adopt("elm", permanent);
         if (was_forgotten) {
-            first.forget("elm", WallTime{1'000'000'000});
+            first.forget("elm", WallTime{std::chrono::seconds(1)});
         }
         first.adopt("elm", ephemeral);
         DeclarationLedger next("ash", "prod");
@@ -194,8 +194,8 @@ TEST_F(StatusKeeperTest, AThousandTerminatedMembersAreForgottenUnlessNoMemberIsP
             kill({"web-" + std::to_string(i)});
         }
         const View view(1, 1, "", members);
-        EXPECT_FALSE(may_forget_members(view, {now.wall.nanoseconds + 9'000'000'000}));
-        EXPECT_EQ(may_forget_members(view, {now.wall.nanoseconds + 10'000'000'000}), has_permanent);
+        EXPECT_FALSE(may_forget_members(view, now.wall + std::chrono::seconds(9)));
+        EXPECT_EQ(may_forget_members(view, now.wall + std::chrono::seconds(10)), has_permanent);
     }
 }
 

@@ -39,7 +39,7 @@ class StatusTest : public ::testing::Test {
     }
 
     [[nodiscard]] std::string before(Duration age) const {
-        return rfc3339(WallTime{now.wall.nanoseconds - age.count()});
+        return rfc3339(time_after(now.wall, -age));
     }
 
     void serve(const std::string& service, const std::vector<std::string>& names) {
@@ -126,7 +126,7 @@ class StatusTest : public ::testing::Test {
                    : text.substr(begin + 1, text.find('\n', begin + 1) - begin - 1);
     }
 
-    Moment now{Instant(seconds(100'000)), WallTime{1'790'000'000'000'000'000}};
+    Moment now{Instant(seconds(100'000)), WallTime{std::chrono::seconds(1'790'000'000)}};
     Members members;
     LostServices lost;
     MissingServices unserved;
@@ -521,7 +521,7 @@ TEST_F(StatusTest, ADeclaredServiceMayBeInTransitionForABoundedTime) {
     declare("oak", {2, {"api"}, {}, "", true});
     EXPECT_EQ(faults(), "All is well: 5 members, 4 services. In maintenance: oak (absent).\n");
 
-    const auto second = static_cast<std::uint32_t>(now.wall.nanoseconds / 1'000'000'000);
+    const auto second = static_cast<std::uint32_t>(unix_seconds(now.wall));
     declare("oak", {3, {"api"}, {}, "", true, second + 1});
     EXPECT_EQ(code(), 0);
     declare("oak", {4, {"api"}, {}, "", true, second});

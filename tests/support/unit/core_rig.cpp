@@ -12,7 +12,7 @@ namespace memberd::tests {
 namespace {
 
 constexpr std::uint16_t kOwnPort = 1000;
-constexpr WallTime kWallStart{1'700'000'000'000'000'000};
+constexpr WallTime kWallStart{std::chrono::seconds(1'700'000'000)};
 
 AgentConfig named(AgentConfig config) {
     config.name = "me";
@@ -59,7 +59,7 @@ void CoreRig::show_as(std::string_view name, MemberState state) {
 
 void CoreRig::pass(Duration time) {
     core.now += time;
-    core.wall.nanoseconds += time.count();
+    core.wall = time_after(core.wall, time);
 }
 
 void CoreRig::show_changes() {

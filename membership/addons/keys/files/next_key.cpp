@@ -1,13 +1,13 @@
 #include "membership/addons/keys/files/next_key.hpp"
 
 #include <cerrno>
-#include <charconv>
 #include <chrono>
 #include <cstddef>
 #include <string_view>
 #include <system_error>
 #include <unistd.h>
 
+#include "detector/base/number.hpp"
 #include "gossip/zmq/cluster_keys.hpp"
 #include "membership/addons/keys/files/key_files.hpp"
 
@@ -24,21 +24,15 @@ std::string next_path(const std::string& directory) {
     return directory + "/next";
 }
 
-template <typename Number>
-bool read_digits(std::string_view digits, Number& number) {
-    const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
-    return error == std::errc{} && end == digits.data() + digits.size();
-}
-
 // Returns false if the line is damaged.
 bool add_term(const TextLine& line, NextKey& next) {
     const std::string_view text = line.text;
     if (text.starts_with(kBegan)) {
-        return read_digits(text.substr(kBegan.size()), next.began_ms);
+        return read_number(text.substr(kBegan.size()), next.began_ms);
     }
     if (text.starts_with(kWaited)) {
         std::uint32_t waited_s = 0;
-        const bool is_number = read_digits(text.substr(kWaited.size()), waited_s);
+        const bool is_number = read_number(text.substr(kWaited.size()), waited_s);
         next.waited = std::chrono::seconds(waited_s);
         return is_number;
     }

@@ -110,7 +110,7 @@ void KeyRotation::begin(const Requester& requester, std::vector<Endpoint> truste
         core_.replies.refuse(requester, "unavailable", key.error().text);
         return;
     }
-    const auto now_ms = static_cast<std::uint64_t>(core_.wall.nanoseconds / 1'000'000);
+    const auto now_ms = static_cast<std::uint64_t>(unix_milliseconds(core_.wall));
     const NextKey next{key->id, now_ms, {}, std::move(trusted)};
     save([next](const auto& rules, const auto& keyring) { return rules.begin(keyring, next); },
          *key,

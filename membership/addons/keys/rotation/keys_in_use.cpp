@@ -326,7 +326,7 @@ Document KeysInUse::next_document() const {
         return {};
     }
     const NextKey& next = *usable_.next;
-    const WallTime began{static_cast<std::int64_t>(next.began_ms) * 1'000'000};
+    const WallTime began{std::chrono::milliseconds(next.began_ms)};
     return Document{{"id", key_id_text(next.id)},
                     {"since", rfc3339(began)},
                     {"missing", rules_.missing(keyring())},

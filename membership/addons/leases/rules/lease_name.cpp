@@ -1,9 +1,9 @@
 #include "membership/addons/leases/rules/lease_name.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <cstdint>
 
+#include "detector/base/number.hpp"
 #include "gossip/wire/messages.hpp"
 #include "gossip/wire/msgpack.hpp"
 #include "membership/member_info.hpp"
@@ -38,10 +38,8 @@ std::string older_lock_in_store(const std::string& name) {
     if (colon == std::string::npos || colon == 0 || !in_store || *in_store != name) {
         return "";
     }
-    std::uint16_t port = 0;
-    const char* const end = name.data() + name.size();
-    const auto [stop, error] = std::from_chars(name.data() + colon + 1, end, port);
-    return error == std::errc() && stop == end && port != 0 ? name.substr(0, colon) : "";
+    const auto port = parse_number<std::uint16_t>(name.substr(colon + 1));
+    return port.value_or(0) != 0 ? name.substr(0, colon) : "";
 }
 
 }  // namespace memberd::failover

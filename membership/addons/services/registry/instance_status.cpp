@@ -91,7 +91,7 @@ Document RequestedState::saved(const Moment& now) const {
         saved[key] =
             Document{{"reason", (*fact)->reason}, {"ends", ends.at().time_since_epoch().count()}};
         if (ends.at() != kNever) {
-            saved[key]["ends_utc"] = ends.utc(now).nanoseconds;
+            saved[key]["ends_utc"] = unix_time(ends.utc(now)).count();
         }
     }
     return saved;
@@ -113,7 +113,8 @@ RequestedState RequestedState::from_saved(const Moment& now, const Document& sav
         *fact = Condition{
             reason->get<std::string>(),
             Deadline(now, Instant(Duration(ends->get<std::int64_t>())),
-                     has_utc ? std::optional(WallTime{utc->get<std::int64_t>()}) : std::nullopt)};
+                     has_utc ? std::optional(from_unix_time(Duration(utc->get<std::int64_t>())))
+                             : std::nullopt)};
     }
     return word;
 }

@@ -54,14 +54,6 @@ LocalServices::LocalServices(ServiceSocket socket, std::string member)
     : socket_(std::move(socket)),
       table_(std::move(member)) {}
 
-LocalServices::~LocalServices() {
-    for (const RegisteredService& registered : table_.all) {
-        if (registered.pid_fd >= 0) {
-            close(registered.pid_fd);
-        }
-    }
-}
-
 Instant LocalServices::next_deadline() const {
     Instant next = listen_probe_ ? listen_probe_->next_deadline() : kNever;
     for (const RegisteredService& registered : table_.all) {
@@ -92,7 +84,7 @@ void LocalServices::advance(Instant now, ServiceChanges& changes) {
                      [&](int connection) { forget_connection(now, connection, changes); },
                      [&](int process_fd) {
                          for (RegisteredService& registered : table_.all) {
-                             if (registered.pid_fd == process_fd) {
+                             if (registered.pid_fd.get() == process_fd) {
                                  on_process_exited(now, registered, changes);
                              }
                          }
@@ -318,9 +310,6 @@ RegisteredService* LocalServices::insert_or_replace(RegisteredService wanted) {
     // other registration starts afresh.
     if (known->has_ended() || known->owner != wanted.owner ||
         (wanted.is_for_other && wanted.owner.pid == 0)) {
-        if (known->pid_fd >= 0) {
-            close(known->pid_fd);
-        }
         const auto word = operator_states_.find(wanted.offered.service);
         wanted.status.by_operator =
             word == operator_states_.end() ? RequestedState() : word->second;
@@ -344,18 +333,16 @@ void LocalServices::watch(RegisteredService& registered) {
         return;
     }
     registered.pid_fd = watch_process(registered.owner);
-    if (registered.pid_fd >= 0 && !socket_.watch(registered.pid_fd)) {
-        close(std::exchange(registered.pid_fd, -1));
+    if (registered.pid_fd && !socket_.watch(registered.pid_fd.get())) {
+        registered.pid_fd.reset();
     }
-    if (registered.pid_fd < 0 && !is_running(registered.owner)) {
+    if (!registered.pid_fd && !is_running(registered.owner)) {
         registered.hold_ends = Instant::min();  // The process has exited already.
     }
 }
 
 void LocalServices::end(Instant now, RegisteredService& registered, ServiceChanges& changes) {
-    if (registered.pid_fd >= 0) {
-        close(std::exchange(registered.pid_fd, -1));
-    }
+    registered.pid_fd.reset();
     registered.connection = -1;
     registered.silence_ends = kNever;
     registered.hold_ends = now + std::chrono::milliseconds(registered.offered.hold_ms);

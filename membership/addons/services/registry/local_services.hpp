@@ -48,10 +48,6 @@ class LocalServices {
     // Serves only the program at the other end of this connection.
     static Result<LocalServices> create(int connection, std::string member);
 
-    LocalServices(LocalServices&& other) noexcept = default;
-    LocalServices& operator=(LocalServices&&) = delete;
-    ~LocalServices();
-
     // For simulations: the agent probes no ports, and believes where programs say they listen.
     void disable_listen_probe() { listen_probe_.reset(); }
 

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/time.hpp"
 #include "gossip/members/service_instance.hpp"
 #include "gossip/wire/endpoint.hpp"
@@ -50,7 +51,7 @@ struct RegisteredService {
     // The instance keeps its keys in a partial partition: new owners could fetch them nowhere else.
     bool has_only_copy = false;
     int connection = -1;  // of the registering process, if `is_for_other` or no owner is known
-    int pid_fd = -1;      // readable when the process has exited; -1: poll it
+    OwnedFd pid_fd;       // readable when the process has exited; none: poll it
     Instant hold_ends = kNever;     // set once the process has ended
     Instant silence_ends = kNever;  // when the instance ends, unless a connection returns
     ProbedPort port;
@@ -58,9 +59,7 @@ struct RegisteredService {
     [[nodiscard]] bool has_ended() const { return hold_ends != kNever; }
 
     // True if the process must be polled, because it has no pidfd.
-    [[nodiscard]] bool must_be_polled() const {
-        return owner.pid != 0 && pid_fd < 0 && !has_ended();
-    }
+    [[nodiscard]] bool must_be_polled() const { return owner.pid != 0 && !pid_fd && !has_ended(); }
 
     [[nodiscard]] Instant next_deadline() const;
 

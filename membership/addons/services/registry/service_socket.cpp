@@ -99,7 +99,7 @@ Result<ServiceSocket> ServiceSocket::create(const std::string& path) {
 
 Result<ServiceSocket> ServiceSocket::create(int connection) {
     ServiceSocket opened(-1, epoll_create1(EPOLL_CLOEXEC), "");
-    opened.connections_.emplace(connection, Connection{owner_of(connection)});
+    opened.connections_.emplace(connection, Connection{OwnedFd(connection), owner_of(connection)});
     if (!opened.add(connection)) {
         return socket_error("watching a connection");
     }
@@ -111,21 +111,8 @@ ServiceSocket::ServiceSocket(int listener, int epoll_fd, std::string path)
       epoll_fd_(epoll_fd),
       path_(std::move(path)) {}
 
-ServiceSocket::ServiceSocket(ServiceSocket&& other) noexcept
-    : listener_(std::exchange(other.listener_, -1)),
-      epoll_fd_(std::exchange(other.epoll_fd_, -1)),
-      path_(std::move(other.path_)),
-      connections_(std::exchange(other.connections_, {})) {}
-
 ServiceSocket::~ServiceSocket() {
-    for (const auto& [fd, connection] : connections_) {
-        close(fd);
-    }
-    if (epoll_fd_ >= 0) {
-        close(epoll_fd_);
-    }
-    if (listener_ >= 0) {
-        close(listener_);
+    if (listener_) {
         unlink(path_.c_str());
     }
 }
@@ -134,7 +121,7 @@ bool ServiceSocket::add(int fd) {
     epoll_event interest{};
     interest.events = EPOLLIN;
     interest.data.fd = fd;
-    return epoll_ctl(epoll_fd_, EPOLL_CTL_ADD, fd, &interest) == 0;
+    return epoll_ctl(epoll_fd_.get(), EPOLL_CTL_ADD, fd, &interest) == 0;
 }
 
 bool ServiceSocket::watch(int process_fd) {
@@ -144,32 +131,32 @@ bool ServiceSocket::watch(int process_fd) {
 void ServiceSocket::advance(const Calls& calls) {
     // epoll reports ready descriptors in round robin, so one client can't starve the rest.
     epoll_event event{};
-    for (int i = 0; i < kEventsPerIteration && epoll_wait(epoll_fd_, &event, 1, 0) == 1; ++i) {
+    for (int i = 0; i < kEventsPerIteration && epoll_wait(epoll_fd_.get(), &event, 1, 0) == 1;
+         ++i) {
         const int fd = event.data.fd;
-        if (fd == listener_) {
+        if (fd == listener_.get()) {
             accept_one();
         } else if (!connections_.contains(fd)) {
             calls.has_ended(fd);
         } else if (!read_from(fd, calls)) {
             connections_.erase(fd);
-            close(fd);
             calls.has_closed(fd);
         }
     }
 }
 
 void ServiceSocket::accept_one() {
-    const int fd = accept4(listener_, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    OwnedFd accepted(accept4(listener_.get(), nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC));
+    const int fd = accepted.get();
     if (fd < 0) {
         return;
     }
     if (connections_.size() >= kConnectionsMax || !add(fd)) {
         send_line(fd, Document{{"ok", false},
                                {"error", "too many programs are connected to this agent"}});
-        close(fd);
         return;
     }
-    connections_.emplace(fd, Connection{owner_of(fd)});
+    connections_.emplace(fd, Connection{std::move(accepted), owner_of(fd)});
 }
 
 // Reads up to the end of one line. Further lines stay in the kernel, so the socket stays readable.

@@ -10,6 +10,7 @@
 #include <map>
 #include <string>
 
+#include "detector/base/owned_fd.hpp"
 #include "detector/base/result.hpp"
 #include "membership/document.hpp"
 #include "membership/os/service_owner.hpp"
@@ -27,12 +28,12 @@ class ServiceSocket {
     // Serves only this connection, and closes it in the destructor.
     static Result<ServiceSocket> create(int connection);
 
-    ServiceSocket(ServiceSocket&& other) noexcept;
+    ServiceSocket(ServiceSocket&& other) noexcept = default;
     ServiceSocket& operator=(ServiceSocket&&) = delete;
     ~ServiceSocket();
 
     // Readable when advance() has something to do.
-    [[nodiscard]] int fd() const { return epoll_fd_; }
+    [[nodiscard]] int fd() const { return epoll_fd_.get(); }
 
     // The callbacks of advance(). A connection's number is unique only while it is open.
     struct Calls {
@@ -56,6 +57,7 @@ class ServiceSocket {
 
   private:
     struct Connection {
+        OwnedFd fd;
         ServiceOwner owner;
         std::string input{};            // an incomplete line
         std::size_t dropped_bytes = 0;  // of a line that is too long
@@ -69,8 +71,8 @@ class ServiceSocket {
     bool read_from(int fd, const Calls& calls);
     bool answer_line(int fd, const Calls& calls);
 
-    int listener_;  // -1: it has the connections that it was created with
-    int epoll_fd_;
+    OwnedFd listener_;  // none: it has the connections that it was created with
+    OwnedFd epoll_fd_;
     std::string path_;
     std::map<int, Connection> connections_;
 };
