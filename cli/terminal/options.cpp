@@ -83,7 +83,7 @@ Status read_age(std::string_view option,
             "{} must be a time in the past, such as 1h, 14:30 or '2026-01-02 14:30', not '{}'",
             option, *word));
     }
-    target = now - *moment;
+    target = time_between(*moment, now);
     return {};
 }
 
