@@ -6,6 +6,7 @@
 #include <sstream>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "cli/commands/checked_word.hpp"
 #include "cli/commands/setup_address.hpp"

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "membership/local_api/reason_codes.hpp"
 #include "membership/os/process_tree.hpp"

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "cli/checks/curl_transfer.hpp"
 #include "membership/os/resolver.hpp"

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "cli/failover/store_admin/certificates.hpp"
 #include "cli/service_files/service_file.hpp"

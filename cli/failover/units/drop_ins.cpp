@@ -8,6 +8,7 @@
 #include <system_error>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "cli/failover/units/wait_notes.hpp"
 #include "cli/service_files/failover_mistakes.hpp"
