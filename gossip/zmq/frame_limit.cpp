@@ -5,6 +5,8 @@
 #include <cerrno>
 #include <memory>
 #include <mutex>
+#include <string_view>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <utility>
 
@@ -72,6 +74,20 @@ Sender sender_on(int fd) {
     socklen_t size = sizeof sender.process;
     getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &sender.process, &size);
     return sender;
+}
+
+// libzmq names a thread "ZMQbg/IO/0", or "PREFIX/ZMQbg/IO/0" cut to 15 characters. A thread that it
+// hasn't named has the program's file name, without a slash, and stays limited.
+bool is_thread_of_foreign_context() {
+    static thread_local const bool is_foreign = [] {
+        std::array<char, 16> bytes{};
+        prctl(PR_GET_NAME, bytes.data());
+        const std::string_view name(bytes.data());
+        const std::size_t slash = name.find('/');
+        return slash != std::string_view::npos &&
+               name.substr(0, slash) != std::to_string(kLimitedThreadPrefix);
+    }();
+    return is_foreign;
 }
 
 ssize_t next_recv(int fd, void* bytes, std::size_t size, int flags) {
@@ -161,7 +177,7 @@ std::size_t MessageWatch::accept(std::span<const std::uint8_t> bytes) {
 
 ssize_t guarded_recv(int fd, void* bytes, std::size_t size, int flags) {
     const ssize_t received = next_recv(fd, bytes, size, flags);
-    if (received <= 0 || (flags & MSG_PEEK) != 0) {
+    if (received <= 0 || (flags & MSG_PEEK) != 0 || is_thread_of_foreign_context()) {
         return received;
     }
     const CheckedForRaces checked;

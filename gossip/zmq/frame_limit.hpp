@@ -2,8 +2,8 @@
 //
 // libzmq limits the size of a frame, but not the number of frames in a message, and buffers them
 // all until the last one arrives. So one endless message would take all memory. Therefore libzmq
-// calls guarded_recv() instead of recv(), which parses the bytes of every connection of every
-// socket; see replaced_calls.cpp. Any thread may call everything here.
+// calls guarded_recv() instead of recv(), which parses the bytes of every connection of memberd's
+// sockets; see replaced_calls.cpp. Any thread may call everything here.
 #pragma once
 
 #include <atomic>
@@ -18,6 +18,11 @@ namespace memberd {
 
 // By default, no process can have higher descriptors: see /proc/sys/fs/nr_open.
 inline constexpr std::size_t kDescriptorsMax = 1'048'576;
+
+// A program that embeds a member shares libzmq with it, and may send multipart messages on sockets
+// of its own. Each context reads its connections on its own threads, so memberd's contexts mark
+// theirs with this ZMQ_THREAD_NAME_PREFIX, and guarded_recv() spares libzmq's other threads.
+inline constexpr int kLimitedThreadPrefix = 7747;
 
 // Reads along with what one peer sends, in ZeroMQ's protocol (ZMTP 3, RFC 23).
 class MessageWatch {

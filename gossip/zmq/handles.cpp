@@ -51,6 +51,7 @@ Result<ZmqContext> ZmqContext::create() {
     const Status status = zmq_try("cannot make a ZeroMQ context", [&] {
         made.context_.reset(new zmq::context_t(1, kSocketsMax));
         made.context_->set(zmq::ctxopt::blocky, 0);
+        made.context_->set(zmq::ctxopt::thread_name_prefix, kLimitedThreadPrefix);
     });
     return status ? Result(std::move(made)) : status.error();
 }

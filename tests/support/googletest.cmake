@@ -4,6 +4,10 @@
 # A complete run uses one program of each kind, such as unit_tests, because each further program would compile the same templates again.
 # `tests/run SUBJECT` builds programs with that subject's tests alone, such as ring_unit_tests, which only `ctest -C subject` runs.
 set(subjects_of_members embedded sharding)
+set(googletest_kinds unit sim net)
+if(TARGET memberd::member)
+  list(APPEND googletest_kinds member)
+endif()
 
 function(memberd_find_tests result kind)
   set(label ${kind})
@@ -65,7 +69,7 @@ if(MEMBERD_SANITIZE)
   set(unit_filter "-Growth.NothingThat*")  # It would measure the sanitizer.
 endif()
 if(MEMBERD_SANITIZE STREQUAL "thread")
-  set(member_filter "-ScarcityTest.*")  # With this sanitizer, members have no guards around libzmq.
+  set(member_filter "-ScarcityTest.*:OwnSocketsTest.*")  # With this sanitizer, members have no guards around libzmq.
   # It makes a fork() of each vfork(), so no process waits as if for a disk.
   string(APPEND net_filter ":MadeUpControlGroup.NamesWhoCantBeKilledAndWhatItWaitsFor:Survivors.AreKnownToAnotherRunUntilTheyEnd")
 endif()
@@ -93,7 +97,7 @@ endfunction()
 
 # The programs with the tests of all subjects.
 function(memberd_add_complete_googletests)
-  foreach(kind unit sim net member)
+  foreach(kind ${googletest_kinds})
     memberd_find_tests(sources ${kind} ${MEMBERD_SUBJECTS})
     memberd_add_googletest(${kind}_tests ${kind} ${sources})
   endforeach()
@@ -102,13 +106,15 @@ function(memberd_add_complete_googletests)
   memberd_add_groups(sim_tests sim 4 ${sim_filter} LABELS sim)
   memberd_add_groups(net_tests net 8 ${net_filter}:${long_net} LABELS net PROPERTIES COST 100)
   memberd_add_groups(net_tests net-long 1 ${long_net} LABELS net long PROPERTIES COST 100)
-  memberd_add_groups(member_tests member 2 ${member_filter} LABELS net PROPERTIES COST 90)
+  if(TARGET member_tests)
+    memberd_add_groups(member_tests member 2 ${member_filter} LABELS net PROPERTIES COST 90)
+  endif()
   memberd_add_groups(net_tests net-alone 1 ${alone} LABELS net PROPERTIES RUN_SERIAL ON)
 endfunction()
 
 # The programs with the tests of one subject. Adds them to the list `subject_programs`.
 function(memberd_add_subject_googletests subject)
-  foreach(kind unit sim net member)
+  foreach(kind ${googletest_kinds})
     memberd_find_tests(sources ${kind} ${subject})
     if(NOT sources)
       continue()
