@@ -10,9 +10,14 @@
 //     auto web = cluster.service("web").pick();                 // who should serve a request
 //     send_request(web->address());
 //
+// Without services, the members themselves share the keys:
+//
+//     if (cluster.owner("user:4711") == cluster.local_member()) { ... }
+//     cluster.on_member_changed([](const memberd::MemberChange& change) { ... });
+//
 // One background thread follows the agent for ever, also when the agent restarts. So all answers
 // come from memory. owner(), owners() and pick() never wait, from any number of threads. Only a
-// program's first lookup of a key in a service computes that service's ring.
+// program's first lookup of a key on a ring computes that ring.
 //
 // After fork(), the child has a connection of its own: its first call waits for it, 1 s at most.
 // Instances, callbacks and leases stay with the process that created them.
@@ -55,6 +60,7 @@
 #include "membership/keeping.hpp"
 #include "membership/lease.hpp"
 #include "membership/log_level.hpp"
+#include "membership/member_ring.hpp"
 #include "membership/moves.hpp"
 #include "membership/registrar.hpp"
 #include "membership/socket_paths.hpp"
@@ -342,6 +348,25 @@ class Cluster {
                               std::optional<std::chrono::milliseconds> freeze_timeout,
                               const LeaseOptions& options = {});
 
+    // The listed members, sorted by name; also those that are dead or have left.
+    [[nodiscard]] MEMBERD_ABI std::vector<Member> members() const;
+    // The member of this machine's agent, or the one of join(). Empty until the agent has answered,
+    // as is each owner() then.
+    [[nodiscard]] MEMBERD_ABI Member local_member() const;
+    // The members' ring at this moment, for several lookups that must fit together. O(1).
+    [[nodiscard]] MEMBERD_ABI MemberRing ring() const;
+    // As the functions of ring(). After a program's first lookup, they take no lock.
+    [[nodiscard]] MEMBERD_ABI Member owner(std::string_view key) const;
+    [[nodiscard]] MEMBERD_ABI std::vector<Member> owners(std::string_view key,
+                                                         std::size_t count) const;
+    // Calls the function for each listed member, and then for each change of a member, in order. In
+    // the first calls, all keys move from no member to their owners.
+    //
+    // After a restart of the agent or lost events, or if the function is more than 16,384 changes
+    // behind, it gets one change for each member that differs. Its thread, its exceptions and its
+    // end are as with Service::on_moved().
+    MEMBERD_ABI void on_member_changed(std::function<void(const MemberChange&)> function);
+
     // The members and all that they offer. O(members): it copies them.
     [[nodiscard]] MEMBERD_ABI View view() const;
     // Calls the function with all events, in order: which member joins, leaves or fails, and why;
@@ -411,8 +436,8 @@ struct JoinOptions {
 // the member is `driven`.
 Cluster join(const JoinOptions& options = {});
 
-// As join(), with the timing profile "lan", "local" or "wan": see SITES.md. All members of a
-// cluster need the same. join() uses "lan", and so does an empty string.
+// As join(), with the timing profile "lan", "local", "wan" or "pair": see DETECTION.md. All members
+// of a cluster need the same. join() uses "lan", and so does an empty string.
 //
 //     auto cluster = memberd::join_with_profile("wan", {.cluster = "prod", .zone = "berlin"});
 MEMBERD_ABI Cluster join_with_profile(const std::string& profile, const JoinOptions& options = {});

@@ -22,6 +22,7 @@
 #include "membership/servers/http/service_overview.hpp"
 #include "membership/service_table.hpp"
 #include "tests/support/paths.hpp"
+#include "tests/support/unit/scripted_cluster.hpp"
 
 namespace memberd::bench {
 namespace {
@@ -155,6 +156,23 @@ double client_ms(std::size_t n, const View& after, const std::string& member) {
     });
 }
 
+double member_change_ms(std::size_t n) {
+    tests::ScriptedCluster rig(n);
+    rig.cluster.on_member_changed([](const MemberChange& change) {
+        if (change.before) {
+            static_cast<void>(change.moves());
+        }
+    });
+    static_cast<void>(rig.cluster.owner(""));
+    rig.cluster.turn();
+    return cpu_ms([&] {
+        for (const MemberState state : {MemberState::Dead, MemberState::Alive}) {
+            rig.source.announce(tests::ScriptedSource::member(1, state));
+            rig.cluster.turn();
+        }
+    });
+}
+
 double ring_change_ms(std::size_t n) {
     const Ring ring = view_with(n, 1).build_ring();
     return cpu_ms([&] { static_cast<void>(moved_ranges(ring, ring.without("member-0"))); });
@@ -200,6 +218,18 @@ Growth cpp_lookup(const std::string& title, Lookup lookup) {
                 });
                 return ms * 1e6 / kKeyCount;
             }};
+}
+
+// As a program calls it, on a Service or a Cluster.
+template <typename Handle>
+double owner_call_ns(const Handle& handle) {
+    constexpr int kKeyCount = 10'000;
+    const double ms = cpu_ms([&] {
+        for (int i = 0; i < kKeyCount; ++i) {
+            static_cast<void>(handle.owner(std::to_string(i)));
+        }
+    });
+    return ms * 1e6 / kKeyCount;
 }
 
 double moves_ms(std::size_t n, std::size_t copies) {
@@ -266,6 +296,7 @@ std::vector<Growth> all_growth() {
         {"/v1/targets/services with n instances", "ms", 100,
          page(1, [](const Snapshot& s) { return service_targets(s).size(); })},
         {"one of a ring's n members leaves, and the moved ranges", "ms", 100, ring_change_ms},
+        {"a C++ client: one of n members dies and returns", "ms", 100, member_change_ms},
         {"a C++ client: one of n instances changes", "ms", 100,
          [](std::size_t n) { return client_ms(n, view_with(n, 1, 1), "member-0"); }},
         {"a C++ client: one of n instances ends", "ms", 100,
@@ -286,7 +317,10 @@ std::vector<Growth> all_growth() {
 
 std::vector<Growth> all_lookups() {
     return {
-        cpp_lookup("C++: owner()", [](const auto& t, auto h) { return t.owner(h); }),
+        {"C++: owner()", "ns", 100,
+         [](auto n) { return owner_call_ns(Service::fixed("service-0", view_with(n, 1))); }},
+        {"C++: cluster.owner()", "ns", 100,
+         [](auto n) { return owner_call_ns(tests::ScriptedCluster(n).cluster); }},
         cpp_lookup("C++: 3 owners()", [](const auto& t, auto h) { return t.owners(h, 3); }),
         cpp_lookup("C++: pick() by key", [](const auto& t, auto h) { return t.pick_by_key(h); }),
         cpp_lookup("C++: pick() by requests",

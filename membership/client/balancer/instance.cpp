@@ -6,6 +6,7 @@
 #include "membership/base/thread.hpp"
 #include "membership/client/balancer/inflight_table.hpp"
 #include "membership/service_document.hpp"
+#include "membership/view/member_lookup.hpp"
 
 namespace memberd {
 namespace {
@@ -20,15 +21,6 @@ constexpr int kTimesSlower = 10;
 // Reading other programs' counts of requests in flight takes at most about 1/20 of the time.
 constexpr int kLookShare = 20;
 constexpr ServiceLoad::Clock::duration kLookPauseMax = std::chrono::milliseconds(10);
-
-// "10.0.0.1:80" gives "10.0.0.1", and "[2001:db8::1]:80" gives "2001:db8::1".
-std::string host_of(const std::string& address) {
-    std::string host = address.substr(0, address.rfind(':'));
-    if (host.size() > 2 && host.front() == '[' && host.back() == ']') {
-        host = host.substr(1, host.size() - 2);
-    }
-    return host;
-}
 
 }  // namespace
 
@@ -46,7 +38,7 @@ InstanceInfo instance_info(const MemberInfo& member, const ServiceInstance& inst
     info.service = instance.service;
     info.number = instance.number;
     info.address = service_address(member.address, instance);
-    info.host = instance.host.empty() ? host_of(member.address) : instance.host;
+    info.host = instance.host.empty() ? host_in_address(member.address) : instance.host;
     info.port = instance.port;
     info.zone = member.zone;
     info.weight_milli = instance.request_weight();

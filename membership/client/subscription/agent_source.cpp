@@ -33,6 +33,9 @@ Batch AgentSource::poll() {
             }
         }
     }
+    // Peers tell a new agent of dead members, but not of those that have left. To an agent without
+    // peers, all other members are dead.
+    state_of_unlisted_ = missing_ && !missing_->has_peer ? MemberState::Dead : MemberState::Left;
     if (missing_ && (missing_->names.empty() || (is_current() && now() >= missing_->until))) {
         news.resynced = news.resynced || !missing_->names.empty();  // No event says that they go.
         missing_.reset();

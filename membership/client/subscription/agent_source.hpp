@@ -34,6 +34,8 @@ class AgentSource final : public ClusterSource {
 
     [[nodiscard]] bool is_current() const override { return client_.is_current(); }
 
+    [[nodiscard]] MemberState state_of_unlisted() const override { return state_of_unlisted_; }
+
     [[nodiscard]] Time heard_at() const override { return client_.heard_at(); }
 
     [[nodiscard]] Time starting_until() const override { return client_.starting_until(); }
@@ -62,6 +64,7 @@ class AgentSource final : public ClusterSource {
     Client client_;
     const std::string runtime_dir_;
     std::optional<Missing> missing_;
+    MemberState state_of_unlisted_ = MemberState::Left;
     // A copy of the client's view while a snapshot may replace that.
     std::optional<View> former_;
 };

@@ -106,20 +106,6 @@ class ScopedFlag {
     bool& fact_;
 };
 
-// The members that the events are about, each once. Nothing if any member may have changed.
-std::optional<std::vector<std::string>> changed_members(const Batch& news) {
-    if (news.resynced) {
-        return std::nullopt;
-    }
-    std::set<std::string> names;
-    for (const Event& event : news.events) {
-        if (event.member) {
-            names.insert(event.member->name);
-        }
-    }
-    return std::vector<std::string>(names.begin(), names.end());
-}
-
 }  // namespace
 
 std::uint64_t picker_random() {
@@ -181,6 +167,7 @@ void ClusterCore::leave_to_parent() {
     new (&threads) std::vector<Thread>;
     seen_by_callback.clear();
     bell->renew();
+    followed_members.leave_to_parent();
     for (const auto& [name, service] : services) {
         service->table.forget_readers();
         service->backlogs.clear();
@@ -270,6 +257,7 @@ void ClusterCore::read_source(std::chrono::milliseconds timeout) {
             return;  // The view is frozen from now on.
         }
         const Batch news = source->poll();
+        followed_members.update(*source, news);
         update_services(news);
         for (const auto& batch : batches_) {
             batch->add(news);

@@ -1,5 +1,5 @@
 // What the handles of cluster.hpp share: the view, the tables of the services, and the thread that
-// keeps them up to date. Only for cluster.cpp.
+// keeps them up to date. Not for applications.
 #pragma once
 
 #include <atomic>
@@ -19,6 +19,7 @@
 #include "detector/base/result.hpp"
 #include "membership/base/thread.hpp"
 #include "membership/client/subscription/absences.hpp"
+#include "membership/client/subscription/followed_members.hpp"
 #include "membership/client/subscription/followed_service.hpp"
 #include "membership/client/subscription/source.hpp"
 #include "membership/client/subscription/view_task.hpp"
@@ -78,6 +79,12 @@ struct ClusterCore {
     // Calls the function with each batch of events.
     Status report(std::function<void(const Batch&)> function);
 
+    // Returns the next callback to run, or nothing if there is no change. Called with the mutex
+    // locked.
+    using NextCall = std::function<std::function<void()>()>;
+    // Runs those callbacks on a thread of their own, or in run_once() if the source is driven.
+    Status call(NextCall next);
+
     // Runs the task after each change, and at the times that it asks for.
     Status add_task(const std::shared_ptr<ViewTask>& task);
 
@@ -104,6 +111,7 @@ struct ClusterCore {
     // Protected by the mutex.
     const std::unique_ptr<ClusterSource> source;
     FollowedServices services;
+    FollowedMembers followed_members;
     std::shared_ptr<MachineRequests> machine;  // shared with the services; nullptr without an agent
     std::uint64_t changes = 0;                 // of any table, or of this process's own instances
     std::uint64_t turns = 0;                   // of the loop that reads the source
@@ -126,15 +134,10 @@ struct ClusterCore {
     [[nodiscard]] const ServiceInstance* shown(const RegisteredInstance& registered) const;
 
   private:
-    // Returns the next callback to run, or nothing if there is no change. Called with the mutex
-    // locked.
-    using NextCall = std::function<std::function<void()>()>;
-
     // Reads all changes from the source. If it is driven, waits for them, at most for `timeout`.
     void read_source(std::chrono::milliseconds timeout);
     // The function that a waiting caller must run to drive the source. Empty if a thread does that.
     std::function<bool()> work();
-    Status call(NextCall next);
     void call_all();
     void begin_in_child();
     void follow();

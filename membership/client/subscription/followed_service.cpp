@@ -1,6 +1,7 @@
 #include "membership/client/subscription/followed_service.hpp"
 
 #include <algorithm>
+#include <set>
 
 namespace memberd {
 namespace {
@@ -8,6 +9,19 @@ namespace {
 constexpr std::chrono::minutes kUnusedServiceKept{10};
 
 }  // namespace
+
+std::optional<std::vector<std::string>> changed_members(const Batch& news) {
+    if (news.resynced) {
+        return std::nullopt;
+    }
+    std::set<std::string> names;
+    for (const Event& event : news.events) {
+        if (event.member) {
+            names.insert(event.member->name);
+        }
+    }
+    return std::vector<std::string>(names.begin(), names.end());
+}
 
 bool FollowedService::update(const View& view,
                              const std::optional<std::vector<std::string>>& members) {

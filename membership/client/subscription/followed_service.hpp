@@ -21,6 +21,9 @@ namespace memberd {
 // A fast random number for the pickers. Each thread and process has its own sequence.
 std::uint64_t picker_random();
 
+// The members that the events are about, each once. Nothing if any member may have changed.
+std::optional<std::vector<std::string>> changed_members(const Batch& news);
+
 struct FollowedService {
     FollowedService(std::string service, const ServiceTable& first)
         : table(std::make_unique<const ServiceTable>(first)),

@@ -31,6 +31,9 @@ class ClusterSource {
     [[nodiscard]] virtual bool is_current() const = 0;
     [[nodiscard]] virtual Problem problem() const = 0;
 
+    // What has become of the live members that the last poll() has dropped from the view.
+    [[nodiscard]] virtual MemberState state_of_unlisted() const { return MemberState::Left; }
+
     // When the agent last sent anything, by now().
     [[nodiscard]] virtual std::chrono::steady_clock::time_point heard_at() const { return now(); }
 

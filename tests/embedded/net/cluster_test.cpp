@@ -9,6 +9,7 @@
 #include <gtest/gtest.h>
 
 #include "membership/follow.hpp"
+#include "tests/support/member_follower.hpp"
 #include "tests/support/net/agent_process.hpp"
 #include "tests/support/net/ports.hpp"
 
@@ -61,6 +62,7 @@ class ClusterTest : public ::testing::TestWithParam<Way> {
     std::atomic<int> changes = 0;
     std::mutex mutex;
     std::vector<std::string> seen_events;
+    tests::MemberFollower follower;
     std::list<Cluster> programs;
 };
 
@@ -198,6 +200,25 @@ TEST_P(ClusterTest, ChangesAndEventsAreReportedInOrder) {
         const std::lock_guard lock(mutex);
         return seen_events == std::vector<std::string>{"alive", "left"};
     })) << ::testing::PrintToString(seen_events);
+}
+
+TEST_P(ClusterTest, TheMovesOfMembersAddUpToTheOwners) {
+    Cluster& here = open(0);
+    const auto gets = [&](const std::string& line) {
+        return wait(30s, [&] { return follower.has_line(line) && follower.agrees_with(here); });
+    };
+
+    follower.follow(here);
+
+    EXPECT_EQ(here.local_member().name(), member(0));
+    EXPECT_TRUE(gets("a1 is alive"));
+    {
+        const Cluster guest = join({.name = "guest",
+                                    .seeds = {agents[1].address()},
+                                    .listen = "127.0.0.1:" + std::to_string(free_port())});
+        EXPECT_TRUE(gets("guest is alive"));
+    }
+    EXPECT_TRUE(gets("guest is left"));
 }
 
 TEST_P(ClusterTest, ARefusalSaysWhy) {

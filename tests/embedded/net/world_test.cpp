@@ -11,6 +11,7 @@
 #include <gtest/gtest.h>
 
 #include "membership/follow.hpp"
+#include "tests/support/member_follower.hpp"
 
 namespace memberd::test {
 namespace {
@@ -66,6 +67,31 @@ TEST_F(WorldTest, FiftyMembersAgreeOnOwners) {
             EXPECT_EQ(cluster.service("cache").owner(key).name(), owner);
         }
     }
+}
+
+TEST_F(WorldTest, AProgramFollowsTheRingFromOneMemberToThreeAndBack) {
+    tests::MemberFollower follower;
+    Cluster& first = add("m0");
+    const auto gets = [&](const std::string& line) {
+        return world.run_until([&] { return follower.has_line(line); }, 30s) &&
+               follower.agrees_with(first);
+    };
+
+    follower.follow(first);
+
+    EXPECT_TRUE(gets("m0 is alive"));
+    add("m1");
+    EXPECT_TRUE(gets("m1 is alive"));
+    EXPECT_EQ(add("m2").local_member().name(), "m2");
+    EXPECT_TRUE(gets("m2 is alive"));
+    EXPECT_EQ(first.owners("key", 5).size(), 3U);
+    world.run_for(5s);
+    clusters.erase("m2");
+    EXPECT_TRUE(gets("m2 is left"));
+    world.kill("m1");
+    EXPECT_TRUE(gets("m1 is dead"));
+    EXPECT_EQ(first.owners("key", 5), std::vector{first.local_member()});
+    clusters.clear();
 }
 
 // As soon as an agent would tell that its process has ended.
@@ -304,6 +330,19 @@ TEST_F(WorldTest, TheTimingProfileDecidesHowSoonAFrozenMemberIsDead) {
     EXPECT_GT(detection_time_with("wan"), with_lan);
     EXPECT_EQ(detection_time_with(""), with_lan);
     EXPECT_THROW(join_with_profile("WAN", {.world = &world}), ClusterError);
+}
+
+TEST_F(WorldTest, TheProfilePairFindsTheDeathOfTheOnlyPeerWithinSeconds) {
+    const Cluster ash = join_with_profile("pair", {.name = "ash", .world = &world});
+    const Cluster birch =
+        join_with_profile("pair", {.name = "birch", .seeds = {"ash:7748"}, .world = &world});
+    const auto is_dead = [&] { return ash.view().find("birch")->state == MemberState::Dead; };
+    world.run_for(20s);
+
+    world.freeze("birch");
+
+    EXPECT_FALSE(world.run_until(is_dead, 2500ms));
+    EXPECT_TRUE(world.run_until(is_dead, 2s));
 }
 
 TEST_F(WorldTest, ASlowMemberHearsLater) {

@@ -1,0 +1,168 @@
+// The classes of member_ring.hpp, and the functions of Cluster that return them.
+#include "membership/member_ring.hpp"
+
+#include <ostream>
+
+#include "membership/client/subscription/cluster_core.hpp"
+#include "membership/client/subscription/member_changes.hpp"
+#include "membership/cluster.hpp"
+
+namespace memberd {
+namespace {
+
+// Only a program's first call takes the mutex.
+FollowedMembers& followed_members_of(ClusterCore& core) {
+    core.begin();
+    if (!core.followed_members.is_followed()) {
+        const std::lock_guard lock(core.mutex);
+        core.followed_members.follow(*core.source);
+    }
+    return core.followed_members;
+}
+
+}  // namespace
+
+const MemberRecord& Member::record() const {
+    if (record_ != nullptr) {
+        return *record_;
+    }
+    // Never destroyed: a callback may run while the process exits.
+    static const auto* const none = new MemberRecord();
+    return *none;
+}
+
+const std::string& Member::name() const {
+    return record().name;
+}
+
+const std::string& Member::id() const {
+    return record().id;
+}
+
+const std::string& Member::address() const {
+    return record().address;
+}
+
+const std::string& Member::host() const {
+    return record().host;
+}
+
+const std::string& Member::zone() const {
+    return record().zone;
+}
+
+const std::map<std::string, std::string>& Member::tags() const {
+    return record().tags;
+}
+
+MemberState Member::state() const {
+    return record().state;
+}
+
+const std::string& Member::cause() const {
+    return record().cause;
+}
+
+Health Member::health() const {
+    return record().health;
+}
+
+double Member::weight() const {
+    return static_cast<double>(record().weight_milli) / kRingWeightMilliOne;
+}
+
+bool Member::is_on_ring() const {
+    return !is_gone(state());
+}
+
+std::ostream& Member::write_name(std::ostream& out) const {
+    return out << name();
+}
+
+std::vector<Member> MemberRing::members() const {
+    std::vector<Member> on_ring = set_ ? set_->members() : std::vector<Member>();
+    std::erase_if(on_ring, [](const Member& member) { return !member.is_on_ring(); });
+    return on_ring;
+}
+
+Member MemberRing::owner(std::string_view key) const {
+    return set_ ? set_->owner(ring_key_hash(key)) : Member();
+}
+
+std::vector<Member> MemberRing::owners(std::string_view key, std::size_t count) const {
+    return set_ ? set_->owners(ring_key_hash(key), count) : std::vector<Member>();
+}
+
+bool MemberMove::contains(std::string_view key) const {
+    return MovedRange{start_, end_, {}, {}}.contains(ring_key_hash(key));
+}
+
+std::vector<MemberMove> MemberChange::moves() const {
+    return step_ ? step_->moves(name) : std::vector<MemberMove>();
+}
+
+std::optional<MemberMove> MemberChange::move_of(std::string_view key) const {
+    return step_ ? step_->move_of(ring_key_hash(key), name) : std::nullopt;
+}
+
+std::string_view to_string(MemberChange::Kind kind) {
+    switch (kind) {
+        case MemberChange::Kind::Alive:
+            return "alive";
+        case MemberChange::Kind::Suspect:
+            return "suspect";
+        case MemberChange::Kind::Dead:
+            return "dead";
+        case MemberChange::Kind::Left:
+            return "left";
+        case MemberChange::Kind::Updated:
+            return "updated";
+        case MemberChange::Kind::Forgotten:
+            return "forgotten";
+    }
+    return "";
+}
+
+std::vector<Member> Cluster::members() const {
+    return followed_members_of(*core_).read([](const auto& now) { return now.set->members(); });
+}
+
+Member Cluster::local_member() const {
+    return followed_members_of(*core_).read([](const auto& now) { return now.local; });
+}
+
+Member Cluster::owner(std::string_view key) const {
+    return followed_members_of(*core_).read(
+        [key](const auto& now) { return now.set->owner(ring_key_hash(key)); });
+}
+
+std::vector<Member> Cluster::owners(std::string_view key, std::size_t count) const {
+    return followed_members_of(*core_).read(
+        [key, count](const auto& now) { return now.set->owners(ring_key_hash(key), count); });
+}
+
+MemberRing Cluster::ring() const {
+    return followed_members_of(*core_).read([](const auto& now) { return MemberRing(now.set); });
+}
+
+void Cluster::on_member_changed(std::function<void(const MemberChange&)> function) {
+    FollowedMembers& followed = followed_members_of(*core_);
+    std::unique_lock lock(core_->mutex);
+    const auto backlog = followed.add_backlog();
+    lock.unlock();
+    // Shared, because both remember something from call to call.
+    const auto reader = std::make_shared<MemberChangeReader>();
+    const auto shared = std::make_shared<decltype(function)>(std::move(function));
+    const Status started = core_->call([backlog, reader, shared] {
+        return !reader->refill(*backlog) ? std::function<void()>() : [reader, shared] {
+            while (const auto change = reader->next()) {
+                (*shared)(*change);
+            }
+        };
+    });
+    if (!started) {
+        throw ClusterError(started.error().text);
+    }
+}
+
+}  // namespace memberd
