@@ -7,7 +7,7 @@
 #include <string>
 #include <unistd.h>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "chaos/commands/command.hpp"
 

@@ -9,7 +9,6 @@
 #include <string>
 #include <vector>
 
-#include <fmt/core.h>
 #include <fmt/format.h>
 
 #include "chaos/commands/command.hpp"

@@ -5,7 +5,7 @@
 #include <array>
 #include <set>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "chaos/scenarios/scenario.hpp"
 #include "chaos/sim/contract_checker.hpp"

@@ -5,7 +5,7 @@
 #include <set>
 #include <utility>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "detector/base/check.hpp"
 #include "gossip/joining/restart.hpp"

@@ -5,7 +5,7 @@
 #include <optional>
 #include <tuple>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "chaos/sim/contract_checker.hpp"
 #include "chaos/sim/load_checker.hpp"

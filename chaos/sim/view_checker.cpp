@@ -1,6 +1,6 @@
 #include "chaos/sim/view_checker.hpp"
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "gossip/wire/endpoint.hpp"
 
