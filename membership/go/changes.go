@@ -1,5 +1,7 @@
 package memberd
 
+import "slices"
+
 // A ChangeKind says what has happened to a member or an instance.
 type ChangeKind string
 
@@ -30,6 +32,44 @@ type MemberChange struct {
 	Kind   ChangeKind
 	Member *Member // as it is now, or as it was last if it is forgotten; never nil
 	Before *Member // nil if this loop hasn't seen the member before
+
+	step *ringStep // nil if the change moves no key
+}
+
+// Transition returns the change's kind in the words of the C++ and Python libraries. That is the
+// state that the member has entered: "alive" (also after its restart), "suspect", "dead" or "left".
+// Or it is "updated" or "forgotten". It is empty for a change that those libraries don't report, as
+// of the member's Instances or BrokenLink.
+func (c MemberChange) Transition() string {
+	switch {
+	case c.Kind == MemberForgotten:
+		return string(MemberForgotten)
+	case c.Before == nil || c.Before.State != c.Member.State || c.Before.ID != c.Member.ID:
+		return string(c.Member.State)
+	case c.Before.hasSameAttributes(c.Member):
+		return ""
+	}
+	return string(MemberUpdated)
+}
+
+// Moves returns the ranges of keys that the member has gained or lost on the members' ring by this
+// change. In a loop's first changes, all keys move from nil to their owners. A program that applies
+// all moves in order has the owners of [Cluster.Ring], however slow its loop is.
+//
+// A loop builds its ring when the program first asks for a move.
+func (c MemberChange) Moves() []Move[Member] { return slices.Clone(c.sharedMoves()) }
+
+// MoveOf returns the one of [MemberChange.Moves] that contains the key, or false if this change
+// hasn't moved the key.
+func (c MemberChange) MoveOf(key string) (Move[Member], bool) {
+	return findMove(c.sharedMoves(), KeyHash(key))
+}
+
+func (c MemberChange) sharedMoves() []Move[Member] {
+	if c.step == nil {
+		return nil
+	}
+	return c.step.movesOf(c.Member.Name)
 }
 
 // An InstanceChange is what [Service.InstanceChanges] yields.
@@ -43,7 +83,7 @@ func memberChange(before, after *Member) MemberChange {
 	kind := MemberUpdated
 	switch {
 	case after == nil:
-		return MemberChange{MemberForgotten, before, before}
+		return MemberChange{Kind: MemberForgotten, Member: before, Before: before}
 	case after.isLive() && !before.isLive():
 		kind = MemberJoined
 	case before != nil && before.State == after.State:
@@ -52,7 +92,7 @@ func memberChange(before, after *Member) MemberChange {
 	case after.State == Left:
 		kind = MemberLeft
 	}
-	return MemberChange{kind, after, before}
+	return MemberChange{Kind: kind, Member: after, Before: before}
 }
 
 // instanceChange returns false for a change of an instance that only retains its keys.

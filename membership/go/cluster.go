@@ -35,6 +35,7 @@ type Cluster struct {
 	ctx    context.Context // ends at Close
 	cancel context.CancelCauseFunc
 	view   *view
+	agent  *privateAgent // nil without Join
 
 	mutex      sync.Mutex // orders the start of goroutines and Close
 	goroutines sync.WaitGroup
@@ -52,15 +53,19 @@ func Connect(ctx context.Context) (*Cluster, error) { return Config{}.Connect(ct
 //
 // The context limits only this wait. The Cluster lasts until [Cluster.Close].
 func (config Config) Connect(ctx context.Context) (*Cluster, error) {
+	return config.connect(ctx, cmp.Or(config.Timeout, defaultTimeout), nil)
+}
+
+func (config Config) connect(ctx context.Context, timeout time.Duration, agent *privateAgent) (*Cluster, error) {
 	config.Timeout = cmp.Or(config.Timeout, defaultTimeout)
 	config.Logger = cmp.Or(config.Logger, slog.Default())
-	c := &Cluster{config: config}
+	c := &Cluster{config: config, agent: agent}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.view = newView(c.ctx.Done(), config.Logger)
 	first := newFirstContact()
 	f := &follower{view: c.view, dir: config.RuntimeDir, first: first}
 	c.start(func() { f.run(c.ctx) })
-	if err := first.wait(ctx, config.Timeout, cmp.Or(config.RuntimeDir, findRuntimeDir())); err != nil {
+	if err := first.wait(ctx, timeout, cmp.Or(config.RuntimeDir, findRuntimeDir())); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -93,6 +98,7 @@ func (c *Cluster) start(task func()) bool {
 
 // Close stops this process's registrations in order, ends all loops over changes and all calls of
 // [Cluster.Lead], and waits for the package's goroutines. Lookups then answer from the last view.
+// After [Join], it also waits until the agent has left the cluster, and kills it after 3 s.
 // Close may be called again, and always returns nil.
 //
 // If the process ends without Close or [Registration.Stop], its instances end too, but the
@@ -102,6 +108,9 @@ func (c *Cluster) Close() error {
 	c.cancel(ErrClosed)
 	c.mutex.Unlock()
 	c.goroutines.Wait()
+	if c.agent != nil {
+		c.agent.stop()
+	}
 	ended := make(chan struct{})
 	go func() {
 		c.leaders.Wait()
@@ -123,10 +132,14 @@ func (c *Cluster) Problem() error {
 	if c.ctx.Err() != nil {
 		return silence(ErrClosed)
 	}
-	if problem := c.view.problem.Load(); problem != nil {
-		return problem
+	problem := c.view.problem.Load()
+	if problem == nil {
+		return nil
 	}
-	return nil
+	if problem.Kind == "silent" && c.agent != nil {
+		return cmp.Or(c.agent.failure.Load(), problem)
+	}
+	return problem
 }
 
 // Members returns all members, sorted by name. Those that are dead or have left stay listed for a
@@ -147,11 +160,7 @@ func (c *Cluster) LocalMember() *Member { return c.view.local.Load() }
 // net change of each member. A slow loop delays neither lookups nor other loops.
 func (c *Cluster) MemberChanges(ctx context.Context) iter.Seq[MemberChange] {
 	return func(yield func(MemberChange) bool) {
-		for rev := range c.view.members.revisions(ctx) {
-			if !yield(memberChange(rev.before, rev.after)) {
-				return
-			}
-		}
+		changesOf(ctx, c.view.members, newMoveTracker().changes)(yield)
 	}
 }
 

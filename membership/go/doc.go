@@ -10,7 +10,8 @@
 //
 // The package talks only to the agent on its own machine, over Unix sockets. It keeps a copy of the
 // membership in memory, so a lookup makes no network call, and it follows the agent across
-// restarts. [Cluster.Problem] says when the copy may be stale.
+// restarts. [Cluster.Problem] says when the copy may be stale. With [Join] instead of [Connect], the
+// program starts an agent of its own, so that none needs to be installed.
 //
 // Any goroutine may call any method. A [Member], an [Instance] or a [Ring] describes one moment and
 // never changes, so ask again for the present state. All callers share these values: don't modify

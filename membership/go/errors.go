@@ -8,7 +8,7 @@ var (
 	// the last case, the error also wraps [io/fs.ErrPermission].
 	ErrNoAgent = errors.New("memberd: no agent answers")
 
-	// ErrRefused means that the agent or memberctl has refused a request.
+	// ErrRefused means that the agent or memberctl has refused a request, or the options of [Join].
 	ErrRefused = errors.New("memberd: refused")
 
 	// ErrClosed means that the [Cluster] is closed, or that the [Registration] has stopped.

@@ -63,6 +63,9 @@ func (c *Cluster) LeadWith(ctx context.Context, name string, options LeadOptions
 	if options.FreezeTimeout != 0 && options.FreezeTimeout < time.Second {
 		return fmt.Errorf("%w: FreezeTimeout must be at least 1s, not %v", ErrRefused, options.FreezeTimeout)
 	}
+	if err := c.refuseAfterJoin("Lead"); err != nil {
+		return err
+	}
 	if !c.enter(&c.leaders) {
 		return ErrClosed
 	}

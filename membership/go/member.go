@@ -47,7 +47,7 @@ type Member struct {
 	// BrokenLink is true while the member answers other members, but not this machine.
 	BrokenLink bool
 	// Restarts counts the restarts that the local agent has seen. For that agent's own member, it
-	// counts the returns after other members had declared it dead.
+	// counts the returns after other members may have owned its keys.
 	Restarts int
 	// Instances are those of all services. A member that is dead or has left has only ended ones.
 	Instances []*Instance
@@ -60,11 +60,15 @@ func (m *Member) isLive() bool { return m != nil && (m.State == Alive || m.State
 
 // equal ignores Since, which starts anew for all members when the local agent restarts.
 func (m *Member) equal(o *Member) bool {
-	return m.Name == o.Name && m.ID == o.ID && m.Address == o.Address && m.Zone == o.Zone &&
-		m.State == o.State && m.Cause == o.Cause && m.Health == o.Health && maps.Equal(m.Tags, o.Tags) &&
-		m.Weight == o.Weight && m.ConfiguredWeight == o.ConfiguredWeight &&
+	return m.hasSameAttributes(o) && m.ConfiguredWeight == o.ConfiguredWeight &&
 		m.BrokenLink == o.BrokenLink && m.Restarts == o.Restarts &&
 		slices.EqualFunc(m.Instances, o.Instances, (*Instance).equal)
+}
+
+// hasSameAttributes compares the fields whose changes all libraries report.
+func (m *Member) hasSameAttributes(o *Member) bool {
+	return m.Name == o.Name && m.ID == o.ID && m.Address == o.Address && m.Zone == o.Zone && m.Weight == o.Weight &&
+		m.State == o.State && m.Cause == o.Cause && m.Health == o.Health && maps.Equal(m.Tags, o.Tags)
 }
 
 // instance returns the member's instance of this name, or nil. The member may be nil too.

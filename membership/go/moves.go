@@ -3,6 +3,7 @@ package memberd
 import (
 	"math"
 	"slices"
+	"sort"
 )
 
 // A Move is a range of keys that has a new owner.
@@ -15,7 +16,9 @@ type Move[T any] struct {
 }
 
 // Contains reports whether the key is in the range.
-func (m Move[T]) Contains(key string) bool { return KeyHash(key)-m.Start-1 <= m.End-m.Start-1 }
+func (m Move[T]) Contains(key string) bool { return m.containsHash(KeyHash(key)) }
+
+func (m Move[T]) containsHash(hash uint64) bool { return hash-m.Start-1 <= m.End-m.Start-1 }
 
 // Share returns the part of all keys that is in the range, from 0 to 1.
 func (m Move[T]) Share() float64 { return math.Ldexp(float64(m.End-m.Start-1)+1, -hashBits) }
@@ -47,6 +50,18 @@ func (r *Ring[T]) MovesSince(before *Ring[T]) []Move[T] {
 		return moves
 	}
 	return append(moves, wrapping)
+}
+
+// findMove searches moves in the order of MovesSince, in which only the last can wrap over zero.
+func findMove[T any](moves []Move[T], hash uint64) (Move[T], bool) {
+	if last := len(moves) - 1; last >= 0 {
+		for _, i := range []int{sort.Search(last, func(i int) bool { return moves[i].End >= hash }), last} {
+			if moves[i].containsHash(hash) {
+				return moves[i], true
+			}
+		}
+	}
+	return Move[T]{}, false
 }
 
 func (m Move[T]) joins(next Move[T]) bool {

@@ -180,6 +180,38 @@ func TestRealAgentOrTheModuleRefusesBadOffers(t *testing.T) {
 	awaitInstances(t, cluster, "ash/kv/1 ready 1")
 }
 
+func TestRealAgentGetsNewTagsAndRefusedOnesChangeNothing(t *testing.T) {
+	agent := startRealAgents(t, []string{"ash"})[0]
+	cluster, ctx := connect(t, agent.dir), context.Background()
+	me := serve(t, cluster, ServeOptions{Tags: map[string]string{"version": "1"}})
+	await := func(want string) {
+		t.Helper()
+		eventually(t, "the instance has "+want, func() bool {
+			in := cluster.LocalMember().instance(me.Name())
+			return in != nil && fmt.Sprint(in.Tags, " ", in.ConfiguredWeight, " ", me.Problem()) == want+" <nil>"
+		})
+	}
+	must(0, me.SetTags(ctx, nil))
+	await("map[] 1")
+	tags := map[string]string{"load": "2"}
+	must(0, me.SetTags(ctx, tags))
+	for _, tags["load"] = range []string{"a\n", strings.Repeat("a", 70_000)} {
+		if err := me.SetTags(ctx, tags); !errors.Is(err, ErrRefused) {
+			t.Fatal(err)
+		}
+	}
+	must(0, me.SetWeight(ctx, 2))
+	await("map[load:2] 2")
+
+	agent.stop(os.Kill) // No agent is there to refuse the next tags.
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	me.SetTags(ended, tags)
+	me.SetWeight(ended, 3)
+	agent.start()
+	await("map[load:2] 3")
+}
+
 func TestRealAgentSaysThatAnInstanceDoesNotListen(t *testing.T) {
 	cluster := connect(t, startRealAgents(t, []string{"ash"})[0].dir)
 	me := must(cluster.Serve(context.Background(), "kv", freePort(), ServeOptions{}))

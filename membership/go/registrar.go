@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -34,6 +35,8 @@ type offer struct {
 	Reason          string            `json:"reason"`
 	StrictReadiness bool              `json:"strict_readiness"`
 	OnlyIfKnown     bool              `json:"only_if_known,omitempty"`
+
+	tagsRefusal chan error // leads to the call of SetTags that has given the Tags; has room for one error
 }
 
 // check covers the values that can change later, perhaps while no agent is there to refuse them.
@@ -149,11 +152,13 @@ func (r *Registration) converse(ctx context.Context, first *firstContact) error 
 		r.mutex.Unlock()
 		if version != toldVersion {
 			wanted.Op = "set"
-			if toldVersion == 0 || wanted.Weight != told.Weight || wanted.Hold != told.Hold {
+			if toldVersion == 0 || wanted.Weight != told.Weight || wanted.Hold != told.Hold || !maps.Equal(wanted.Tags, told.Tags) {
 				wanted.Op, wanted.Addresses = "serve", interfaceAddresses(wanted.Port)
 				wanted.OnlyIfKnown = isStopping && wanted.Number != 0
 			}
-			if err := r.send(conn, wanted); err != nil {
+			if err := r.send(conn, wanted); r.withdrawRefusedTags(wanted, err) {
+				continue
+			} else if err != nil {
 				return err
 			}
 			told, toldVersion = wanted, version
@@ -182,10 +187,26 @@ func (r *Registration) send(conn *servicesConn, request offer) error {
 	if err == nil && request.Op == "serve" {
 		r.mutex.Lock()
 		defer r.mutex.Unlock()
-		r.wanted.Number = answer.Number
+		r.wanted.Number, r.acceptedTags = answer.Number, request.Tags
 		r.identity.Store(&identity{answer.Name, answer.Member})
 	}
 	return err
+}
+
+// withdrawRefusedTags reports whether the agent has refused an offer with new tags, and then goes
+// back to the former ones. The agent would otherwise refuse each later change and registration too.
+func (r *Registration) withdrawRefusedTags(sent offer, err error) bool {
+	if !errors.Is(err, ErrRefused) || sent.tagsRefusal == nil || maps.Equal(sent.Tags, r.acceptedTags) {
+		return false
+	}
+	sent.tagsRefusal <- err // SetTags may have stopped waiting, so the log gets it too.
+	r.cluster.config.Logger.Warn("memberd: the instance keeps its former tags", "instance", r.Name(), "reason", err)
+	r.mutex.Lock()
+	defer r.mutex.Unlock()
+	if r.wanted.tagsRefusal == sent.tagsRefusal {
+		r.wanted.Tags, r.wanted.tagsRefusal = r.acceptedTags, nil
+	}
+	return true
 }
 
 // noteAnswer records the version that the agent has confirmed, or why it has confirmed none.

@@ -32,7 +32,7 @@ type ServeOptions struct {
 	// ZeroWeight makes the instance start with the weight 0, so that it gets no keys and no requests
 	// until [Registration.SetWeight].
 	ZeroWeight bool
-	// Tags are shown to all clients of the service.
+	// Tags are shown to all clients of the service. [Registration.SetTags] changes them.
 	Tags map[string]string
 	// Hold is how long the instance retains its keys after its end. If the program restarts within
 	// this time no key moves, but until then nothing serves those keys.
@@ -65,6 +65,8 @@ type Registration struct {
 	running  context.Context // ends with the goroutine, and closes its connection
 	giveUp   context.CancelFunc
 
+	acceptedTags map[string]string // the latest that an agent has accepted; only the goroutine uses them
+
 	mutex     sync.Mutex
 	wanted    offer
 	version   int           // of wanted
@@ -82,6 +84,9 @@ type identity struct{ name, member string }
 // agent has seen it listen. The context limits only the wait for the agent, as [Config] Timeout does.
 func (c *Cluster) Serve(ctx context.Context, service string, port int, options ServeOptions) (*Registration, error) {
 	wanted, err := newOffer(service, port, options)
+	if err == nil && options.Check != "" {
+		err = c.refuseAfterJoin("Check")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -181,6 +186,25 @@ func (r *Registration) SetWeight(ctx context.Context, weight float64) error {
 		r.awaitView(ctx, func(in *Instance) bool { return in == nil || milli(in.ConfiguredWeight) == milli(weight) })
 	}
 	return err
+}
+
+// SetTags replaces all tags, such as a version or a load: 512 bytes each and 4 KiB together at most.
+// Clients get the latest tags, but may skip earlier ones. If the agent refuses them, the instance
+// keeps its former tags, and the error wraps [ErrRefused].
+func (r *Registration) SetTags(ctx context.Context, tags map[string]string) error {
+	refusal := make(chan error, 1)
+	if err := r.change(ctx, func(o *offer) { o.Tags, o.tagsRefusal = maps.Clone(tags), refusal }); err != nil {
+		return err
+	}
+	if len(refusal) > 0 {
+		return <-refusal
+	}
+	r.awaitView(ctx, func(in *Instance) bool {
+		r.mutex.Lock()
+		defer r.mutex.Unlock()
+		return in == nil || maps.Equal(in.Tags, tags) || r.wanted.tagsRefusal != refusal // or a later call has replaced them
+	})
+	return nil
 }
 
 // SetHold replaces the Hold of [ServeOptions]. Set it to 0 before Stop if the instance won't return.

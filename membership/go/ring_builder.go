@@ -51,7 +51,7 @@ func (e *entry[T]) nameOrEmpty() string {
 }
 
 func (e *entry[T]) pointCount() int {
-	if e.weight == 0 {
+	if e == nil || e.weight == 0 {
 		return 0
 	}
 	return max(1, (pointsPerWeight*e.weight+500)/1000)

@@ -140,17 +140,21 @@ func (l *loop[T]) enqueue(revisions []revision[T]) {
 	if len(l.backlog) <= max(l.backlogMax, backlogMin) {
 		return
 	}
-	var merged []revision[T]
+	l.backlog = netRevisions(l.backlog)
+	l.backlogMax = 2 * len(l.backlog)
+}
+
+// netRevisions returns at most one revision for each name, with the same effect as all of them.
+func netRevisions[T any](revisions []revision[T]) (merged []revision[T]) {
 	places := map[string]int{}
-	for _, rev := range l.backlog {
+	for _, rev := range revisions {
 		if place, ok := places[rev.name]; ok {
 			merged[place].after = rev.after
 		} else {
 			places[rev.name], merged = len(merged), append(merged, rev)
 		}
 	}
-	l.backlog = slices.DeleteFunc(merged, func(rev revision[T]) bool { return rev.before == nil && rev.after == nil })
-	l.backlogMax = 2 * len(l.backlog)
+	return slices.DeleteFunc(merged, func(rev revision[T]) bool { return rev.before == nil && rev.after == nil })
 }
 
 // enqueueRing skips no ring silently, because keys may leave with one ring and return with the next.
@@ -194,15 +198,20 @@ func (r *roster[T]) mayGoOn(ctx context.Context) bool {
 
 // revisions yields the present records, and then each change.
 func (r *roster[T]) revisions(ctx context.Context) iter.Seq[revision[T]] {
-	return func(yield func(revision[T]) bool) {
+	return changesOf(ctx, r, slices.Values[[]revision[T]])
+}
+
+// changesOf is like revisions, but yields what convert makes of each backlog.
+func changesOf[T, Change any](ctx context.Context, r *roster[T], convert func([]revision[T]) iter.Seq[Change]) iter.Seq[Change] {
+	return func(yield func(Change) bool) {
 		l := &loop[T]{}
 		r.run(ctx, l, func() bool {
 			r.mutex.Lock()
 			backlog := l.backlog
 			l.backlog = nil
 			r.mutex.Unlock()
-			for _, rev := range backlog {
-				if !r.mayGoOn(ctx) || !yield(rev) {
+			for change := range convert(backlog) {
+				if !r.mayGoOn(ctx) || !yield(change) {
 					return false
 				}
 			}

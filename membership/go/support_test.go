@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	if _, err := exec.LookPath("memberd"); err != nil {
 		fmt.Println("SKIP: the examples and the tests with real agents need memberd on the PATH")
-		flag.Set("test.skip", "^Example|RealAgent")
+		flag.Set("test.skip", "^Example|RealAgent|^TestJoin")
 		os.Exit(m.Run())
 	}
 	dir := must(os.MkdirTemp("", "memberd-go"))

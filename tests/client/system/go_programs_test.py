@@ -1,4 +1,4 @@
-"""The examples of the Go module, in pods and in containers that have only the agent's sockets.
+"""The examples of the Go module, in pods and in containers that have only the agent's sockets, or with their own agent.
 
     go_programs_test.py PROGRAMS GO_FOLDER [unittest options]
 
@@ -23,7 +23,10 @@ import unittest
 from tests.support.commands import must
 from tests.support.go_toolchain import Go
 from tests.support.machines import enter_own_world, until
+from tests.support.page_steps import blocks
 from tests.support.pods import PATIENCE_S, Network, Pods
+
+import memberd
 
 go = Go(pathlib.Path(sys.argv[2]).resolve())
 go.install()
@@ -31,6 +34,7 @@ enter_own_world()
 PROGRAMS = pathlib.Path(sys.argv[1]).resolve()
 del sys.argv[1:3]
 NOBODY, NOBODY_IN_THE_GROUP = "65534:65534", "65534:0"
+JOIN_PORTS = 7001, 7002, 7003
 
 
 def request(address, method, key, value=None):
@@ -45,6 +49,29 @@ def request(address, method, key, value=None):
 
 def signal_container(container, number):
     os.kill(int(pathlib.Path(f"/proc/{container.pid}/task/{container.pid}/children").read_text()), number)
+
+
+def agent_of(program):
+    return int(must("ps", "-o", "pid=", "--ppid", program.pid))
+
+
+def answers_of(port):
+    try:
+        return [request(f"127.0.0.1:{port}", "GET", f"user:{number}") for number in range(40)]
+    except OSError as error:
+        return [(0, repr(error))]
+
+
+def await_sharding(ports):
+    """Each program owns some keys, and all answer with the value that the owner has cached."""
+
+    def is_sharded():
+        first, *others = map(answers_of, ports)
+        if {status for status, _ in first} != {200} or any(answers != first for answers in others):
+            return False
+        return {int(text.partition("/")[0][-4:]) - 1000 for _, text in first} == set(ports)
+
+    until(is_sharded, lambda: f"{list(ports)} share the keys: {[answers_of(port)[:5] for port in ports]}", PATIENCE_S)
 
 
 class GoPrograms(Pods):
@@ -109,6 +136,69 @@ class GoPrograms(Pods):
         self.assertLessEqual(set(outcomes), {("PUT", 200, True), ("GET", 200, True), ("GET", 404, True)})
         self.assertGreater(outcomes["GET", 200, True], 20)
         until(shares_keys, "the new caches share the keys", PATIENCE_S)
+
+    def deploy_with_agent(self):
+        """Returns a folder with the program that calls Join, and with the agent and the keys beside it."""
+        folder = pathlib.Path(tempfile.mkdtemp(dir=self.folder))
+        shutil.copy(go.programs / "join", folder / "myprogram")
+        (folder / "memberd").symlink_to(PROGRAMS / "memberd")
+        (commands,) = (text for text in blocks("GO.md", "sh") if "--generate-key" in text)
+        must("sh", "-ec", next(line for line in commands.splitlines() if "--generate-key" in line), cwd=folder)
+        return folder
+
+    def start_joining(self, folder, port, **more):
+        """It has no PATH, and a process group of its own, as in a shell."""
+        command = [folder / "myprogram", "-port", str(port), *(f"127.0.0.1:{seed + 1000}" for seed in JOIN_PORTS)]
+        environment = {**os.environ, "PATH": "", "TMPDIR": str(folder), "NOTIFY_SOCKET": f"{folder}/notify"}
+        process = self.enterContext(subprocess.Popen(command, cwd=folder, env=environment, process_group=0, **more))
+        self.addCleanup(process.kill)
+        return process
+
+    def test_three_programs_that_join_shard_a_cache_and_survive_kills_and_a_rolling_restart(self):
+        folder = self.deploy_with_agent()
+        caches = {port: self.start_joining(folder, port) for port in JOIN_PORTS}
+        await_sharding(caches)
+        self.assertNotIn(b"NOTIFY_SOCKET", pathlib.Path(f"/proc/{agent_of(caches[7001])}/environ").read_bytes())
+        lock = next(one for one in folder.glob("*/lock") if int(one.read_text()) == agent_of(caches[7001]))
+
+        with memberd.connect(lock.parent, patience=PATIENCE_S) as first:
+            caches.pop(7003).kill()
+            self.soon(lambda: sorted(one["state"] for one in first.members().values()), ["alive", "alive", "left"])
+        await_sharding(caches)
+        caches[7003] = self.start_joining(folder, 7003)
+        await_sharding(caches)
+
+        slow_agent = agent_of(caches[7002])  # The next program must wait until it has left.
+        os.kill(slow_agent, signal.SIGSTOP)
+        caches[7002].kill()
+        caches[7002] = self.start_joining(folder, 7002)
+        time.sleep(1.5)
+        os.kill(slow_agent, signal.SIGCONT)
+        await_sharding(caches)
+
+        for port in JOIN_PORTS:
+            old = caches.pop(port)
+            agent = agent_of(old)
+            if port == 7001:
+                os.killpg(old.pid, signal.SIGINT)  # as Ctrl-C does
+            else:
+                os.kill(agent, signal.SIGTERM)  # as systemd does
+                old.terminate()
+
+            def has_ended():
+                self.assertEqual({status for port in caches for status, _ in answers_of(port)}, {200})
+                return old.poll() is not None
+
+            until(has_ended, "the program ends", PATIENCE_S)
+            self.assertEqual((old.returncode, os.path.exists(f"/proc/{agent}")), (0, False))
+            caches[port] = self.start_joining(folder, port)
+            await_sharding(caches)
+
+    def test_a_program_that_joins_says_where_to_get_the_agent(self):
+        folder = self.deploy_with_agent()
+        (folder / "memberd").unlink()
+        program = self.start_joining(folder, 7004, stderr=subprocess.PIPE, text=True)
+        self.assertIn("install the Debian package memberd", program.communicate(timeout=PATIENCE_S)[1])
 
     def run_in_empty_image(self, network, sockets, user, program, *arguments):
         """The image has only the program, and the folder `sockets` as /run/memberd. Returns the process and its log."""

@@ -37,6 +37,14 @@ class Module(unittest.TestCase):
     def test_its_tests_pass_with_the_race_detector(self):
         go.test(PROGRAMS)
 
+    def test_it_compiles_off_linux(self):
+        """With the files for other systems. To compile Go's library for one of them would take a minute."""
+        files = go.run("go", "list", "-f", '{{join .GoFiles " "}}', GOOS="windows").split()
+        self.assertIn("agent_dir_other.go", files)
+        go.run("go", "build", *files)
+        text = "".join((MODULE / name).read_text() for name in files)
+        self.assertEqual(re.findall(r"\b(?:syscall|unix)\.(?!E[A-Z]+\b)\w+", text), [], "only errors are portable")
+
     def test_the_linters_find_nothing(self):
         self.assertEqual(go.run("gofmt", "-l", "."), "")
         go.run("go", "mod", "tidy", "-diff")
@@ -81,6 +89,10 @@ class Guide(unittest.TestCase):
         await_line("birch is alive")
         birch.stop_agent(signal.SIGKILL)
         await_line("birch is dead")
+
+    def test_the_program_that_joins_is_the_example(self):
+        example = (MODULE / "examples/join/main.go").read_text().partition("\n")[2]
+        self.assertEqual(blocks("Run without an installed agent")[0], example)
 
     def test_the_steps_of_the_cache_are_lines_of_the_example_which_has_at_most_100(self):
         example = [

@@ -14,15 +14,14 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	ring := cluster.Ring()
 	for change := range cluster.MemberChanges(context.Background()) {
-		fmt.Println(change.Member, "is", change.Member.State)
-		before := ring
-		ring = cluster.Ring()
+		if change.Transition() != "" {
+			fmt.Println(change.Member, "is", change.Transition())
+		}
 		for number := range 30 {
 			key := fmt.Sprint("user:", number)
-			if from, to := before.Owner(key), ring.Owner(key); fmt.Sprint(from) != fmt.Sprint(to) {
-				fmt.Println(" ", key, "moves from", from, "to", to)
+			if move, ok := change.MoveOf(key); ok && move.From != nil {
+				fmt.Println(" ", key, "moves from", move.From, "to", move.To)
 			}
 		}
 	}

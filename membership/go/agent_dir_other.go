@@ -1,0 +1,22 @@
+//go:build !linux
+
+package memberd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+)
+
+// agentDir lets programs compile on other systems, where Join fails.
+type agentDir struct{ path string }
+
+func claimAgentDir(context.Context, string, string) (*agentDir, error) {
+	return nil, fmt.Errorf("memberd: the agent runs only on Linux: %w", errors.ErrUnsupported)
+}
+
+func (*agentDir) claim() error     { return errors.ErrUnsupported }
+func (*agentDir) attach(*exec.Cmd) {}
+func (*agentDir) touch()           {}
+func (*agentDir) remove()          {}

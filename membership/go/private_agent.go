@@ -1,0 +1,142 @@
+package memberd
+
+// Runs the agent of Join, passes its log on, and starts it again when it has ended.
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	restartPause = time.Second     // between two starts
+	failurePause = 2 * time.Second // between an error of the agent and its next start
+	leaveTimeout = 3 * time.Second // Close then kills the agent.
+
+	touchInterval = 10 * time.Minute
+)
+
+// A privateAgent is the child process of one Cluster.
+type privateAgent struct {
+	program   string
+	arguments []string
+	dir       *agentDir
+	log       *slog.Logger
+	leave     context.CancelFunc
+	ended     chan struct{}
+
+	hasJoined atomic.Bool             // Until then, Join returns a failure, so the log needn't have it.
+	failure   atomic.Pointer[Problem] // why the agent can't run; nil if it runs, or was only killed
+}
+
+// startPrivateAgent takes the directory over. It calls failJoin whenever the agent ends by itself.
+func startPrivateAgent(program string, arguments []string, dir *agentDir, log *slog.Logger, failJoin func(error)) *privateAgent {
+	ctx, leave := context.WithCancel(context.Background())
+	a := &privateAgent{program: program, arguments: arguments, dir: dir, log: log, leave: leave, ended: make(chan struct{})}
+	go a.keepRunning(ctx, failJoin)
+	return a
+}
+
+// stop returns when the agent has ended, because a container ends with its first process.
+func (a *privateAgent) stop() {
+	a.leave()
+	<-a.ended
+}
+
+func (a *privateAgent) keepRunning(ctx context.Context, failJoin func(error)) {
+	defer close(a.ended)
+	defer a.dir.remove()
+	for pause := time.Duration(0); sleep(ctx, pause); {
+		began := time.Now()
+		failure, exit := a.run(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		failJoin(fmt.Errorf("%w: %s", ErrRefused, cmp.Or(failure, a.program+" has ended: "+exit)))
+		if failure == "" {
+			pause = restartPause - time.Since(began)
+			a.failure.Store(nil)
+			if a.hasJoined.Load() {
+				a.log.Warn("memberd: the agent has ended, and is started again", "reason", exit)
+			}
+			continue
+		}
+		pause = failurePause
+		problem := silence(fmt.Errorf("%w, because it can't run: %s", ErrNoAgent, failure))
+		if before := a.failure.Swap(problem); a.hasJoined.Load() && (before == nil || before.Text != problem.Text) {
+			a.log.Error("memberd: the agent can't run", "reason", failure)
+		}
+	}
+}
+
+// run runs the agent once. It returns the agent's error if there is one, and how the process ended.
+func (a *privateAgent) run(ctx context.Context) (failure, exit string) {
+	if err := a.dir.claim(); err != nil { // The directory may have been removed.
+		return err.Error(), ""
+	}
+	output := &agentLog{log: a.log}
+	process := exec.CommandContext(ctx, a.program, a.arguments...)
+	process.Args = append(process.Args, "--log-level=warning", "--log-format=json")
+	process.Dir, process.Stderr, process.WaitDelay = "/", output, leaveTimeout
+	// Only the program may tell systemd that its unit is ready, or stops.
+	process.Env = slices.DeleteFunc(os.Environ(), func(pair string) bool { return strings.HasPrefix(pair, "NOTIFY_SOCKET=") })
+	a.dir.attach(process)
+	if err := process.Start(); err != nil {
+		return "the agent can't be started: " + err.Error(), ""
+	}
+	ended := make(chan error)
+	go func() { ended <- process.Wait() }()
+	for hasLasted := time.After(failurePause); ; {
+		select {
+		case <-hasLasted:
+			a.failure.Store(nil)
+		case <-time.After(touchInterval):
+			a.dir.touch()
+		case <-ended:
+			return a.explain(output.lastWords), process.ProcessState.String()
+		}
+	}
+}
+
+// explain words an error of the agent for a user who has only the program memberd.
+func (a *privateAgent) explain(failure string) string {
+	if strings.Contains(failure, "--lifeline") && strings.Contains(failure, "--help") {
+		return a.program + " is too old for Join, which needs version 0.5.0"
+	}
+	return strings.ReplaceAll(failure, "memberctl keys generate", "memberd --generate-key")
+}
+
+// An agentLog is the stderr of one run of the agent.
+type agentLog struct {
+	log       *slog.Logger
+	rest      []byte // an incomplete line
+	lastWords string // The first line that is no JSON says why the agent ends.
+}
+
+func (l *agentLog) Write(data []byte) (int, error) {
+	lines := bytes.Split(append(l.rest, data...), []byte("\n"))
+	l.rest = lines[len(lines)-1]
+	for _, line := range lines[:len(lines)-1] {
+		var entry struct{ Level, Message string }
+		switch err := json.Unmarshal(line, &entry); {
+		case err == nil && entry.Level == "error":
+			l.log.Error("memberd: " + entry.Message)
+		case err == nil:
+			l.log.Warn("memberd: " + entry.Message)
+		case l.lastWords == "" && !bytes.HasPrefix(line, []byte(`{"time"`)): // The agent cuts long lines.
+			l.lastWords = strings.TrimPrefix(string(line), "memberd: ")
+		default:
+			l.log.Warn("memberd: " + string(line))
+		}
+	}
+	return len(data), nil
+}
