@@ -91,6 +91,14 @@ class PackageUpgrade(unittest.TestCase):
                 60,
             )
 
+    def install_and_keep_table(self, machine, age):
+        def count():
+            return machine.log("memberd").count("starting with the member table of the last run")
+
+        before = count()
+        install(machine, age)
+        until(lambda: count() > before, lambda: f"the {age} agent inherits the table:\n{machine.log('memberd')}", 60)
+
     def step_the_release_sets_up_the_cluster(self):
         for machine in self.members:
             install(machine, "old")
@@ -119,7 +127,7 @@ class PackageUpgrade(unittest.TestCase):
         before = workloads()
         for machine, observer in zip(self.members, self.members[1:] + self.members[:1]):
             moves = observer.must("memberctl", "--format", "json", "events", "--since", "1h", "--type", "ring")
-            install(machine, "new")
+            self.install_and_keep_table(machine, "new")
             self.expect_no_fault()
             self.assertTrue(runs_installed_program(machine, "memberd"))
             self.assertNotIn(RELEASE, machine.must("memberd", "--version"))
@@ -159,7 +167,7 @@ class PackageUpgrade(unittest.TestCase):
         for machine in self.ash, self.elm:
             machine.must("systemctl", "stop", *supervisors)
         for machine in *self.members, self.fir:
-            install(machine, "old")
+            self.install_and_keep_table(machine, "old")
             self.assertIn(RELEASE, machine.must("memberd", "--version"))
             self.assertTrue(runs_installed_program(machine, "memberd"))
         for machine in self.ash, self.elm:

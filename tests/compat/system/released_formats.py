@@ -7,6 +7,7 @@ import contextlib
 import datetime
 import decimal
 import http.client
+import json
 import os
 import pathlib
 import socket
@@ -15,7 +16,7 @@ import sys
 
 import pydantic
 
-from tests.support.commands import run
+from tests.support.commands import must, run
 from tests.support.machines import until
 
 LIMIT_S = 60
@@ -33,6 +34,7 @@ ALARMS = {"vase": "2001-02-03T04:05:06.000007+00:00", "clock": "2999-01-01T00:00
 STORE_PASSWORD = "sesame\n"
 REDIS_PORT, REPLICA_PORT = 6379, 6380
 PERSISTENCE = {"snapshot": ["--appendonly", "no"], "append-only": ["--appendonly", "yes", "--appendfsync", "always"]}
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
 BODY = b"hello"
 
 
@@ -43,6 +45,12 @@ class Lot(pydantic.BaseModel):
     opened: datetime.date = datetime.date(2001, 2, 3)
     bidders: dict[int, str] = {7: "zoë"}
     is_sold: bool = False
+
+
+def ring_owners(programs, runtime_dir):
+    """The owners of some keys among the members, and among the instances of `db`."""
+    lookup = programs / "memberctl", "--runtime-dir", runtime_dir, "--format", "json", "ring", "lookup", *range(20)
+    return [[one["owner"] for one in json.loads(must(*lookup, *ring))] for ring in ([], ["--service", "db"])]
 
 
 @contextlib.contextmanager

@@ -1,5 +1,5 @@
 """Today's programs open what releases have written: the table memberd_shards, the Redis driver's state, the headers of
-Forward, the secret of `memberctl export`, and registrations of Consul's clients.
+Forward, the secret of `memberctl export`, registrations of Consul's clients, and the table of a restart.
 
     released_formats_test.py BIN [TEST]...
 
@@ -7,16 +7,23 @@ save_release.py has made the files. Needs root, PostgreSQL, Redis, uvicorn, aioh
 """
 
 import contextlib
+import io
 import json
 import os
 import pathlib
 import shutil
+import signal
 import sqlite3
 import sys
+import time
 import unittest
+
+import msgpack
+import xxhash
 
 from tests.compat.system.released_formats import (
     ALARMS,
+    BOOT_ID,
     LIMIT_S,
     PERSISTENCE,
     ROWS,
@@ -30,6 +37,7 @@ from tests.compat.system.released_formats import (
     post,
     post_as_client,
     redis_server,
+    ring_owners,
     running,
 )
 from tests.support import LIBRARY, SOURCES
@@ -212,6 +220,45 @@ class Of080(Of070):
         """Redis keeps running during an upgrade of memberd, so today's driver reads the labels of the release."""
         saved = json.loads((self.saved / "redis-labels.json").read_text())
         self.assertEqual(labels_of_new_primary(PROGRAMS, self.root), saved)
+
+
+class Of090(Of080):
+    release = "0.9.0"
+
+    def install_table(self):
+        """Makes the saved table one that was written just now, in this boot. Returns its content."""
+        saved = self.saved / "restart"
+        values = msgpack.Unpacker(io.BytesIO(data := (saved / "table").read_bytes()))
+        self.assertEqual(values.unpack(), xxhash.xxh3_64_intdigest(data[values.tell() :]))
+        values.skip()
+        body = msgpack.packb(time.clock_gettime_ns(time.CLOCK_BOOTTIME)) + data[values.tell() :]
+        (self.root / "ash").mkdir()
+        (self.root / "ash/table").write_bytes(msgpack.packb(xxhash.xxh3_64_intdigest(body)) + body)
+        must("mount", "--bind", saved / "boot_id", BOOT_ID)
+        self.addCleanup(must, "umount", "--lazy", BOOT_ID)
+        return list(values)[-1]
+
+    def test_the_table_of_a_restart_opens_whole_and_changes_no_owner(self):
+        def without_ages(table):
+            records, removals, holds = table[3:6]
+            return (
+                sorted((update[7], update[:5], update[6], update[8:10], listed) for update, listed, *_ in records),
+                [removal[:4] for removal in removals],
+                [held[1] for update in holds for held in update[10][1:]],
+            )
+
+        before = without_ages(self.install_table())
+        (self.root / "memberd.toml").write_text('cluster = "prod"\nrestart_grace = 120\n')
+        options = "--config", self.root / "memberd.toml", "--data-dir", self.saved / "restart"
+        ash = self.start("ash", "--name", "ash", "--bind", "127.0.0.1:7746", "--insecure", *options)
+
+        owners = ring_owners(PROGRAMS, ash.runtime_dir)
+        self.assertEqual(owners, json.loads((self.saved / "restart/owners.json").read_text()))
+        self.assertEqual(list(map(set, owners)), [{"ash", "cedar"}, {"birch/db/1", "cedar/db/1"}])
+        ash.stop_agent(signal.SIGUSR1)
+        *_, table = msgpack.Unpacker(io.BytesIO((self.root / "ash/table").read_bytes()))
+        self.assertEqual(list(map(len, before)), [3, 1, 1])
+        self.assertEqual(without_ages(table), before)
 
 
 if __name__ == "__main__":

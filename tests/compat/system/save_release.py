@@ -17,12 +17,11 @@ import signal
 import socket
 import subprocess
 import sys
-import threading
-import time
 
 import msgpack
 import zmq
 
+from tests.compat.system.release_cluster import NAMES, Cluster
 from tests.compat.system.released_formats import (
     PERSISTENCE,
     REDIS_PORT,
@@ -38,18 +37,26 @@ from tests.compat.system.released_formats import (
     post_as_client,
     redis_server,
 )
+from tests.compat.system.save_gossip import (
+    save_addresses,
+    save_damped_member,
+    save_failover_tags,
+    save_restart,
+    save_traffic,
+)
 from tests.support import SOURCES
-from tests.support.agents import Node, agent_folder, free_ports
+from tests.support.agents import agent_folder, free_ports
 from tests.support.commands import expect, must
 from tests.support.machines import enter_own_world
 from tests.support.postgres import Postgres
 from tests.support.queries import ask_http
 from tests.support.releases import extract
-from tests.support.waits import poll, wait_until
+from tests.support.waits import wait_until
 
-NAMES = ("ash", "birch", "cedar")
 QUESTIONS = [
-    *((op, {}) for op in ("promises", "members", "snapshot", "info", "overview", "version", "ring")),
+    *((op, {}) for op in ("promises", "members", "snapshot", "info", "overview", "version", "versions", "ring")),
+    ("overview", {"omit": ["tags", "services.tags"], "service": "web", "detail": 1}),
+    ("connect", {"name": "birch"}),
     ("ring", {"service": "web"}),
     ("members", {"service": "web"}),
     ("ring_lookup", {"keys": ["user:4711"], "replicas": 2}),
@@ -74,10 +81,6 @@ QUESTIONS = [
     ("no_such_op", {}),
     ("service_set", {"service": "web", "state": "ready"}),
 ]
-KEEPER = (
-    "import memberd, sys; cluster = memberd.connect(sys.argv[1]); me = cluster.keep('game', 0, limit=7); "
-    "sys.stdin.read()"
-)
 WRITER = """import json, sys, time, memberd
 with memberd.connect(sys.argv[1]) as cluster:
     for service, values in json.loads(sys.argv[3]).items():
@@ -107,102 +110,8 @@ OFFERS = [
     {"op": "set", "service": "web", "number": 1, "state": "draining", "reason": "backup", "for": 600},
     {"op": "serve", "service": "mail", "addresses": ["127.0.0.1"], "strict_readiness": True},
     {"op": "set", "service": "mail", "number": 1, "weight": 2, "hold": 5, "tags": {"b": "2"}, "port": 25},
+    {"op": "serve", "service": "carts", "number": 1, "keys": REPORT, "only_if_known": True},
 ]
-
-
-class Cluster:
-    def __init__(self, stack, programs, root, module):
-        self.stack, self.programs, self.root, self.module = stack, programs, root, module
-        root.mkdir()
-
-    def start(self, *command, **options):
-        options = {"stdin": subprocess.PIPE, "stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL, **options}
-        process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *map(str, command)], **options)
-        self.stack.enter_context(process)
-        self.stack.callback(process.kill)
-        return process
-
-    def agent(self, name, port, *options):
-        folders = ["--runtime-dir", self.root / name, "--data-dir", self.root / f"{name}.data"]
-        command = [self.programs / "memberd", "--name", name, "--bind", f"127.0.0.1:{port}", *folders, *options]
-        return self.stack.enter_context(Node(name, self.root / name, command)).agent
-
-    def keeper(self, name):
-        return self.start(
-            sys.executable, "-B", "-c", KEEPER, self.root / name, env={**os.environ, "PYTHONPATH": str(self.module)}
-        )
-
-    def connect(self, kind, name, file):
-        connection = self.stack.enter_context(zmq.Context.instance().socket(kind))
-        connection.linger = 0
-        connection.connect(f"ipc://{self.root}/{name}/{file}")
-        return connection
-
-    def reply(self, op, arguments, name="ash"):
-        with self.connect(zmq.DEALER, name, "control.sock") as control:
-            control.send(msgpack.packb([1, 1, op, arguments]))
-            expect(control.poll(15_000), f"{op} is answered")
-            return control.recv()
-
-    def ask(self, op, on="ash", **arguments):
-        _, _, status, payload = msgpack.unpackb(self.reply(op, arguments, on))
-        expect(status == "ok", f"{op} works: {payload}")
-        return payload
-
-    def states(self):
-        return {member["name"]: member["state"] for member in self.ask("members")}
-
-    def wait_for_handoff(self, count):
-        def is_done():
-            steps = [
-                one["keys"]["step"] % 4
-                for member in self.ask("members")
-                for one in member["services"]
-                if one["service"] == "game"
-            ]
-            return steps == [3] * count
-
-        wait_until(is_done, "the handoff ends")
-
-
-def relay(listener, port, frames):
-    """Forwards connections to the port, and collects the ZMTP messages of both directions."""
-
-    def forward(source, target):
-        with contextlib.suppress(OSError, IndexError), source.makefile("rb") as stream:
-            for _ in range(64):  # The greeting, whose parts wait for those of the other side.
-                target.sendall(stream.read(1))
-            while True:
-                flags = stream.read(1)
-                size = stream.read(8 if flags[0] & 2 else 1)
-                body = stream.read(int.from_bytes(size, "big"))
-                target.sendall(flags + size + body)
-                frames.extend([] if flags[0] & 4 or not body else [body])
-        with contextlib.suppress(OSError):
-            target.shutdown(socket.SHUT_RDWR)
-
-    with contextlib.suppress(OSError):
-        while True:
-            ends = listener.accept()[0], socket.create_connection(("127.0.0.1", port))
-            for pair in ends, ends[::-1]:
-                threading.Thread(target=forward, args=pair, daemon=True).start()
-
-
-def save_traffic(cluster, ports, target):
-    """The longest message of each type between two agents whose programs hand off keys."""
-    frames = []
-    for name, port, public in zip(NAMES, ports[:2], ports[2:]):
-        listener = cluster.stack.enter_context(socket.create_server(("127.0.0.1", public)))
-        cluster.agent(name, port, "--insecure", "--advertise", f"127.0.0.1:{public}", "--join", f"127.0.0.1:{ports[2]}")
-        threading.Thread(target=relay, args=(listener, port, frames), daemon=True).start()
-        cluster.keeper(name)
-        cluster.wait_for_handoff(NAMES.index(name) + 1)
-    cluster.ask("why", name="birch")
-    cluster.ask("leave", on="birch")
-    longest = {msgpack.unpackb(frame)[1]: frame for frame in sorted(frames, key=len)}
-    (target / "traffic.txt").write_text(
-        "".join(f"type-{kind} {frame.hex()}\n" for kind, frame in sorted(longest.items()))
-    )
 
 
 def save_leases(cluster, ports, target):
@@ -321,15 +230,13 @@ def save_declarations(cluster, ports, target):
     (root / "services/web.toml").write_text(f'service = "web"\npid_file = "{root}/none.pid"\n')
     cluster.agent("ash", ports[0], "--insecure", "--config", root / "memberd.toml")
     wait_until(lambda: "memberd-findings-1" in cluster.ask("members")[0]["tags"], "the agent misses the service")
-    services = cluster.stack.enter_context(socket.socket(socket.AF_UNIX))
-    services.connect(f"{root}/ash/services.sock")
     report = {
         "service": "db",
         "source": "memberctl run",
         "checks": [],
         "vips": {"held": [["10.0.0.9", "db"]], "findings": []},
     }
-    services.sendall(json.dumps({"op": "report", "report": report}).encode() + b"\n")
+    cluster.tell("ash", "report", report=report)
     wait_until(lambda: "memberd-vips-1" in cluster.ask("members")[0]["tags"], "the agent announces the virtual IP")
     (target / "tags.json").write_text(json.dumps(cluster.ask("members")[0]["tags"]) + "\n")
     shutil.copy(root / "ash.data/declarations", target)
@@ -374,22 +281,6 @@ def save_ephemeral_member(cluster, ports, target):
     (target / "ephemeral").mkdir()
     shutil.copy(saved, target / "ephemeral")
     (target / "ephemeral/tags.json").write_text(json.dumps(cluster.ask("members")[1]["tags"]) + "\n")
-
-
-def save_damped_member(cluster, ports, target):
-    """A snapshot in which elm has given up its keys, because it flaps."""
-
-    def is_damped_after_a_pause():
-        for number, state in (signal.SIGSTOP, "dead"), (signal.SIGCONT, "alive"):
-            time.sleep(3)
-            elm.send_signal(number)
-            wait_until(lambda state=state: cluster.states()["elm"] == state, f"elm is {state}")
-        return poll(lambda: cluster.ask("members")[-1]["weight"] == 0, 3)
-
-    for name, port in zip((*NAMES, "elm"), ports):
-        elm = cluster.agent(name, port, "--insecure", "--join", f"127.0.0.1:{ports[0]}")
-    wait_until(is_damped_after_a_pause, "elm gives up its keys", 120)
-    (target / "damped.json").write_text(json.dumps(cluster.ask("snapshot")) + "\n")
 
 
 def save_export(cluster, _, target):
@@ -558,6 +449,8 @@ def main():
         # The other vectors are parts of messages, or have another protocol version.
         (root / "saved/messages.txt").write_text("".join(line for line in vectors if line.split()[1][2:4] == "01"))
         for step, own_ports in (
+            (save_addresses, []),
+            (save_failover_tags, []),
             (save_declarations, ports[9:10]),
             (save_tables, ports[10:11]),
             (save_driver_states, []),
@@ -568,6 +461,7 @@ def main():
             (save_forwarded_request, ports[11:12]),
             (save_traffic, ports[:4]),
             (save_cluster, ports[4:9]),
+            (save_restart, []),
         ):
             with contextlib.ExitStack() as stack:
                 step(

@@ -21,6 +21,7 @@
 #include "cli/commands/members.hpp"
 #include "cli/commands/ring.hpp"
 #include "cli/commands/why.hpp"
+#include "gossip/wire/profile.hpp"
 #include "gossip/wire/service.hpp"
 #include "membership/addons/keys/files/key_files.hpp"
 #include "membership/addons/keys/files/rotation_files.hpp"
@@ -43,7 +44,7 @@ namespace {
 
 using testing::HasSubstr;
 
-constexpr const char* kReleases[] = {"0.8.0", "0.7.0", "0.6.0", "0.5.0",
+constexpr const char* kReleases[] = {"0.9.0", "0.8.0", "0.7.0", "0.6.0",       "0.5.0",
                                      "0.4.0", "0.3.0", "0.1.0", "before-0.1.0"};
 
 std::string file_of(const std::string& release, const std::string& name) {
@@ -114,7 +115,10 @@ TEST(Released, MessagesOfMembersAreUnderstoodAndWrittenInTheSameWay) {
                                                {"0.7.0", "messages.txt", 27U},
                                                {"0.7.0", "traffic.txt", 6U},
                                                {"0.8.0", "messages.txt", 27U},
-                                               {"0.8.0", "traffic.txt", 6U}}) {
+                                               {"0.8.0", "traffic.txt", 6U},
+                                               {"0.9.0", "messages.txt", 29U},
+                                               {"0.9.0", "traffic.txt", 6U},
+                                               {"0.9.0", "holds.txt", 1U}}) {
         const auto messages = named_bytes(file_of(release, file));
         EXPECT_GE(messages.size(), count);
         for (const auto& [name, bytes] : messages) {
@@ -146,20 +150,25 @@ TEST(Released, StateFilesOpenWhole) {
     EXPECT_EQ(state->overrides.tags.at("commanded"), "yes");
     EXPECT_EQ(state->overrides.seeds.size(), 1U);
 
-    for (const char* release : {"0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"}) {
+    for (const char* release : {"0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"}) {
         SCOPED_TRACE(release);
-        StateFile file(file_of(release, ""), system_file_calls());
+        FileCalls calls = system_file_calls();
+        calls.rename = [](const char* from, const char*) {
+            ADD_FAILURE() << from << " counts as damaged";
+            return -1;
+        };
+        StateFile file(file_of(release, ""),
+                       std::make_shared<SavedFiles>(tests::quiet_log(), calls));
         const auto newer = file.load();
-        ASSERT_TRUE(newer && newer->has_value());
-        EXPECT_EQ((*newer)->overrides.tags.at("commanded"), "yes");
-        EXPECT_EQ(file.load_maintenance().value()->reason, "a new fan");
-        EXPECT_NE(file.load_id().value(), 0U);
+        ASSERT_TRUE(newer);
+        EXPECT_EQ(newer->overrides.tags.at("commanded"), "yes");
+        EXPECT_EQ(newer->overrides.maintenance.value().reason, "a new fan");
+        EXPECT_NE(newer->id, 0U);
         const std::string weights = text_of(file_of(release, "weights"));
-        EXPECT_EQ(std::ssize(file.load_corrections()),
-                  std::count(weights.begin(), weights.end(), '\n'));
-        ASSERT_EQ(file.load_cordons().size(), 1U);
-        EXPECT_EQ(file.load_cordons()[0].cordon.member, "cedar");
-        EXPECT_EQ(file.load_cordons()[0].cordon.reason, "a new disk");
+        EXPECT_EQ(std::ssize(newer->corrections), std::count(weights.begin(), weights.end(), '\n'));
+        ASSERT_EQ(newer->cordons.size(), 1U);
+        EXPECT_EQ(newer->cordons[0].cordon.member, "cedar");
+        EXPECT_EQ(newer->cordons[0].cordon.reason, "a new disk");
     }
 
     const auto older = decode_state(text_of(file_of("before-0.1.0", "state")));
@@ -189,7 +198,7 @@ class ReleasedFolder : public testing::TestWithParam<const char*> {
 INSTANTIATE_TEST_SUITE_P(
     Of,
     ReleasedFolder,
-    testing::Values("0.1.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"));
+    testing::Values("0.1.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"));
 
 TEST_P(ReleasedFolder, HasTheWholeHistory) {
     const std::string lines = text_of(folder_ + "/events.jsonl");
@@ -263,9 +272,10 @@ TEST(Released, InstancesThatAnAgentOf040HasSavedComeBack) {
     for (Document saved : Document::parse(text_of(file_of("0.4.0", "services")))) {
         saved["pid"] = static_cast<std::uint64_t>(running.pid);
         saved["started"] = running.started;
-        const auto registered = RegisteredService::from_saved(Moment{}, saved);
+        auto registered = RegisteredService::from_saved(Moment{}, saved);
         ASSERT_TRUE(registered) << saved;
-        restored.emplace(registered->offered.service, *registered);
+        const std::string service = registered->offered.service;
+        restored.emplace(service, *std::move(registered));
     }
 
     ASSERT_EQ(restored.size(), 3U);
@@ -419,6 +429,46 @@ TEST(Released, AValueThat080SendsInPiecesArrivesWhole) {
     local::append_page(answer, Document::parse(R"({"whole": [["status", "2]", true]]})"));
 
     EXPECT_EQ(answer, Document::parse(R"({"status": [1, 2]})"));
+}
+
+TEST(Released, HoldsThat090GossipsAreUnderstoodAndWrittenInTheSameWay) {
+    const auto bytes = named_bytes(file_of("0.9.0", "holds.txt")).at("sync");
+    Message message;
+    ASSERT_EQ(decode(bytes, message), DecodeStatus::Ok);
+    Update birch;
+    ListCursor<Update> cursor(message.updates);
+    ASSERT_TRUE(cursor.next(birch));
+    ASSERT_FALSE(birch.holds.empty());
+    const HoldReport report = holds_in(birch);
+
+    EXPECT_EQ(birch.claim.state, MemberState::Dead);
+    EXPECT_EQ(decode_profile(birch.profile).value().version, "0.9.0");
+    ASSERT_EQ(report.instances.size(), 1U);
+    const HeldInstance& held = report.instances.front();
+    EXPECT_EQ(held.instance.service, "db");
+    EXPECT_EQ(held.instance.hold_ms, 3'600'000U);
+    EXPECT_NEAR(held.age_ms / 1000.0, birch.age_s, 2) << "the instance ended with its member";
+    EXPECT_TRUE(is_extended(Document::from_msgpack(birch.holds.begin(), birch.holds.end()),
+                            Document::from_msgpack(encode_holds(report))));
+}
+
+TEST(Released, TheFormerAddressOf090IsRead) {
+    const auto addresses =
+        StateFile(file_of("0.9.0", ""), std::make_shared<SavedFiles>(tests::quiet_log()))
+            .load()
+            ->addresses;
+
+    ASSERT_EQ(addresses.size(), 1U);
+    EXPECT_EQ(to_string(addresses.front()), "192.0.2.1:7747");
+}
+
+TEST(Released, FollowedServicesAndFrozenHoldersOf090AreReadFromTags) {
+    const auto tags =
+        Document::parse(text_of(file_of("0.9.0", "failover-tags.json"))).get<MemberTags>();
+
+    EXPECT_THAT(status_tags_in(tags).follows, testing::ElementsAre("primary"));
+    EXPECT_THAT(findings_in_tags(tags),
+                testing::Contains(MemberFinding{finding::kFrozenHolder, "job", "4711"}));
 }
 
 TEST(Released, LibrariesReadTheMembersOfOlderAgents) {
