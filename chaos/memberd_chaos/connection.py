@@ -25,7 +25,7 @@ from .system import Failed
 SSH = ["ssh", "-T", "-o", "ConnectTimeout=15", "-o", "ServerAliveInterval=5", "{host}"]
 ANSWER_TIMEOUT_S = 90  # also covers typing a passphrase, and the start of a unit
 # The injector's source. Each module imports only earlier ones.
-MODULES = "system", "local_api", "processes", "agent_command", "restart", "faults", "injector"
+MODULES = "system", "network", "local_api", "processes", "agent_command", "restart", "faults", "injector"
 LOADER = f"""
 import json, sys, types
 if sys.version_info < (3, 9): sys.exit("python3 is older than 3.9")
@@ -59,6 +59,7 @@ class Connection:
         self.state = "connecting"  # then the injector's latest answer
         self.start_command = ""  # how an operator starts the victim's agent
         self.sources: list[str] = []  # the addresses from which the victim of a cut reaches the other victims
+        self.tunnel = ""  # the VPN device for whose sake a cut spares UDP
         self._root_reason = ""
         self._answers: queue.Queue[list[str]] = queue.Queue()
         self._errors = tempfile.TemporaryFile()
@@ -125,6 +126,8 @@ class Connection:
                 self._root_reason = text
             elif self.state == "sources":
                 self.sources = text.split()
+            elif self.state == "tunnel":
+                self.tunnel = text
         self.start_command = text
 
     def inject(self, sources: set[str]) -> None:

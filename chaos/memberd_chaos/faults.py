@@ -6,19 +6,22 @@ repair() must also work if inject() has failed halfway.
 from __future__ import annotations
 
 import contextlib
-import ipaddress
 import math
 import os
 import signal
-import socket
 from typing import NamedTuple
 
+from .network import addresses_of, assigned_addresses, container_addresses, tunnel_to
 from .processes import Agent, Process, agents_here, environment_of, status_of
 from .restart import restart_for
 from .system import Failed, call_libc, is_own_address, require_root, routes_to, run
 
 TABLE = "inet memberd_cut"
 DELETE_TABLE = f"add table {TABLE}\ndelete table {TABLE}\n"  # `delete` alone fails if there is none.
+ICMP, TCP, UDP, ICMPV6, SCTP = 1, 6, 17, 58, 132  # nft knows their names only from /etc/protocols.
+DHCP_PORTS = (68, 67), (546, 547)  # of the client and the server, for IPv4 and IPv6
+# These hooks also see what the machine forwards. Their priorities lie outside NAT, so ports are those on the wire.
+HOOKS = ("prerouting", -300, "iifname", "dport", "sport"), ("postrouting", 300, "oifname", "sport", "dport")
 
 
 class Request(NamedTuple):
@@ -61,33 +64,44 @@ class Freeze:
             self._process.send(signal.SIGCONT)
 
 
-def ssh_ports() -> set[int]:
-    """The server port of the ssh session that runs this process. sudo drops the variable, so ancestors count too."""
-    ports, pid = set(), os.getpid()
+def ssh_sessions() -> set[tuple[str, int]]:
+    """The client's host and the server's port of the ssh session that runs this process. sudo drops the variable, so
+    ancestors count too."""
+    sessions, pid = set(), os.getpid()
     with contextlib.suppress(OSError):
         while pid > 1:
-            with contextlib.suppress(PermissionError, KeyError, IndexError, ValueError):
-                ports.add(int(environment_of(pid)["SSH_CONNECTION"].split()[3]))
+            with contextlib.suppress(PermissionError, KeyError, ValueError):
+                client, _, _, port = environment_of(pid)["SSH_CONNECTION"].split()
+                sessions.add((client, int(port)))
             pid = int(status_of(pid)["PPid"][0])
-    return ports
+    return sessions
 
 
-def cut_rules(seconds: float, spared_hosts: list[str]) -> str:
-    """The rules drop only the protocols in a set whose one element expires, so the kernel ends the cut by itself."""
-    spared = {ipaddress.ip_address(found[4][0]) for host in spared_hosts for found in socket.getaddrinfo(host, None)}
+def cut_rules(seconds: float, victim_hosts: list[str], *, spares_udp: bool) -> str:
+    """The rules drop only the protocols in a set whose elements expire, so the kernel ends the cut by itself."""
+    spared = addresses_of(victim_hosts) - assigned_addresses().keys()
+    protocols = [ICMP, TCP, ICMPV6, SCTP] + [UDP] * (not spares_udp)
     lines = [
         f"add table {TABLE}",
         f"add set {TABLE} now {{ type inet_proto; flags timeout; }}",
-        f"add element {TABLE} now {{ tcp timeout {math.ceil(seconds) + 1}s }}",
+        *(f"add element {TABLE} now {{ {protocol} timeout {math.ceil(seconds) + 1}s }}" for protocol in protocols),
     ]
-    for hook, device, own_port, peer in ("input", "iifname", "dport", "saddr"), ("output", "oifname", "sport", "daddr"):
+    for hook, priority, device, own_port, peer_port in HOOKS:
         rules = [
             f'{device} "lo" accept',
-            *(f"tcp {own_port} {port} accept" for port in ssh_ports()),
-            *(f"{'ip' if address.version == 4 else 'ip6'} {peer} {address} accept" for address in spared),
+            *(f"tcp {own_port} {port} accept" for _, port in ssh_sessions()),
+            *(f"udp {own_port} {client} udp {peer_port} {server} accept" for client, server in DHCP_PORTS),
+            # Of ICMP, only pings are dropped: ssh and the machine's address need neighbour and path MTU discovery.
+            *(f"{icmp} type != echo-request accept" for icmp in ("icmp", "icmpv6")),
+            # A packet between another victim and a container passes both hooks.
+            *(
+                f"{'ip' if one.version == 4 else 'ip6'} {end} {one} accept"
+                for one in spared
+                for end in ("saddr", "daddr")
+            ),
             "meta l4proto @now drop",
         ]
-        lines.append(f"add chain {TABLE} {hook} {{ type filter hook {hook} priority 0; }}")
+        lines.append(f"add chain {TABLE} {hook} {{ type filter hook {hook} priority {priority}; }}")
         lines += [f"add rule {TABLE} {hook} {rule}" for rule in rules]
     return DELETE_TABLE + "\n".join(lines) + "\n"
 
@@ -107,6 +121,10 @@ class Cut:
             raise Failed(
                 f"it shares its network with {', '.join(sorted(sharers))}, which would be cut off too: use freeze"
             )
+        contained = container_addresses(request.victims[agent.id])
+        if guests := sorted(name for name, host in request.others.items() if contained & addresses_of([host])):
+            raise Failed(f"its containers run {', '.join(guests)}, which would be cut off too: use freeze")
+        self.tunnel = tunnel_to(client for client, _ in ssh_sessions())  # It needs UDP to carry the ssh session.
         self._owns_table = all(agent.id <= one.id for one in neighbours)  # Victims in one namespace share one cut.
         self._is_injected = False
         self._seconds, self._hosts = request.seconds, list(request.victims.values())
@@ -118,7 +136,7 @@ class Cut:
     def spare(self, sources: list[str]) -> None:
         """Takes the `sources` of all victims."""
         assert self._seconds is not None  # A cut always has a duration.
-        self._rules = cut_rules(self._seconds, self._hosts + sources)
+        self._rules = cut_rules(self._seconds, self._hosts + sources, spares_udp=bool(self.tunnel))
 
     def inject(self) -> None:
         if self._owns_table:

@@ -2,6 +2,7 @@
 
     the tool sends      the injector answers
     a Request           "sources", for a cut: the addresses from which its machine reaches the other victims
+                        "tunnel", for a cut: the VPN device for whose sake it spares UDP, if any
                         "armed": it has found the victim's agent, and both the fault and the repair are possible
     "go", all sources   "injected"
     the end of stdin    "repaired"
@@ -76,6 +77,7 @@ def serve(request: Request) -> None:
         signals = catch_signals()
         if isinstance(fault, Cut):
             answer("sources", " ".join(fault.sources))
+            answer("tunnel", fault.tunnel)
         answer("armed", start_command(agent))
         if signals in select.select([0, signals], [], [])[0] or (words := sys.stdin.readline().split())[:1] != ["go"]:
             return

@@ -6,6 +6,7 @@ The wheel has no memberctl, and the Debian package no MessagePack for Python, so
 from __future__ import annotations
 
 import io
+import json
 import os
 import socket
 import struct
@@ -24,6 +25,14 @@ LONG_FRAME = 2
 CONSTANTS = {0xC0: None, 0xC2: False, 0xC3: True}
 NUMBERS = dict(zip(range(0xCA, 0xD4), "fdBHIQbhiq"))
 LENGTHS = dict(zip(range(0xD9, 0xE0), "BHIHIHI"))
+
+
+class Refused(Failed):
+    """The agent has answered with an error."""
+
+    def __init__(self, error: Document) -> None:
+        super().__init__(error["message"])
+        self.code = error["code"]
 
 
 def pack(value: Any) -> bytes:
@@ -68,13 +77,18 @@ def read_reply(stream: BinaryIO) -> Any:
     while status == "more":
         status, page = unpack(io.BytesIO(read_frame(stream)))[2:4]
         if status == "error":
-            raise Failed(page["message"])
+            raise Refused(page)
         if result is None:
             result = page
         elif isinstance(page, list):
             result += page
         else:
             result.update({key: result.get(key, []) + one for key, one in page.items() if isinstance(one, list)})
+    pieces = []  # of a value that exceeds a page
+    for key, text, is_last in result.pop("whole", []) if isinstance(result, dict) else []:
+        pieces.append(text)
+        if is_last:
+            result[key], pieces = json.loads("".join(pieces)), []
     return result
 
 

@@ -20,7 +20,7 @@ from collections.abc import Iterator
 from .local_api import Document, ask
 from .options import parse_options
 from .plan import Plan
-from .report import Report
+from .report import Report, printable
 from .system import Failed
 from .trial import Trial
 
@@ -71,6 +71,7 @@ def confirm(options: argparse.Namespace, report: Report) -> None:
 
 
 def play_round(options: argparse.Namespace, chance: random.Random) -> Document:
+    """Sets `options.first_plan`, once the user has agreed to a plan."""
     report = Report(
         sys.stderr if options.json else sys.stdout,
         fault=options.fault,
@@ -84,10 +85,11 @@ def play_round(options: argparse.Namespace, chance: random.Random) -> Document:
             report.conclude("planned", "")
             return report.document
         with cluster_lock(options.runtime_dir):
-            plan = Plan(options, chance)
+            plan = Plan(options, chance, options.first_plan)
             plan.describe(report)
             if not options.yes:
                 confirm(options, report)
+            options.first_plan = options.first_plan or plan
             Trial(plan, report).run()
     except (Failed, OSError, Stopped) as error:
         report.conclude("not_tried", str(error))
@@ -105,14 +107,18 @@ def summarise(options: argparse.Namespace, rounds: list[Document]) -> None:
     results = ", ".join(f"{counts[verdict]} {words}" for verdict, words in WORDS.items() if counts[verdict])
     text = f"{len(rounds)} round{'s' * (len(rounds) > 1)}: {results}."
     text += f" The longest outage took {outage_s:.1f} s." if outage_s else ""
-    print(text, file=sys.stderr if options.json else sys.stdout)
+    new = list(dict.fromkeys(warning for one in rounds for warning in one["new_warnings"]))
+    if skipped := sum(bool(one["new_warnings"]) for one in rounds):
+        text += f" A new kind of warning prevented {skipped} round{'s' * (skipped > 1)}: {'; '.join(new)}."
+    print(printable(text), file=sys.stderr if options.json else sys.stdout)
     if options.json:
         worst = max(counts, key=EXIT_CODES.__getitem__)
-        print(json.dumps({"verdict": worst, "text": text, "rounds": counts, "outage_s": outage_s}))
+        print(json.dumps({"verdict": worst, "text": text, "rounds": counts, "outage_s": outage_s, "new_warnings": new}))
 
 
 def main() -> int:
     options = parse_options()
+    options.first_plan = None
     for number in SIGNALS:
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # nohup(1) ignores it.
             signal.signal(number, stop_at_signal)

@@ -16,7 +16,7 @@ Injects a fault into your cluster, repairs it, and says what it has cost. It ask
 
   kill     ends the victim's agent with SIGKILL; the programs on its machine run on
   freeze   stops the victim's agent for a time with SIGSTOP; the programs on its machine run on
-  cut      drops the TCP traffic of the victim's machine for a time, as if it were lost; needs nft
+  cut      drops the traffic of the victim's machine for a time, as if it were lost; needs nft
 
 The victim's machine repairs a fault with a duration, even if this tool or its connection ends."""
 EPILOG = """\

@@ -5,7 +5,8 @@ from __future__ import annotations
 import argparse
 import os
 import random
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from .connection import SSH, ssh_command
 from .faults import Request
@@ -20,9 +21,19 @@ FLAP_WINDOW_S = 600
 CRASH_WINDOW_S, CRASH_LOOP_STARTS = 300, 5
 
 
+class Risk(NamedTuple):
+    """A warning of the plan."""
+
+    kind: str
+    text: str
+
+
 class Plan:
-    def __init__(self, options: argparse.Namespace, chance: random.Random) -> None:
-        self.options = options
+    """`first` is the plan of an earlier round, to which the user has agreed."""
+
+    def __init__(self, options: argparse.Namespace, chance: random.Random, first: Plan | None = None) -> None:
+        self.options, self._first = options, first
+        self.risk_kinds: set[str] = set()
         self._own_name = ask(options.runtime_dir, "info")["name"]
         self.view = View(options.runtime_dir)
         ids = {member["id"] for member in self.view.live.values() if member["state"] == "alive"}
@@ -42,6 +53,7 @@ class Plan:
         holders = self.view.holders()
         self.leases = {lease for lease in holders if self.victims.keys() & holders[lease]}
         self.leases |= {options.holder_of} if options.holder_of else set()
+        self.kept_leases = set() if options.fault == "cut" else self.leases  # A holder needs no agent to renew.
         services = {one["service"] for member in self.victims.values() for one in member["services"]}
         self.rings = [MEMBERS_RING, *sorted(services - self.leases - {STORE_SERVICE})]
 
@@ -94,8 +106,11 @@ class Plan:
         at_most = self.options.at_most or victim_count
         if victim_count > at_most:
             raise Failed(f"the zone has {victim_count} live members, but --at-most allows only {at_most} to be down")
-        if len(down) + victim_count > at_most:
-            raise Failed(f"dead or suspect already: {listed(down)}; --at-most {at_most} allows no more")
+        absent = view.absent()
+        if len(down) + len(absent) + victim_count > at_most:
+            causes = [f"dead or suspect already: {listed(down)}"] * bool(down)
+            causes += [f"absent already: {listed(absent)} (if for good, use `memberctl forget`)"] * bool(absent)
+            raise Failed(f"{'; '.join(causes)}; --at-most {at_most} allows no more")
 
     def _route_to(self, member: Document) -> list[str]:
         name, host = member["name"], host_of(member)
@@ -151,22 +166,42 @@ class Plan:
             )
         if self._is_random:
             report.say(f"--seed {options.seed} repeats this choice.")
-        for warning in *self._service_warnings(), *self._store_warnings(), *self._repetition_warnings():
-            report.warn(warning)
+        for lease in sorted(self.kept_leases):
+            report.say(f"The lease {lease} stays, because its holder needs no agent: only cut tests a failover.")
+        self.warn(report, [*self._service_warnings(), *self._store_warnings(), *self._repetition_warnings()])
+
+    def warn(self, report: Report, risks: Iterable[Risk]) -> None:
+        """Fails at a kind of risk that the first plan didn't have, because later rounds run unattended."""
+        new = report.document["new_warnings"]
+        for risk in risks:
+            report.warn(risk.text)
+            self.risk_kinds.add(risk.kind)
+            if self._first and risk.kind not in self._first.risk_kinds:
+                new.append(risk.text)
+        if new:
+            raise Failed(f"the first plan had no such warning, so nothing was done: {'; '.join(new)}")
 
     def _last_instances(self, view: View) -> set[str]:
         return view.ready().keys() - view.ready(without=self.victims).keys() - {STORE_SERVICE}
 
-    def _service_warnings(self) -> Iterator[str]:
-        for service in sorted(self._last_instances(self.view)):
-            until = " until a standby takes over" if service in self.leases else ""
-            yield f"{service} loses its last ready instance{until}"
+    def _service_warnings(self) -> Iterator[Risk]:
+        for service in sorted(self._last_instances(self.view) - self.kept_leases):
+            if service in self.leases and self.view.standbys(service) - self.victims.keys():
+                yield Risk("takeover", f"{service} loses its last ready instance until a standby takes over")
+            else:
+                yield Risk("last_instance", f"{service} loses its last ready instance")
         if not self.watchers and self.options.fault == "cut":
-            yield "this machine itself is cut off" + (", and the check runs here" if self.options.check else "")
+            yield Risk(
+                "own_machine",
+                "this machine itself is cut off" + (", and the check runs here" if self.options.check else ""),
+            )
         if self.options.seconds is None:
-            yield "only its parent, such as systemd, will restart the agent; with --down-for TIME, this tool does"
+            yield Risk(
+                "no_restart",
+                "only its parent, such as systemd, will restart the agent; with --down-for TIME, this tool does",
+            )
 
-    def _store_warnings(self) -> Iterator[str]:
+    def _store_warnings(self) -> Iterator[Risk]:
         """Only a cut reaches etcd, which is a process of its own."""
         services = {one["service"] for member in self.victims.values() for one in member["services"]}
         if self.options.fault != "cut" or STORE_SERVICE not in services:
@@ -177,24 +212,35 @@ class Plan:
             if not store["works"]:
                 raise Failed(store["state"].rstrip("."))
         except Failed as error:
-            yield f"the victim runs a part of the lease store, which may lose its quorum ({error})"
+            yield Risk(
+                "unknown_quorum", f"the victim runs a part of the lease store, which may lose its quorum ({error})"
+            )
             return
         if len(lost := voters & self.victims.keys()) > store["may_fail"]:
-            yield f"the lease store loses its quorum without {listed(lost)}, so no standby can take over"
+            yield Risk(
+                "lost_quorum", f"the lease store loses its quorum without {listed(lost)}, so no standby can take over"
+            )
 
-    def _repetition_warnings(self) -> Iterator[str]:
+    def _repetition_warnings(self) -> Iterator[Risk]:
         options = self.options
         pause_s = float("inf") if options.every is None or options.rounds == 1 else options.every
         if options.fault == "kill":
             past = self.view.past_members(CRASH_WINDOW_S)
             starts = max(len({one["id"] for one in past if one["name"] == name}) for name in self.victims)
             kills = min(options.rounds or CRASH_LOOP_STARTS, 1 + CRASH_WINDOW_S / max(pause_s, 1))
-            if starts + kills >= CRASH_LOOP_STARTS:
-                yield "an agent's fifth start in 5 min counts as a crash loop: its member then owns no keys for 5 min"
+            # In a later round, `starts` has the earlier kills, and each further round checks for itself.
+            if starts + (1 if self._first else kills) >= CRASH_LOOP_STARTS:
+                yield Risk(
+                    "crash_loop",
+                    "an agent's fifth start in 5 min counts as a crash loop: its member then owns no keys for 5 min",
+                )
             return
         removed = {one["id"] for one in self.view.past_members(FLAP_WINDOW_S) if one["state"] == "dead"}
         damping = "can trigger flap damping: the member returns without keys, first for 1 min, then for 10 min"
         if names := [name for name, member in self.victims.items() if member["id"] in removed]:
-            yield f"the cluster has declared {listed(names)} dead in the last 10 min, so another death {damping}"
+            yield Risk(
+                "flap_damping",
+                f"the cluster has declared {listed(names)} dead in the last 10 min, so another death {damping}",
+            )
         elif pause_s < FLAP_WINDOW_S:
-            yield f"a member's second death in 10 min {damping}"
+            yield Risk("flap_damping", f"a member's second death in 10 min {damping}")

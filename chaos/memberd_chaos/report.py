@@ -41,6 +41,7 @@ class Report:
             "services_down_s": {},
             "victims": [],
             "warnings": [],
+            "new_warnings": [],
             "timeline": [],
         }
 

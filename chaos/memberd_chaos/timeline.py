@@ -4,46 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import datetime
-import json
-import signal
-import subprocess
-import threading
 import time
 from collections.abc import Collection
 
+from .leases import Holders, LeaseWatch
 from .local_api import ask
 from .plan import Plan
 from .report import Report, listed, share_text
-from .system import Failed, call_libc, now
-from .view import DAMPED_TAG, View, memberctl_command
+from .system import Failed, now
+from .view import DAMPED_TAG, STORE_SERVICE, View
 
-PR_SET_PDEATHSIG = 1
 STATE_OF_EVIDENCE = {"suspected": "suspect", "declared-dead": "dead", "heard-dead": "dead", "returned": "alive"}
-
-
-class LeaseWatch:
-    """Follows a lease in the lease store. `holders` is None until the store has answered."""
-
-    def __init__(self, runtime_dir: str, lease: str) -> None:
-        self.holders: list[str] | None = None
-        self._process = subprocess.Popen(
-            memberctl_command(runtime_dir, "leader", lease, "--watch"),
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-            preexec_fn=lambda: call_libc("prctl", PR_SET_PDEATHSIG, signal.SIGKILL),
-        )
-        threading.Thread(target=self._read, daemon=True).start()
-
-    def _read(self) -> None:
-        assert self._process.stdout
-        with self._process.stdout as lines:
-            for line in lines:
-                self.holders = sorted(one["member"] for one in json.loads(line))
-
-    def close(self) -> None:
-        self._process.kill()
-        self._process.wait()
 
 
 class Timeline:
@@ -56,17 +27,22 @@ class Timeline:
         self.view = self._before = next(iter(self.views.values()), plan.view)
         self.down_s: dict[str, float] = {}  # for how long each service has had no ready instance
         self.down: set[str] = set()
+        # The same for a service that runs on under its lease, while only its holder's agent is down.
+        self.unlisted_s: dict[str, float] = {}
+        self._unlisted: set[str] = set()
+        self.kept_leases = set(plan.kept_leases)  # those that the victims aren't known to have lost
+        self._first_faults = self.view.fault_titles()
         self.was_noticed = False  # whether a victim was declared dead
         self._updated_at = now()
         self._shares = {ring: self.view.shares(ring) for ring in plan.rings}
         self._first_shares = dict(self._shares)
-        self._holders = self.view.holders()
+        holders = self.view.holders()
         self._watch: LeaseWatch | None = None
         if plan.watchers and (lease := plan.options.holder_of):
-            self._holders.setdefault(lease, sorted(plan.victims))
+            holders.setdefault(lease, sorted(plan.victims))
             self._watch = LeaseWatch(self.view.runtime_dir, lease)
             cleanup.callback(self._watch.close)
-        self._first_holders = dict(self._holders)
+        self.holders = Holders(holders, plan.victims)
 
     def update(self, cut_off: Collection[str]) -> None:
         """The instances on the members `cut_off` are lost at once, although the watcher lists them until a death."""
@@ -99,21 +75,35 @@ class Timeline:
                 text = f"{share_text(share, ring)} moved to {listed(gains)}"
                 self._report.event("keys", text, service=ring or None, share=share, to=sorted(gains))
 
-    def _report_leases(self) -> None:
-        """A dead member may still hold its lease, so only a new holder is news."""
-        holders = self.view.holders()
+    def _update_holders(self) -> dict[str, set[str]]:
+        """Returns the new holders of each lease."""
+        seen = {lease: self.holders.without_replaced(lease, names) for lease, names in self.view.holders().items()}
         if self._watch:
-            holders[self._plan.options.holder_of] = self._watch.holders or []
-        for lease, names in holders.items():
-            if new := set(names) - set(self._holders.get(lease, [])):
+            lease, stored = self._plan.options.holder_of, self._watch.holders
+            seen[lease] = set(stored or [])
+            if stored is not None and self._plan.victims.keys().isdisjoint(stored):
+                self.kept_leases.discard(lease)
+        new = {lease: self.holders.update(lease, names) for lease, names in seen.items()}
+        self.kept_leases = set(filter(self.holders.victims_with, self.kept_leases))
+        return new
+
+    def _report_leases(self) -> None:
+        for lease, new in self._update_holders().items():
+            if new:
                 self._report.event("lease", f"{listed(new)} holds the lease {lease}", lease=lease, holders=sorted(new))
-            self._holders[lease] = names or self._holders.get(lease, [])
 
     def _report_services(self, cut_off: Collection[str]) -> None:
         ready, elapsed_s, self._updated_at = self.view.ready(without=cut_off), now() - self._updated_at, now()
-        for service in self.down:
-            self.down_s[service] = self.down_s.get(service, 0) + elapsed_s
+        for services, times_s in (self.down, self.down_s), (self._unlisted, self.unlisted_s):
+            for service in services:
+                times_s[service] = times_s.get(service, 0) + elapsed_s
+        for service in self.unlisted_s.keys() - self.kept_leases:  # The holder has stopped, at an unknown time.
+            self.down_s[service] = self.down_s.get(service, 0) + self.unlisted_s.pop(service)
         down = self._before.ready().keys() - ready.keys()
+        self._unlisted = down & self.kept_leases
+        down -= self._unlisted
+        if self._plan.options.fault != "cut" and STORE_SERVICE not in self._before.ready(without=self._plan.victims):
+            down.discard(STORE_SERVICE)  # etcd needs no agent either.
         for service in sorted(down ^ self.down):
             state = "is down: it has no ready instance" if service in down else f"runs on {listed(ready[service])}"
             self._report.event("service", f"{service} {state}", service=service, ready=service not in down)
@@ -126,6 +116,7 @@ class Timeline:
             self.view = View(self.view.runtime_dir)
         except Failed:
             return False
+        self._update_holders()
         return info.get("problem_kind") not in ("removed", "alone", "doubt") and len(self.view.live) > 1
 
     def report_evidence(self) -> None:
@@ -149,20 +140,25 @@ class Timeline:
             self._report.say("          no suspicion")
 
     def short_services(self) -> list[str]:
-        """The victims' services that have fewer ready instances than before the fault."""
+        """The victims' services that have fewer ready instances than before the fault, both in all and on the
+        victims. So neither a failover counts, nor a scale-in on another member."""
         ready = self.view.ready()
         return [
             service
             for service, names in self._before.ready().items()
-            if self._plan.victims.keys() & names and len(ready.get(service, [])) < len(names)
+            if len(left := ready.get(service, [])) < len(names)
+            and any(left.count(victim) < names.count(victim) for victim in self._plan.victims)
         ]
 
+    def new_faults(self) -> list[str]:
+        return [f"the status reports: {title}" for title in sorted(self.view.fault_titles() - self._first_faults)]
+
     def lasting_changes(self) -> list[str]:
-        holders = self._holders if self.views else {**self._holders, **self.view.holders()}
+        holders = self.holders.latest
         changes = [f"{service} has fewer ready instances" for service in self.short_services()]
         changes += [
             f"the lease {lease} stays with {listed(holders[lease])}"
-            for lease, names in self._first_holders.items()
+            for lease, names in self.holders.first.items()
             if holders[lease] != names
         ]
         keyless = {
@@ -170,7 +166,8 @@ class Timeline:
         }
         for name in sorted(keyless & self.view.live.keys()):
             cause = ", because of flap damping" if DAMPED_TAG in self.view.live[name]["tags"] else ""
-            changes.append(f"{name} hasn't got its keys back yet{cause}")
+            change = "hasn't got its keys back yet" if cause or name in self._plan.victims else "has given up keys"
+            changes.append(f"{name} {change}{cause}")
         if lost := self._before.live.keys() - self.view.live.keys():
             changes.append(f"the cluster has lost {listed(lost)}")
         return changes

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from .check import Check
 from .connection import ANSWER_TIMEOUT_S, Connection
-from .plan import Plan
+from .plan import Plan, Risk
 from .report import Report, listed
 from .system import Failed, now
 from .timeline import Timeline
@@ -18,6 +18,7 @@ POLL_S = 0.1
 AGREEMENT_S = 10
 RECOVERY_S = 90  # A member that was removed twice may stay away for a minute.
 RESTART_S = 15  # how long the tool waits for what another program may never start again
+STATUS_S = 20  # A candidate before 0.10.0 reports a returned holder as unreachable for 15 s.
 SETTLE_S = 1.5  # A fault's effects may lag behind its end, so a recovery counts only once it has lasted this long.
 PARTICIPLES = {"kill": "killed", "freeze": "frozen", "cut": "cut off"}
 
@@ -53,6 +54,7 @@ class Trial:
         for name, route in self._plan.routes.items():
             self._connections.append(Connection(name, route))
             self._connections[-1].arm(self._plan.request_for(name), may_sudo=self._options.is_aimed)
+        self._plan.warn(self._report, [Risk("spared_udp", text) for text in self._spared_udp()])
         deadline = now() + AGREEMENT_S
         for watcher, folder in self._plan.watchers.items():
             while set(map(View(folder).state_of, self._plan.victims)) != {"alive"}:
@@ -62,6 +64,19 @@ class Trial:
         if self._check and (reason := self._check.run_once()):
             raise Failed(f"the check fails even without a fault ({reason}), so nothing was done")
         self._plan.require_still_valid()
+
+    def _spared_udp(self) -> list[str]:
+        tunnels = {one.name: one.tunnel for one in self._connections if one.tunnel}
+        text = f"the cut spares UDP on {listed(tunnels)}, because ssh uses the tunnel {listed(tunnels.values())}"
+        return [text] if tunnels else []
+
+    def _kept_leases(self) -> list[str]:
+        timeline, texts = self._timeline, []
+        for lease in sorted(timeline.kept_leases):
+            texts.append(f"{listed(timeline.holders.victims_with(lease))} kept the lease {lease}")
+            if unlisted_s := timeline.unlisted_s.get(lease):
+                texts[-1] += f", but service discovery couldn't find {lease} for {unlisted_s:.1f} s"
+        return [*texts, "only cut tests a failover"] if texts else []
 
     def _inject(self) -> None:
         sources = {source for connection in self._connections for source in connection.sources}
@@ -147,8 +162,11 @@ class Trial:
             lambda: self._are_victims_back() and not timeline.short_services(),
             RECOVERY_S if self._has_verdict else RESTART_S,
         )
+        if not timeline.lasting_changes():
+            self._watch_until(lambda: not timeline.new_faults(), STATUS_S)
         self._watch_outage_end()
-        changes = timeline.lasting_changes() + ["the check still fails"] * bool(self._check and self._check.is_failing)
+        changes = timeline.lasting_changes() or timeline.new_faults()
+        changes += ["the check still fails"] * bool(self._check and self._check.is_failing)
         back = f"{listed(self._plan.victims)} {'is' if len(self._plan.victims) == 1 else 'are'} back"
         self._report.event("recovery", "; ".join([back, *changes]) if changes else "all is as before")
         if not self._plan.watchers:
@@ -193,15 +211,18 @@ class Trial:
             f"{service} {'has been' if service in self._timeline.down else 'was'} down for {down_s[service]:.1f} s"
             for service in sorted(down_s, key=down_s.__getitem__, reverse=True)
         ]
+        untested = self._spared_udp() + ([] if problem else self._kept_leases())
         if not self._has_verdict:
             if problem:
                 raise Failed(problem)
+            findings += untested
             return self._report.conclude("done", f"Done: {'; '.join(findings)}." if findings else "")
         if self._check:
             findings.insert(0, f"the check failed for {outage_s:.1f} s" if outage_s else "the check never failed")
         if outage_s:
             findings[0] += f", and {self._options.max_outage:g} s are allowed"
         text = "; ".join(filter(None, [problem, *findings])) or "no service was down"
+        text = "; ".join([text, *untested])
         if problem or self._is_over_limit():
             return self._report.conclude("not_survived", f"Didn't survive: {text}.")
         return self._report.conclude("survived", f"Survived: {text}.")

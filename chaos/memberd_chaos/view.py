@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import json
 import os
 import pathlib
@@ -10,10 +11,11 @@ import shutil
 from collections.abc import Collection
 from typing import Any
 
-from .local_api import Document, ask
+from .local_api import Document, Refused, ask
 from .system import Failed, run
 
 HELD_LEASES_TAG, DAMPED_TAG = "memberd-turns", "memberd-damped"
+STANDBY_TAG, EPHEMERAL_TAG, MAINTENANCE_TAG = "memberd-waits", "memberd-ephemeral", "maintenance"
 STORE_SERVICE = "memberd-store"
 MEMBERS_RING = ""  # in place of a service's name
 
@@ -37,7 +39,7 @@ def host_of(member: Document) -> str:
 
 
 class View:
-    """The members at one moment. The methods that take a ring or a time ask the agent again."""
+    """The members at one moment. The methods about the status, a ring or the past ask the agent again."""
 
     def __init__(self, runtime_dir: str) -> None:
         self.runtime_dir = runtime_dir
@@ -65,6 +67,38 @@ class View:
             for lease in running.intersection(member["tags"].get(HELD_LEASES_TAG, "").split("/")):
                 leases.setdefault(lease, []).append(name)
         return leases
+
+    def standbys(self, lease: str) -> set[str]:
+        return {name for name, member in self.live.items() if lease in member["tags"].get(STANDBY_TAG, "").split("/")}
+
+    def status(self) -> Document:
+        """What `memberctl` prints without a command. Empty if the agent is too old to have a status."""
+        with contextlib.suppress(Refused):  # An older or a busy agent takes no arguments.
+            return ask(self.runtime_dir, "overview", omit=["members"])["status"]
+        try:
+            return ask(self.runtime_dir, "overview").get("status", {})
+        except Refused as refusal:
+            if refusal.code != "unknown_op":
+                raise
+            return {}
+
+    def fault_titles(self) -> set[str]:
+        return {fault["title"] for fault in self.status().get("faults", [])}
+
+    def absent(self) -> set[str]:
+        """The members that have left, but that the cluster expects back."""
+        status = self.status()
+        # Before 0.10.0, the status names absent members only with their services and faults.
+        names = set(status.get("absent", []))
+        if "absent" not in status:
+            names.update(*(service.get("declared", []) for service in status.get("services", [])))
+            names.update(*(fault["members"] for fault in status.get("faults", [])))
+        for name, member in self.members.items():
+            if member["state"] != "left" or EPHEMERAL_TAG in member["tags"]:
+                names.discard(name)
+            elif member["health"] == "draining" and MAINTENANCE_TAG in member["tags"]:
+                names.add(name)  # The status knows it only if it has a service file.
+        return names
 
     def member_of(self, owner: str, ring: str) -> str:
         """On a service's ring, an owner is named member/service/number."""

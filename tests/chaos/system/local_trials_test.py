@@ -6,100 +6,39 @@ own network and process namespaces, and all run side by side.
 Needs root and nftables.
 """
 
-import concurrent.futures
-import json
 import os
 import pathlib
 import re
 import shlex
 import shutil
 import signal
-import subprocess
-import sys
-import tempfile
 
+from tests.chaos.system.local_cluster import (
+    NODES,
+    PROGRAMS,
+    ROOT,
+    TOOL,
+    begin,
+    reaches,
+    refused,
+    rounds,
+    rules,
+    run_trials,
+    serve,
+    start,
+    start_three,
+    tool,
+    trial,
+    victims,
+)
 from tests.chaos.system.trials import expect_output, texts
 from tests.support import SOURCES
-from tests.support.agents import Node
 from tests.support.commands import must, run
-from tests.support.machines import enter_own_world, until
+from tests.support.machines import until
 from tests.support.namespaces import NetworkNamespace
 from tests.support.page_steps import steps
 
-PROGRAMS = pathlib.Path(sys.argv[1]).resolve()
-TOOL = SOURCES / "chaos/peers"
 NOBODY = ["setpriv", "--reuid=65534", "--regid=65534", "--groups=7,9"]
-
-
-def start(name, number, *options, network=None, wrapper=(), program=PROGRAMS / "memberd", host="10.9.0.{}"):
-    """The first member has the number 1, and is the tool's own."""
-    network = network or NetworkNamespace(f"v{number}", f"10.9.0.{number}", "lan")
-    port = 7747 + len(NODES)
-    command = [*network.inside, *wrapper, program, f"--name={name}", "--cluster=test", "--insecure", *options]
-    command += [f"--bind={host.format(number)}:{port}", f"--join={host.format(1)}:7747", f"--runtime-dir={ROOT}/{port}"]
-    NODES.append(node := Node(name, f"{ROOT}/{port}", command, PROGRAMS / "memberctl", ROOT / f"{port}.log"))
-    node.network = network
-    node.start_agent()
-    node.runtime_dir = (
-        node.runtime_dir if os.path.exists(node.runtime_dir) else f"/proc/{node.agent.pid}/root{node.runtime_dir}"
-    )
-    until(lambda: all(states(one) == ["alive"] * len(NODES) for one in NODES), "all see all", 90)
-    return node
-
-
-def start_three():
-    return start("ash", 1), start("birch", 2), start("cedar", 3)
-
-
-def states(node):
-    return [member["state"] for member in node.ask("members")]
-
-
-def serve(node, service):
-    node.run_under_agent("--service", service, "--", "sleep", "600")
-    until(lambda: NODES[0].states(service).get(node.name) == "ready", f"{service} is ready", 90)
-
-
-def tool(arguments):
-    return [TOOL, "--runtime-dir", NODES[0].runtime_dir, *shlex.split(arguments)]
-
-
-def rounds(arguments, code=0):
-    print("$", arguments, flush=True)
-    done = subprocess.run(tool(f"--yes --json {arguments}"), stdout=subprocess.PIPE, text=True, timeout=240)
-    assert done.returncode == code, done
-    return [json.loads(line) for line in done.stdout.splitlines()]
-
-
-def trial(arguments, code=0):
-    [document] = rounds(arguments, code)
-    return document
-
-
-def refused(arguments, reason):
-    document = trial(arguments, 1)
-    assert (document["verdict"], document["timeline"]) == ("not_tried", []) and reason in document["text"], document
-
-
-def victims(arguments):
-    return [victim["name"] for victim in trial(f"kill --dry-run {arguments}")["victims"]]
-
-
-def begin(arguments, line, wrapper=()):
-    """Returns the running tool once it has printed the line."""
-    command = [*wrapper, *tool(f"--yes {arguments}")]
-    process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, process_group=0)
-    assert any(line in said for said in process.stdout), line
-    return process
-
-
-def reaches(node, other):
-    host, port = other.ask("info")["address"].rsplit(":", 1)
-    return run(*node.network.inside, "timeout", 3, "bash", "-c", f": </dev/tcp/{host.strip('[]')}/{port}")[0] == 0
-
-
-def rules(node):
-    return must(*node.network.inside, "nft", "list", "ruleset")
 
 
 def trial_the_guides_faults_work_one_after_another_on_the_quickstarts_cluster():
@@ -293,17 +232,4 @@ def trial_a_name_from_the_cluster_stays_text():
     assert (ROOT / "words").read_text() == "10.9.0.3 sh\n"
 
 
-if len(sys.argv) == 2:
-    names = [name for name in globals() if name.startswith("trial_")]
-    with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
-        results = list(pool.map(lambda name: run(sys.executable, *sys.argv, name), names))
-    for name, (code, said) in zip(names, results):
-        print(f"--- {'FAILED' if code else 'ok'}: {name}\n{said}")
-    sys.exit(any(code for code, _ in results))
-enter_own_world()
-must("ip", "link", "add", "lan", "up", "type", "bridge")
-with tempfile.TemporaryDirectory(prefix="memberd-trials-", dir="/tmp", ignore_cleanup_errors=True) as temporary:
-    ROOT, NODES = pathlib.Path(temporary), []
-    ROOT.chmod(0o1777)
-    os.environ["TMPDIR"] = temporary
-    globals()[sys.argv[2]]()
+run_trials(globals())

@@ -25,5 +25,9 @@ class Replies(unittest.TestCase):
         self.assertEqual(reply([1], [2], [3]), [1, 2, 3])
         self.assertEqual(reply({"id": "a", "all": [1]}, {"id": "a", "all": [2]}), {"id": "a", "all": [1, 2]})
 
+    def test_a_value_that_exceeds_a_page_replaces_its_shortened_form(self):
+        first = {"status": {"absent": []}, "whole": [["status", '{"absent": ["e', False]]}
+        self.assertEqual(reply(first, {"whole": [["status", 'lm"]}', True]]}), {"status": {"absent": ["elm"]}})
+
 
 unittest.main()

@@ -1,0 +1,236 @@
+"""memberd-chaos begins only a safe trial, its cut stands for a lost machine, and its verdict is true.
+
+    verdicts_test.py PROGRAMS [FUNCTION]
+
+Needs root and nftables.
+"""
+
+import json
+import os
+import shlex
+import signal
+import sys
+
+from tests.chaos.system.local_cluster import (
+    NODES,
+    PROGRAMS,
+    ROOT,
+    begin,
+    refused,
+    rounds,
+    run_trials,
+    serve,
+    start,
+    start_three,
+    states,
+    tool,
+    trial,
+    victims,
+)
+from tests.chaos.system.trials import texts
+from tests.support.agents import spawn_program
+from tests.support.commands import must, run
+from tests.support.etcd import FakeEtcd
+from tests.support.machines import until
+from tests.support.namespaces import NetworkNamespace
+
+PATIENCE_S = 90
+ECHO = """
+import socket, sys
+server = socket.socket(type=socket.SOCK_DGRAM)
+server.bind(("", int(sys.argv[1])))
+listener = socket.create_server(server.getsockname())
+print(flush=True)
+while True: server.sendto(*server.recvfrom(9))
+"""
+ASK = """
+import socket, sys
+kind, host, port, own_port = sys.argv[1:]
+kinds = {"tcp": (socket.SOCK_STREAM, 0), "udp": (socket.SOCK_DGRAM, 0), "ping": (socket.SOCK_RAW, 1)}
+client = socket.socket(socket.AF_INET, *kinds[kind])
+client.settimeout(3)
+client.bind(("", int(own_port)))
+client.connect((host, int(port)))
+if kind != "tcp": client.send(bytes.fromhex("0800f7ff00000000")), client.recv(99)
+"""
+
+
+def listen(network, port):
+    """On TCP and UDP."""
+    assert spawn_program([*network.inside, sys.executable, "-Sc", ECHO, str(port)]).stdout.readline()
+
+
+def answers(network, kind, host, port, own_port=0):
+    return run(*network.inside, sys.executable, "-Sc", ASK, kind, host, port, own_port)[0] == 0
+
+
+def add_container(host):
+    """At 172.17.0.2, as with `docker run -p 8080:80`."""
+    host.ip("link add docker0 up type bridge"), host.ip("address add 172.17.0.1/24 dev docker0")
+    container = NetworkNamespace()
+    container.link("veth0", "eth0", "172.17.0.2", "docker0", at=host.inside)
+    container.ip("route add default via 172.17.0.1")
+    must(*host.inside, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward")
+    chain = "add table ip nat; add chain ip nat in { type nat hook prerouting priority dstnat; }"
+    must(*host.inside, "nft", f"{chain}; add rule ip nat in tcp dport 8080 dnat to 172.17.0.2:80")
+    return container
+
+
+def start_declaring(name, number, *options):
+    """With a service file for web."""
+    (ROOT / name / "services").mkdir(parents=True)
+    (ROOT / name / "services/web.toml").write_text('service = "web"\ncheck = "true"\n')
+    (ROOT / name / "memberd.toml").touch()
+    node = start(name, number, f"--config={ROOT}/{name}/memberd.toml", *options)
+    until(lambda: name in service_status("web").get("declared", []), f"{name} declares web", PATIENCE_S)
+    return node
+
+
+def service_status(service):
+    return next((one for one in NODES[0].ask()["services"] if one["service"] == service), {})
+
+
+def shut_down(node):
+    node.stop_agent()
+    NODES.remove(node)
+    until(lambda: states(NODES[0]).count("alive") == len(NODES), f"{node.name} has left", PATIENCE_S)
+
+
+def start_failover():
+    """birch holds the lease web, and cedar is its standby. The lease store is outside the cluster."""
+    must("ip", "address", "add", "10.9.0.254/24", "dev", "lan")
+    must("sh", "-c", "echo 1 >/proc/sys/net/ipv4/conf/lan/route_localnet")
+    chain = "add table ip nat; add chain ip nat in { type nat hook prerouting priority dstnat; }"
+    must("nft", f"{chain}; add rule ip nat in tcp dport 2379 dnat to 127.0.0.1")
+    address = FakeEtcd(2379).address
+    os.environ.update(MEMBERD_STORE=address, MEMBERCTL=str(PROGRAMS / "memberctl"))
+    for node, role in zip(start_three()[1:], ("runs", "waits")):
+        options = "--service", "web", "--active", "1", "--store", address.replace("127.0.0.1", "10.9.0.254")
+        node.programs.append(
+            spawn_program([*node.network.inside, *node.ctl_command("run", *options, "--", "sleep", "600")])
+        )
+        until(lambda: service_status("web").get(role) == [node.name], f"{node.name} {role}", PATIENCE_S)
+    until(lambda: "memberd-turns" in NODES[0].member("birch")["tags"], "birch announces its lease", PATIENCE_S)
+    return NODES
+
+
+def trial_an_absent_member_counts_as_down_unless_it_is_ephemeral():
+    ash, _ = start_declaring("ash", 1), start("birch", 2)
+    cedar, elm, fir = start_declaring("cedar", 3), start("elm", 4), start_declaring("fir", 5, "--ephemeral=1h")
+    for node in elm, fir:
+        must(*node.ctl_command("maintenance", "on"))
+        until(lambda: ash.member(node.name)["health"] == "draining", "ash knows of the maintenance", PATIENCE_S)
+    shut_down(fir)
+    assert victims("--member birch") == ["birch"]
+
+    shut_down(cedar)
+    refused("freeze --member birch --for 1s", "absent already: cedar (")
+    assert victims("--member birch --at-most 2") == ["birch"]
+    shut_down(elm)
+    refused("freeze --member birch --for 1s --at-most 2", "absent already: cedar and elm (")
+
+    for name in "cedar", "elm":
+        must(*ash.ctl_command("forget", name))
+    until(lambda: run(*tool("kill --member birch --dry-run"))[0] == 0, "forgotten members don't count")
+
+
+def trial_a_round_with_a_new_kind_of_warning_is_not_tried():
+    ash, birch = start("ash", 1), start("birch", 2)
+    serve(ash, "mail"), serve(birch, "mail")
+    process = begin("freeze --member birch --for 100ms --every 0s --rounds 3 --json", "birch is frozen")
+    process.send_signal(signal.SIGSTOP)  # so that the first round outlasts the change
+    ash.end_programs()
+    until(lambda: ash.states("mail") == {"birch": "ready"}, "only birch serves mail", PATIENCE_S)
+    process.send_signal(signal.SIGCONT)
+
+    *_, last, summary = (json.loads(line) for line in process.stdout if line.startswith("{"))
+    assert process.wait() == 1 and (last["verdict"], last["timeline"]) == ("not_tried", []), last
+    assert summary["rounds"] == {"done": 1, "not_tried": 2}, summary
+    assert summary["text"].endswith("warning prevented 2 rounds: mail loses its last ready instance."), summary
+    # The first plan now has that warning. And the rounds' own kills are too few for a crash loop.
+    assert rounds("kill --member birch --down-for 100ms --every 0s --rounds 3")[-1]["rounds"] == {"done": 3}
+
+
+def trial_a_cut_drops_udp_pings_and_published_ports_but_not_ssh_or_dhcp():
+    ash, elm, fir = (
+        node.network for node in (start("ash", 1), start("elm", 2, "--zone=east"), start("fir", 3, "--zone=east"))
+    )
+    listen(add_container(elm), 80), listen(elm, 53), listen(elm, 68), listen(elm, 2222)
+    services = ("udp", "10.9.0.2", 53), ("tcp", "10.9.0.2", 8080), ("ping", "10.9.0.2", 0)
+    assert all(answers(ash, *service) for service in services)
+
+    process = begin("cut --zone east --for 10m", "fir is cut off", ["env", "SSH_CONNECTION=10.9.0.1 1 10.9.0.2 2222"])
+    for service in services:
+        assert not answers(ash, *service) and answers(fir, *service), service
+    assert answers(ash, "tcp", "10.9.0.2", 2222) and answers(ash, "udp", "10.9.0.2", 68, own_port=67)
+    assert answers(elm, "udp", "127.0.0.1", 53)
+
+    process.terminate()
+    assert "repaired" in process.communicate()[0] and all(answers(ash, *service) for service in services)
+
+
+def trial_a_cut_spares_udp_if_ssh_uses_a_tunnel_and_says_so():
+    ash, birch = start("ash", 1).network, start("birch", 2).network
+    for words in "tuntap add vpn0 mode tun", "link set vpn0 up", "route add 10.8.0.0/24 dev vpn0":
+        birch.ip(words)
+    listen(birch, 53)
+    check = shlex.join([*ash.inside, sys.executable, "-Sc", ASK, "udp", "10.9.0.2", "53", "0"])
+    arguments = f"cut --member birch --check {shlex.quote(check)} --check-timeout 1m"
+
+    os.environ["SSH_CONNECTION"] = "10.8.0.1 1 10.8.0.2 22"
+    spared, text = trial(f"{arguments} --for 2s"), "the cut spares UDP on birch, because ssh uses the tunnel vpn0"
+    assert spared["warnings"] == [text] and spared["text"] == f"Survived: the check never failed; {text}.", spared
+    os.environ["SSH_CONNECTION"] = "10.9.0.1 1 10.9.0.2 22"
+    assert "UDP" not in str(trial(f"{arguments} --for 1m", 3))
+
+
+def trial_a_member_in_a_container_prevents_the_cut_of_its_host_but_not_the_reverse():
+    ash, birch = start("ash", 1), start("birch", 2)
+    ash.network.ip("route add 172.17.0.0/24 via 10.9.0.2")
+    start("cedar", 2, "--join=10.9.0.1:7747", network=add_container(birch.network), host="172.17.0.{}")
+    refused("cut --member birch --for 1s", "birch: its containers run cedar, which would be cut off too")
+    assert trial("cut --member cedar --for 1s")["verdict"] == "done"
+
+
+def trial_only_the_victims_own_missing_instance_makes_a_service_short():
+    ash, birch, cedar = start_three()
+    serve(ash, "web"), serve(birch, "web"), serve(cedar, "web")
+    for retiring, options, is_short in (birch, "--max-outage 0s", False), (cedar, "", True):
+        process = begin(f"freeze --member cedar --for 1s {options}", "cedar is frozen")
+        process.send_signal(signal.SIGSTOP)  # so that the trial outlasts the change
+        retiring.end_programs()
+        until(lambda: ash.states("web").get(retiring.name) != "ready", "the instance has ended", PATIENCE_S)
+        process.send_signal(signal.SIGCONT)
+        said = process.stdout.read()
+        assert process.wait() == 0 and ("web has fewer ready instances" in said) == is_short, said
+
+
+def trial_after_a_cut_the_lease_stays_with_the_standby():
+    start_failover()
+    result = trial("cut --member birch --for 20s")
+    assert result["warnings"] == ["web loses its last ready instance until a standby takes over"]
+    assert texts(result, "lease") == ["cedar holds the lease web"] and result["services_down_s"]["web"] > 1
+    assert "the lease web stays with cedar" in texts(result, "recovery")[0]
+
+
+def trial_a_holder_keeps_its_lease_while_its_agent_is_down():
+    ash = start_failover()[0]
+    for fault in "kill --member birch --down-for 6s", "freeze --holder-of web --for 15s":
+        result = trial(f"{fault} --max-outage 0s")
+        assert (result["warnings"], result["services_down_s"], texts(result, "lease")) == ([], {}, []), result
+        assert "birch kept the lease web, but service discovery couldn't find web for" in result["text"]
+        assert result["text"].endswith("only cut tests a failover.")
+        assert texts(result, "recovery") == ["all is as before"] and ash.ask()["faults"] == []
+        times_s = {event["text"]: event["time_s"] for event in result["timeline"]}
+        assert times_s["all is as before"] - times_s["birch is alive"] < 12, "the standby waits out no timeout"
+
+
+def trial_a_holder_that_stops_while_its_agent_is_down_is_an_outage():
+    birch = start_failover()[1]
+    process = begin("kill --member birch --down-for 1m --max-outage 0s", "birch is dead")
+    birch.programs[0].kill()
+    said = process.stdout.read()
+    assert process.wait() == 3 and "cedar holds the lease web" in said and "kept the lease" not in said, said
+
+
+run_trials(globals())
