@@ -1,5 +1,5 @@
 // The part of FailureDetector that asks whether this member is at fault itself: it reports answers
-// and stalls to LocalHealth, and pings peers to find out (README.md, "Local health").
+// and stalls to LocalHealth, and pings peers to find out (DETECTION.md, "Local health").
 #include <algorithm>
 #include <utility>
 
@@ -27,6 +27,33 @@ void FailureDetector::await_restarts() {
         first_due = peer.is_subject ? std::min(first_due, peer.excused_at) : first_due;
     }
     health_.await_restarts(first_due == kNever ? Instant::min() : first_due);
+}
+
+// Call this when a peer turns out to be restarting. Earlier pings to it must start no doubt either,
+// or this member couldn't announce its own restart while all its peers are restarting.
+void FailureDetector::excuse_requests() {
+    if (std::none_of(peers_.begin(), peers_.end(), [this](const Peer& peer) {
+            return !peer.pings.empty() && peer.pinged_at >= last_answer_;
+        })) {
+        health_.excuse_requests();
+    }
+}
+
+// With the profile `pair`, a member is alone when it could declare its only peer dead if it had a
+// quorum. It has no helper to ask, so any message of the peer starts the required silence anew
+// (DETECTION.md, "A sole survivor").
+Instant FailureDetector::pair_wait_ends_at() const {
+    if (!timing_.pair_skips_wait || peer_count_ != 1 || health_.waiting_since() == kNever) {
+        return kNever;
+    }
+    for (const Peer& peer : peers_) {
+        if (peer.is_subject && peer.suspicion) {
+            return std::max(
+                peers_.evidence_at(now_, peer, kDeclare),
+                health_.waiting_since() + timing_.silence_min + peers_.spare_time(peer));
+        }
+    }
+    return kNever;
 }
 
 // A pause has closed all connections, and answers from before it say nothing about the network now.
@@ -69,7 +96,7 @@ void FailureDetector::set_standing(Instant now, bool is_held, std::uint64_t retu
 }
 
 // Ends all suspicions when this member finds that it was partitioned or removed. That may have
-// caused the silences, and it would accuse healthy members (README.md, "Local health").
+// caused the silences, and it would accuse healthy members (DETECTION.md, "Local health").
 void FailureDetector::drop_all_suspicions() {
     withdrawn_at_ = now_ - timing_.probe_timeout_min;  // Younger pings may still be answered.
     for (Peer& peer : peers_) {
@@ -84,7 +111,7 @@ void FailureDetector::drop_all_suspicions() {
 }
 
 // A member whose pings all go unanswered, or that has stalled, pings further peers. An ack shows
-// that it isn't at fault itself, so it may accuse the silent peers (README.md, "Local health").
+// that it isn't at fault itself, so it may accuse the silent peers (DETECTION.md, "Local health").
 void FailureDetector::probe_local_health() {
     last_health_probe_ = now_;
     if (Peer* subject = peers_.find_answering_subject()) {

@@ -106,7 +106,7 @@ bool LinkMonitor::on_ack(Instant now, MemberId member, Instant sent) {
 
 // A link counts as broken only after two indirect acks, a quarter of the link timeout apart. One
 // isn't enough: a peer that was paused answers a helper and this member at the same moment, in
-// either order, although its link is intact (README.md, "Broken links").
+// either order, although its link is intact (DETECTION.md, "Broken links").
 bool LinkMonitor::on_indirect_ack(Instant now, MemberId member, Instant sent) {
     Link* const link = find_link(member);
     if (link == nullptr || link->is_broken || sent <= link->silent_since) {

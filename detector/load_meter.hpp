@@ -1,6 +1,6 @@
 // Measures the load that slows this member and its peers down: how late acks arrive, and how late
 // this member's own timers fire. Packet loss, jitter and a lack of CPU time all look like that.
-// timeouts_under() turns the result into timeouts (README.md, "Load").
+// timeouts_under() turns the result into timeouts (DETECTION.md, "Load").
 //
 // Not thread-safe. `now` must never fall. Every call is O(1).
 #pragma once

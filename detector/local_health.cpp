@@ -78,15 +78,18 @@ bool LocalHealth::is_silent(Instant now) const {
     return unanswered_since_ != kNever && now - unanswered_since_ >= doubt_after_;
 }
 
-// When a member that gets no answers gives up and shows all peers as dead. Any incoming message
-// restarts the wait, as it shows a live peer. The wait is shorter if all pinged peers refuse
-// connections after half the silence timeout of that wait: until then, the member may have tried
-// too few peers. Requires unanswered_since_ != kNever.
-Instant LocalHealth::survivor_wait_ends_at() const {
+// Any incoming message restarts the wait, as it shows a live peer. A skip counts only after half
+// the doubt time: until then, the member may have tried too few peers.
+Instant LocalHealth::waiting_since() const {
     const Instant since = std::max(unanswered_since_, heard_at_);
-    const bool do_all_refuse = refused_at_ >= since + settings_->silence / 2;
-    return std::max(since + doubt_after_ + (do_all_refuse ? Duration::zero() : wait_),
-                    restarts_due_at_);
+    return since == kNever || skipped_at_ >= since + settings_->silence / 2 ? kNever : since;
+}
+
+// When a member that gets no answers gives up and shows all peers as dead. Requires
+// unanswered_since_ != kNever.
+Instant LocalHealth::survivor_wait_ends_at() const {
+    const Duration wait = waiting_since() == kNever ? Duration::zero() : wait_;
+    return std::max(std::max(unanswered_since_, heard_at_) + doubt_after_ + wait, restarts_due_at_);
 }
 
 }  // namespace memberd

@@ -1,5 +1,5 @@
 // Local health (Lifeguard, Dadgar et al. 2018): a member that gets no answers is probably at fault
-// itself, so it is in doubt and accuses no member. README.md, "Local health", has the rules.
+// itself, so it is in doubt and accuses no member. DETECTION.md, "Local health", has the rules.
 //
 // Only answers end a doubt: other messages prove that this member can receive, not that it can
 // send. After a pause or a late timer, the member is in doubt until the next answer.
@@ -52,9 +52,15 @@ class LocalHealth {
     // The caller must then drop its suspicions, because this member may have been partitioned.
     [[nodiscard]] bool on_answer(Instant now, Duration round_trip);
 
-    // Every peer that owes this member an ack refuses connections. Their machines answer, so the
-    // network works, and the member is alone as soon as its doubt begins.
-    void on_refused_by_all(Instant now) { refused_at_ = now; }
+    // All unanswered requests went to members that are restarting, so they are no sign of a fault.
+    void excuse_requests() { unanswered_since_ = kNever; }
+
+    // In the present silence, the member is alone as soon as its doubt begins.
+    void skip_wait(Instant now) { skipped_at_ = now; }
+
+    // Since when the member has had neither an answer nor any other message. kNever if no request
+    // is unanswered, or if skip_wait() has taken effect.
+    [[nodiscard]] Instant waiting_since() const;
 
     // All subjects are restarting, and none is overdue before `until`. So their silence doesn't
     // make this member alone any earlier.
@@ -75,6 +81,12 @@ class LocalHealth {
     // Since when no request of this member has been answered; kNever if none is waiting.
     [[nodiscard]] Instant unanswered_since() const { return unanswered_since_; }
 
+    [[nodiscard]] bool has_skipped_wait() const {
+        return unanswered_since_ != kNever && waiting_since() == kNever;
+    }
+
+    [[nodiscard]] bool awaits_restarts(Instant now) const { return now < restarts_due_at_; }
+
     // When the doubt next begins or ends if no input arrives; kNever if it doesn't.
     [[nodiscard]] Instant next_change(Instant now) const;
 
@@ -88,7 +100,7 @@ class LocalHealth {
     Instant unanswered_since_ = kNever;
     Instant last_sent_ = kNever;
     Instant heard_at_ = Instant::min();
-    Instant refused_at_ = Instant::min();
+    Instant skipped_at_ = Instant::min();
     Instant restarts_due_at_ = Instant::min();
     DoubtReason stall_ = DoubtReason::None;  // if no answer has come since
 };

@@ -206,18 +206,36 @@ Instant ProbedPeers::evidence_at(Instant now, const Peer& peer, int fifths) cons
                                  : silent;
 }
 
+// A member that stalls answers pings, and so raises the quorum, but accuses no member. So the
+// quorum falls by one for each further required silence, once no member is left to recruit as an
+// accuser. The observer recruits one with each accusation. If the quorum fell earlier, a large
+// overloaded cluster would declare healthy members dead (DETECTION.md, "The quorum").
+std::int64_t ProbedPeers::waived_accusers(Instant now,
+                                          const Peer& accused,
+                                          std::uint32_t peer_count) const {
+    const std::uint32_t recruits = peer_count - std::min(peer_count, timing_.ring_count);
+    const Duration in_vain = silence(now, accused) - recruits * timeouts_.accusation_resend;
+    return std::max<std::int64_t>(0, in_vain / (timing_.silence_min + spare_time(accused)) - 1);
+}
+
 // To declare a peer dead, an observer needs as many accusers as there are members that it reached
-// lately, itself included. The most is four. The least is two: a lone accuser may be partitioned.
-std::size_t ProbedPeers::accuser_quorum(Instant now, MemberId accused) const {
+// lately, itself included. The most is four, or a majority of the live members if that is fewer.
+// The least is two: a lone accuser may be partitioned.
+std::size_t ProbedPeers::accuser_quorum(Instant now,
+                                        const Peer& accused,
+                                        std::uint32_t peer_count) const {
     // The quorum of accusers grows with the number of reachable peers. An observed peer that has
     // answered all pings counts as reachable even if its last ack is old, because pings are rare.
     const auto reached = std::count_if(peers_.begin(), peers_.end(), [&](const Peer& peer) {
-        return peer.member != accused &&
+        return peer.member != accused.member &&
                (peer.answered_at >= now - timing_.reachable_window ||
                 (peer.is_subject && peer.pings.empty() && peer.answered_at != Instant::min()));
     });
-    return std::max<std::size_t>(
-        2, std::min<std::size_t>(static_cast<std::size_t>(reached) + 1, timing_.accuser_count));
+    const std::uint32_t majority = (peer_count + 1) / 2 + 1;
+    const std::int64_t quorum =
+        std::min<std::int64_t>({reached + 1, majority, timing_.accuser_count}) -
+        waived_accusers(now, accused, peer_count);
+    return static_cast<std::size_t>(std::max<std::int64_t>(2, quorum));
 }
 
 std::vector<MemberId> ProbedPeers::unfit_helpers(Instant now, MemberId subject) const {

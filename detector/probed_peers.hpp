@@ -1,5 +1,5 @@
 // What the failure detector knows about the peers that it has pinged lately, and the timeouts and
-// the quorum that follow from it. README.md, "Details", has the rules.
+// the quorum that follow from it. DETECTION.md, "Details", has the rules.
 #pragma once
 
 #include <cstdint>
@@ -149,13 +149,19 @@ class ProbedPeers {
     // When the peer reaches `fifths` of the silence, or of the refusals, that its death needs.
     // Requires an open suspicion.
     [[nodiscard]] Instant evidence_at(Instant now, const Peer& peer, int fifths) const;
-    [[nodiscard]] std::size_t accuser_quorum(Instant now, MemberId accused) const;
+    // How many accusers the death needs now. `peer_count` is the number of live peers.
+    [[nodiscard]] std::size_t accuser_quorum(Instant now,
+                                             const Peer& accused,
+                                             std::uint32_t peer_count) const;
     // The members that the observer doesn't ask for an indirect probe: the subject, helpers that it
     // has asked in this suspicion, and peers that may be dead themselves.
     [[nodiscard]] std::vector<MemberId> unfit_helpers(Instant now, MemberId subject) const;
 
   private:
     [[nodiscard]] Duration handshake_with(const Peer& peer) const;
+    [[nodiscard]] std::int64_t waived_accusers(Instant now,
+                                               const Peer& accused,
+                                               std::uint32_t peer_count) const;
 
     const Timing& timing_;
     LoadMeter meter_;

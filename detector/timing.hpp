@@ -1,7 +1,7 @@
 // The constants of failure detection, one set for each kind of network, and the one function that
 // adapts them to load.
 //
-// timing.cpp has every time that decides when something is a failure; detector/README.md has the
+// timing.cpp has every time that decides when something is a failure; DETECTION.md has the
 // rules that use them. The ten values that matter most say here what raising or lowering them
 // costs, with the figures of the profile `lan`. Immutable, thread-safe.
 #pragma once
@@ -21,6 +21,7 @@ enum class TimingProfile : std::uint8_t {
     Lan,    // one site; pauses of 2 s are normal
     Local,  // one rack or machine, fast, pauses of 1 s at most
     Wan,    // links of 50 to 100 ms one way, pauses of 4 s
+    Pair,   // as Lan, but the survivor of two members takes over sooner
 };
 
 // See flap_damping.hpp.
@@ -133,6 +134,9 @@ struct Timing {
     // their network declare healthy peers dead before they doubt themselves. Lowering it makes a
     // few lost pings cause a doubt, which restarts all suspicions, and so delays real deaths.
     LocalHealthSettings local_health;
+    // A member with a single live peer is alone after that peer's required silence, without a sole
+    // survivor's wait. The price: both members own all keys during a partition of a few seconds.
+    bool pair_skips_wait = false;
     MembershipTiming membership;
 };
 
@@ -143,7 +147,7 @@ struct Load {
     Duration response_time{};  // the median of all peers, which includes their distance
 };
 
-// The timeouts and fan-outs that are in effect. README.md, "Load", has their formulas.
+// The timeouts and fan-outs that are in effect. DETECTION.md, "Load", has their formulas.
 struct Timeouts {
     Duration ack_limit{};            // a later ack is no proof of life
     Duration probe_timeout_min{};    // a ping is never overdue sooner
@@ -201,7 +205,7 @@ const Timing& timing_of(TimingProfile profile);
 
 std::string_view to_string(TimingProfile profile);
 
-// "lan", "local" or "wan", in lower case; else BadInput with a sentence for the operator.
+// "lan", "local", "wan" or "pair", in lower case; else BadInput with a sentence for the operator.
 Result<TimingProfile> parse_timing_profile(std::string_view name);
 
 }  // namespace memberd

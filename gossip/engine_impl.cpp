@@ -57,11 +57,12 @@ void EngineImpl::begin(Instant now, Output& out) {
     core.now = now;
     core.outbox.attach(&out);
     core.view.begin_input();
+    absence.begin_input();
     // An overdue timer shows that this process has stalled, so the waiting messages are stale. The
     // engine tells the failure detector before it handles them, so that the detector accuses no
     // peer on stale evidence.
     const Instant due = core.timers.next();
-    if (due <= now) {
+    if (due <= now && !is_loading_table) {
         detection.on_late_timer(due);
     }
 }
@@ -75,6 +76,7 @@ void EngineImpl::end() {
         }
         detection.run_actions();
         dispatch_events();
+        absence.end_input(joining.awaits_peer());
         dissemination.schedule_round();
         holds.flush();
     }
@@ -198,6 +200,9 @@ void EngineImpl::handle(const Message& message, ReplyToken token) {
     detection.on_message(sender);
     if (token != 0) {
         detection.on_request(sender);
+        if (core.table.is_live(sender)) {
+            claims.outbid_deaths().on_request(sender, token);
+        }
         if (sender != kNoRow && reports_own_death(message)) {
             removal.on_told(sender);
         }
@@ -400,15 +405,13 @@ void EngineImpl::correct_sender(const Message& message, ReplyToken token, Row se
         joining.check_own_name(*contested);
     }
     corrections.answer(message, token, sender);
-    if (token != 0 && core.table.is_live(sender)) {
-        claims.outbid_deaths().on_request(sender, token);
-    }
 }
 
 void EngineImpl::dispatch_events() {
     while (const auto event = claims.next_event()) {
         detection.on_event(*event);
         services.on_event(*event);
+        absence.on_event(*event);
     }
     services.renumber();
 }
@@ -451,6 +454,9 @@ void EngineImpl::on_ack(const Ack& ack, const Message& message, Row sender) {
     if (ping && sender != kNoRow) {
         clocks.on_ack(core.now, sender, ack.clock_ms, core.now - ping->sent);
     }
+    if (ping && core.table.is_live(sender)) {
+        absence.on_ack(sender, ping->sent);
+    }
     if (ping && sender != kNoRow && removal.on_answer(sender, *ping, reports_own_death(message))) {
         own_claim.refute_death();
     }
@@ -468,6 +474,7 @@ void EngineImpl::on_caller_timeout(std::uint32_t sequence) {
 }
 
 void EngineImpl::fire(Instant now) {
+    is_loading_table = false;
     Timer timer;
     while (!core.life.has_stopped() && core.timers.pop(now, timer)) {
         fire(timer);

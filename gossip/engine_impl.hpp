@@ -21,6 +21,7 @@
 #include "gossip/joining/joining.hpp"
 #include "gossip/joining/leaving.hpp"
 #include "gossip/joining/old_agents.hpp"
+#include "gossip/own_absence.hpp"
 
 namespace memberd {
 
@@ -91,12 +92,16 @@ class EngineImpl {
     Detection detection;
     Dissemination dissemination;
     Corrections corrections;
+    OwnAbsence absence{core, own_claim, removal, detection};
     RecentSenders senders;
     Clocks clocks;
     // A removed member defers changes of its profile, except a new address, while it waits for a
     // request to reach it. A new profile would refute the death too early, and peers would declare
     // the member dead again (PROTOCOL.md, "Returning from the dead").
     std::optional<Attributes> deferred_attributes;
+    // From inheriting a table until the timers first fire. A large table keeps the agent busy for a
+    // second, which is no stall: it has pinged no peer yet, and its observers expect its silence.
+    bool is_loading_table = false;
 };
 
 }  // namespace memberd

@@ -33,6 +33,7 @@ struct SavedTable {
     EncodedList<Update> untold_deaths;
     OwnClaim::DeathNumbers returned_from;
     std::vector<Update> holds;
+    std::vector<std::uint64_t> lost_majority;
 };
 
 // A missing member is left out: its record says "alive", but programs have seen it as dead.
@@ -100,7 +101,7 @@ SavedRemoval read_saved_removal(wire::Reader& reader, Instant saved_at) {
 Result<SavedTable> decode_restart_table(Bytes bytes, Instant saved_at) {
     wire::Reader reader(bytes);
     SavedTable table;
-    const std::uint32_t appended = wire::read_head(reader, 9);
+    std::uint32_t appended = wire::read_head(reader, 9);
     if (wire::read_u64(reader) != kRestartTableFormat && reader.ok()) {
         return Error{ErrorCode::Unsupported, "it has another format"};
     }
@@ -120,6 +121,12 @@ Result<SavedTable> decode_restart_table(Bytes bytes, Instant saved_at) {
     }
     table.untold_deaths = wire::read_elements<Update>(reader, reader.array(kRecordCountMax));
     table.returned_from = {wire::read_u64(reader), wire::read_u32(reader)};
+    if (appended > 0) {  // 0.9.0 doesn't write this.
+        --appended;
+        for (std::uint32_t left = reader.array(kRecordCountMax); left > 0 && reader.ok(); --left) {
+            table.lost_majority.push_back(wire::read_u64(reader));
+        }
+    }
     wire::skip_appended(reader, appended);
     if (!reader.ok() || !reader.at_end() || table.own.profile.empty()) {
         return Error{ErrorCode::BadInput, "it is damaged"};
@@ -172,7 +179,7 @@ std::vector<std::uint8_t> encode_restart_table(EngineImpl& engine) {
     const Core& core = engine.core;
     std::vector<std::uint8_t> bytes;
     wire::Writer writer(bytes);
-    writer.array(9);
+    writer.array(10);
     writer.unsigned_integer(kRestartTableFormat);
     writer.text(core.config.cluster);
     Encoder(bytes).update(core.update_of(core.self, true));
@@ -190,6 +197,11 @@ std::vector<std::uint8_t> encode_restart_table(EngineImpl& engine) {
     }
     writer.unsigned_integer(engine.own_claim.returned_from().first);
     writer.unsigned_integer(engine.own_claim.returned_from().second);
+    const std::vector<std::uint64_t> lost = engine.absence.lost_majority();
+    writer.array(lost.size());
+    for (const std::uint64_t key : lost) {
+        writer.unsigned_integer(key);
+    }
     return bytes;
 }
 
@@ -223,11 +235,15 @@ Status apply_restart_table(EngineImpl& engine, Bytes table, Duration away) {
             engine.claims.outbid_deaths().add(row, death.claim);
         }
     }
+    const Duration grace =
+        before.restarting ? core.timing.membership.restart_grace : Duration::zero();
+    engine.absence.inherit(saved->lost_majority, saved_at + grace);
     engine.claims.sweep();
     core.neighbours.invalidate();
     if (core.table.live() > 1) {
         core.queue.add(core.self, UpdateClass::Arrival);
         engine.joining.await_peer();
+        engine.is_loading_table = before.restarting;
         if (!before.restarting) {
             // The last run got no answers, so it announced nothing. Its doubt still holds.
             engine.detection.on_resume(Duration::zero());

@@ -8,7 +8,6 @@
 #include <string>
 #include <vector>
 
-#include <fmt/core.h>
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
@@ -161,7 +160,7 @@ void add_run_commands(CLI::App& app, int& exit_code) {
     command->add_option("--seed", arguments->seed, "the same seed always gives the same run");
     command->add_option("--seeds", arguments->seeds, "number of runs, each with the next seed")
         ->check(CLI::Range(1, 100'000));
-    command->add_option("--profile", arguments->profile, "lan, local or wan");
+    command->add_option("--profile", arguments->profile, "lan, local, wan or pair");
     command->add_option("--set", arguments->settings, "KEY=VALUE; can be repeated");
     command->add_option("--json", arguments->json, "also write all results to this file");
     arguments->log.add_to(*command);

@@ -8,7 +8,7 @@
 #include <memory>
 #include <string>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "chaos/commands/command.hpp"
 #include "chaos/plan/execution.hpp"
@@ -48,6 +48,7 @@ std::string failure_of(const std::optional<SweptRun>& run, std::uint64_t seed) {
     }
     ScenarioOptions options(*find_scenario(run->scenario));
     options.cluster.n = run->n;
+    options.cluster.timing = timing_of(run->profile);
     options.cluster.seed = seed;
     for (const std::string& setting : run->settings) {
         const Status status = options.set(setting);
@@ -62,8 +63,8 @@ std::string repetition_of(const std::optional<SweptRun>& run, std::uint64_t seed
         return fmt::format("memsim swarm --first-seed {} --seeds 1 --n-max {}", seed,
                            plan_size_max(seed));
     }
-    std::string line =
-        fmt::format("memsim run --scenario {} --n {} --seed {}", run->scenario, run->n, seed);
+    std::string line = fmt::format("memsim run --scenario {} --n {} --seed {} --profile {}",
+                                   run->scenario, run->n, seed, to_string(run->profile));
     for (const std::string& setting : run->settings) {
         line += " --set " + setting;
     }
@@ -120,7 +121,7 @@ int sweep(const SweepArguments& arguments) {
 
 void add_sweep_command(CLI::App& app, int& exit_code) {
     CLI::App* const command = app.add_subcommand(
-        "sweep", "run all scenarios and random fault plans, with 3 to 200 members");
+        "sweep", "run all scenarios and random fault plans, with 2 to 200 members");
     // The callback needs the arguments after this function has returned.
     const auto arguments = std::make_shared<SweepArguments>();
     command->add_option("--minutes", arguments->minutes, "start no more runs after this time");

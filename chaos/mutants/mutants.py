@@ -125,8 +125,8 @@ MEMBERSHIP = (
 DETECTION = (
     mutant("one-accuser-suffices", "a death needs several accusers",
            ("detector/probed_peers.cpp",
-            "    return std::max<std::size_t>(\n        2, ",
-            "    return std::min<std::size_t>(\n        1, ")),
+            "std::max<std::int64_t>(2, quorum)",
+            "std::min<std::int64_t>(1, quorum)")),
     mutant("no-self-doubt", "a member that doubts itself accuses nobody",
            ("detector/local_health.cpp",
             "DoubtReason LocalHealth::doubt(Instant now) const {\n",

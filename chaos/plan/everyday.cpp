@@ -11,7 +11,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr std::uint64_t kSizeMin = 3;
+constexpr std::uint64_t kSizeMin = 2;
 constexpr std::uint64_t kSizeMax = 12;
 
 class Everyday {
@@ -21,8 +21,9 @@ class Everyday {
         plan_.n = between(kSizeMin, kSizeMax);
         plan_.transport = random_.chance(0.8) ? TransportKind::Stream : TransportKind::Datagram;
         plan_.profile = random_.chance(0.8) ? TimingProfile::Lan : TimingProfile::Local;
+        plan_.profile = plan_.n <= 4 && random_.chance(0.4) ? TimingProfile::Pair : plan_.profile;
         plan_.start = random_.chance(0.5) ? StartMode::Restored : StartMode::OneByOne;
-        plan_.seed_count = between(1, 3);
+        plan_.seed_count = between(1, std::min<std::uint64_t>(plan_.n, 3));
         plan_.faults_end = random_.chance(0.1) ? Duration(1h) : seconds_between(300, 1200);
     }
 

@@ -374,9 +374,10 @@ void draw_cluster(Draft& draft, std::size_t n_max) {
         plan.n = kClusterSizes[draft.random.below(kClusterSizes.size())];
     } while (plan.n > n_max);
     const std::uint64_t profile = draft.random.below(10);
-    plan.profile = profile < 7   ? TimingProfile::Lan
-                   : profile < 8 ? TimingProfile::Local
-                                 : TimingProfile::Wan;
+    plan.profile = profile < 3 && plan.n <= 4 ? TimingProfile::Pair
+                   : profile < 7              ? TimingProfile::Lan
+                   : profile < 8              ? TimingProfile::Local
+                                              : TimingProfile::Wan;
     plan.transport = draft.chance(0.6) ? TransportKind::Stream : TransportKind::Datagram;
     plan.start = static_cast<StartMode>(draft.random.below(3));
     plan.seed_count = draft.uniform(1, std::min<std::size_t>(plan.n, 3));

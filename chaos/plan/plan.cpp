@@ -5,7 +5,7 @@
 #include <cmath>
 #include <set>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "detector/base/check.hpp"
 
@@ -192,7 +192,7 @@ ClusterOptions cluster_options(const Plan& plan) {
 }
 
 Duration tolerated_pause(TimingProfile profile) {
-    return profile == TimingProfile::Lan ? 2s : profile == TimingProfile::Local ? 1s : 4s;
+    return profile == TimingProfile::Wan ? 4s : profile == TimingProfile::Local ? 1s : 2s;
 }
 
 }  // namespace memberd::sim

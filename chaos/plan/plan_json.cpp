@@ -7,7 +7,7 @@
 #include <type_traits>
 #include <utility>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
 #include "chaos/plan/plan.hpp"
@@ -24,9 +24,9 @@ struct Names;
 
 template <>
 struct Names<TimingProfile> {
-    static constexpr std::array kAll{std::pair{"lan", TimingProfile::Lan},
-                                     std::pair{"local", TimingProfile::Local},
-                                     std::pair{"wan", TimingProfile::Wan}};
+    static constexpr std::array kAll{
+        std::pair{"lan", TimingProfile::Lan}, std::pair{"local", TimingProfile::Local},
+        std::pair{"wan", TimingProfile::Wan}, std::pair{"pair", TimingProfile::Pair}};
 };
 
 template <>

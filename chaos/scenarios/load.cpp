@@ -1,7 +1,7 @@
 // Scenarios in which all members lack CPU time.
 #include <array>
 
-#include <fmt/core.h>
+#include <fmt/format.h>
 
 #include "chaos/scenarios/scenario.hpp"
 
@@ -10,7 +10,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-// Load may delay a verdict to 15 s (detector/README.md, "Load"). The rest is for its dissemination.
+// Load may delay a verdict to 15 s (DETECTION.md, "Load"). The rest is for its dissemination.
 constexpr Duration kLoadedDetectionMax = 30s;
 
 constexpr std::array kThrottledSettings{

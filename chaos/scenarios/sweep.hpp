@@ -1,4 +1,4 @@
-// Turns a seed into one run of a sweep: a scenario, a size from 3 to 200, and settings that keep
+// Turns a seed into one run of a sweep: a scenario, a size from 2 to 200, and settings that keep
 // the run short. Faults of the detector hide at sizes and seeds that no chosen test has.
 #pragma once
 
@@ -17,6 +17,7 @@ inline constexpr std::size_t kSweepSizeMax = 200;
 struct SweptRun {
     std::string_view scenario;
     std::size_t n = 0;
+    TimingProfile profile = TimingProfile::Lan;
     std::vector<std::string> settings;  // as for --set
 };
 

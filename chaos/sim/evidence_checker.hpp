@@ -4,10 +4,12 @@
 //     (a) a ping to it has been unanswered for the base silence, with no proof of life since and
 //         without the observer's stalls, or its connections were refused for the refusal time;
 //     (b) enough members have said so lately: as many as it reaches, but two to four, itself
-//         included. An accusation lasts longer only if this checker has seen late acks or timers;
+//         included, and no more than a majority. One fewer is enough for each further base silence,
+//         once it has had the time to recruit all members as accusers.
+//         An accusation lasts longer only if this checker has seen late acks or timers;
 //     (c) a peer has answered it lately, and since it stood still.
 //     It shows others as dead without a verdict only if nobody has spoken to it for long, or if all
-//     refuse its connections.
+//     refuse its connections. With the profile `pair`, the base silence of its only peer is enough.
 // I6: a member believes a reported death at once only if it sees min(2, n - 1) live accusers.
 //     Otherwise the accused must have had the time to refute, or have refused a connection.
 //

@@ -215,6 +215,7 @@ void World::signal(ProcessId id, int number) {
     Process& process = running(id);
     if (number == SIGUSR1) {
         checker_->on_restart(now_, process.instance);
+        process.grace_ends_at = now_ + options_.engine.timing.membership.restart_grace;
     } else {
         process.leaving_run = process.run;
         has_new_fault_ = true;

@@ -312,7 +312,8 @@ class World {
         std::uint64_t instance = 0;
         std::vector<std::uint8_t> table;  // that the last run has handed over
         Instant table_saved_at;
-        std::uint32_t leaving_run = 0;  // the run that was told to leave
+        std::uint32_t leaving_run = 0;           // the run that was told to leave
+        Instant grace_ends_at = Instant::min();  // of its last announced restart
         std::vector<Endpoint> seeds;
         std::uint64_t deaths_declared = 0;
         std::uint64_t changes = 0;

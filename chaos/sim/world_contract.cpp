@@ -180,7 +180,11 @@ bool World::is_cut_off(ProcessId id) const {
         const MemberInfo* const known = process.agent && process.name != processes_[id].name
                                             ? view.find(process.name)
                                             : nullptr;
-        has_others = has_others || (known != nullptr && known->state != MemberState::Left);
+        // Nor can it know that a member is back from an announced restart before its grace ends.
+        const bool is_awaited = known != nullptr && now_ < process.grace_ends_at &&
+                                parse_hex16(known->id) != process.instance;
+        has_others =
+            has_others || (known != nullptr && known->state != MemberState::Left && !is_awaited);
     }
     return has_others;
 }

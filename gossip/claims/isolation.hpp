@@ -4,7 +4,7 @@
 // them as dead, so that applications can go on. But it changes no claim and gossips no death, so
 // that nothing false spreads when the partition heals. Such members are *missing*. Meanwhile the
 // observer rings leave them out, so that the group works as a cluster of its own
-// (detector/README.md, "Local health").
+// (DETECTION.md, "Local health").
 #pragma once
 
 #include <cstddef>

@@ -416,7 +416,7 @@ void Detection::watch_ping(Row member) {
 void Detection::ping(const detector::Action& action) {
     ++core_.counters.probes;
     // A helper's ping starts no link check. A check asks further helpers, so checks of one silent
-    // peer would spread to all members that use its services (detector/README.md, "Broken links").
+    // peer would spread to all members that use its services (DETECTION.md, "Broken links").
     if (subjects_.is_observed(action.subject)) {
         watch_ping(action.subject);
     }
@@ -432,6 +432,7 @@ void Detection::ping_random_peer() {
     core_.pick_live(1, detector_.peers().unfit_helpers(core_.now, kNoMember), picked);
     for (const Row member : picked) {
         detector_.probe(core_.now, member);
+        grace_.on_observed(member);
     }
 }
 

@@ -28,7 +28,7 @@ class RestartGrace {
 
     // The member has changed its profile, perhaps to announce a restart.
     void on_renewed(Row member);
-    // This member has become an observer of the member.
+    // This member has become an observer of the member, or has pinged it at random.
     void on_observed(Row member);
     void on_refused(Row member);
     // An accuser sends the age of the announcement, which may have reached this member late.

@@ -3,7 +3,7 @@
 // Each death needs its own quorum, so three members would take many minutes and thousands of
 // connections to declare a thousand others dead. Instead, each of them pings every member once,
 // spread over a sole survivor's wait. Those that answer are its group, and it then shows the others
-// as missing, as a sole survivor does (detector/README.md, "A small group that is cut off").
+// as missing, as a sole survivor does (DETECTION.md, "A small group that is cut off").
 //
 // This class only decides; Detection sends the messages. A roll call takes O(n) memory while it
 // lasts, and each function takes O(size of the group) unless stated otherwise.

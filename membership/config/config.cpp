@@ -241,7 +241,7 @@ Status read_timing(const AgentOptions& options, AgentConfig& config) {
     if (options.profile) {
         const auto profile = parse_timing_profile(*options.profile);
         if (!profile) {
-            return bad(fmt::format("{}profile must be lan, wan or local, not \"{}\"",
+            return bad(fmt::format("{}profile must be lan, wan, local or pair, not \"{}\"",
                                    config.wording.flag, *options.profile));
         }
         config.profile = *profile;

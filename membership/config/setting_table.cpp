@@ -33,7 +33,7 @@ constexpr std::array kSettings{
     Setting{"tags", &Options::tags, nullptr, "--tag",
             "KEY=VALUE that applications can read; may be repeated"},
     Setting{"profile", &Options::profile, keep<&Config::profile>, "--profile",
-            "Tunes failure detection: lan (default), wan or local"},
+            "Tunes failure detection: lan (default), wan, local or pair"},
     Setting{"ephemeral", &Options::ephemeral, nullptr, "--ephemeral",
             "Forget this member once it has left, or has been dead for this time, such as 5m"},
     Setting{"runtime_dir", &Options::runtime_dir, keep<&Config::runtime_dir>, "--runtime-dir",

@@ -9,6 +9,8 @@ set_tests_properties(sim:sweep-from-1 sim:sweep-from-151 PROPERTIES COST 300)  #
 memberd_add_background_test(sim sweep-short $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 4)
 memberd_mark_long(sim:sweep-from-1 sim:sweep-from-151)
 
+memberd_add_script(net silent-peer net/silent_peer_test.py ${memberd})
+
 memberd_add_system_test(links 40 system/links_test.py ${memberd} ${memberctl})
 memberd_add_system_test(partial-partition 60 system/links_test.py ${memberd} ${memberctl} partial)
 memberd_add_system_test(switches 60 system/switches_test.py ${memberd})

@@ -124,6 +124,20 @@ TEST(CheckerEvidence, ReportsADeathWithTooFewAccusers) {
     EXPECT_TRUE(rig.has_reported("I5")) << rig.reported();
 }
 
+TEST(CheckerEvidence, WaivesOneAccuserForEachFurtherSilenceButNeverTheSecond) {
+    const auto is_reported = [](Duration silence, std::initializer_list<std::size_t> accusers) {
+        EvidenceRig rig;
+        rig.gather(silence, accusers);
+        rig.declares();
+        return rig.has_reported("I5");
+    };
+    EXPECT_TRUE(is_reported(5590ms, {1, 2}));
+    EXPECT_FALSE(is_reported(5600ms, {1, 2}));
+    EXPECT_TRUE(is_reported(8390ms, {1}));
+    EXPECT_FALSE(is_reported(8400ms, {1}));
+    EXPECT_TRUE(is_reported(60s, {}));
+}
+
 TEST(CheckerEvidence, CountsAnAccuserOnce) {
     EvidenceRig rig;
     rig.gather(3s, {1, 2, 2});

@@ -68,10 +68,10 @@ TEST(LocalHealth, IsAloneAtOnceWhereAllRefuseUnlessSomebodySpeaks) {
     LocalHealth doubt(kSettings);
     doubt.set_peer_count(4);
     doubt.on_request_sent(kStart);
-    doubt.on_refused_by_all(kStart + 1s);
+    doubt.skip_wait(kStart + 1s);
     EXPECT_FALSE(doubt.is_survivor_wait_over(kStart + 2500ms))
         << "others have answered just before";
-    doubt.on_refused_by_all(kStart + 2s);
+    doubt.skip_wait(kStart + 2s);
     EXPECT_TRUE(doubt.is_survivor_wait_over(kStart + 2500ms));
     doubt.on_message(kStart + 3s);
     EXPECT_FALSE(doubt.is_survivor_wait_over(kStart + 3s));

@@ -10,7 +10,8 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr TimingProfile kAll[] = {TimingProfile::Lan, TimingProfile::Local, TimingProfile::Wan};
+constexpr TimingProfile kAll[] = {TimingProfile::Lan, TimingProfile::Local, TimingProfile::Wan,
+                                  TimingProfile::Pair};
 
 TEST(Timing, IsFoundOnlyByItsName) {
     for (const TimingProfile profile : kAll) {
@@ -22,7 +23,7 @@ TEST(Timing, IsFoundOnlyByItsName) {
         EXPECT_EQ(parse_timing_profile(bad).error().code, ErrorCode::BadInput) << bad;
     }
     EXPECT_EQ(parse_timing_profile("moon").error().text,
-              "unknown profile 'moon': it is lan, local or wan");
+              "unknown profile 'moon': it is lan, local, wan or pair");
 }
 
 TEST(Timing, KeepsTheOrderOfTheStepsOfDetection) {

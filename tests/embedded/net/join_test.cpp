@@ -261,7 +261,7 @@ TEST_F(JoinTest, AProgramJoinsWithATimingProfileAndAnUnknownOneIsNamed) {
         static_cast<void>(join_with_profile("wide", options("other")));
         ADD_FAILURE() << "an unknown profile was accepted";
     } catch (const ClusterError& error) {
-        EXPECT_STREQ(error.what(), "profile must be lan, wan or local, not \"wide\"");
+        EXPECT_STREQ(error.what(), "profile must be lan, wan, local or pair, not \"wide\"");
     }
 }
 

@@ -269,12 +269,12 @@ class Join(JoinCase):
                 return msgpack.unpackb(control.recv())[3]["profile"]
 
         async def join_with_asyncio():
-            async with memberd.aio.join("game", listen=self.address(), profile="local") as cluster:
+            async with memberd.aio.join("game", listen=self.address(), profile="pair") as cluster:
                 return profile_of(cluster)
 
         self.assertEqual(profile_of(self.seed()), "lan")
-        self.assertEqual(asyncio.run(join_with_asyncio()), "local")
-        self.assertIn('profile must be lan, wan or local, not "wide"', self.refusal(profile="wide"))
+        self.assertEqual(asyncio.run(join_with_asyncio()), "pair")
+        self.assertIn('profile must be lan, wan, local or pair, not "wide"', self.refusal(profile="wide"))
         cluster = self.join(profile="wan")
         self.assertEqual(profile_of(cluster), "wan")
         self.assertIn("profile='wan', not 'lan'", self.refusal())

@@ -76,6 +76,28 @@ TEST_P(AnnouncedRestart, OfAnyMembersAtAnyTimesChangesNoOwner) {
     EXPECT_TRUE(cluster.deaths().empty()) << cluster.explain();
 }
 
+TEST_P(AnnouncedRestart, OfAllItsPeersStartsNoDoubtSoAMemberAnnouncesItsOwn) {
+    for (const TimingProfile profile : {TimingProfile::Lan, TimingProfile::Pair}) {
+        ClusterOptions options = options_of(GetParam());
+        options.timing = timing_of(profile);
+        CheckedCluster cluster(options, TestFaults::None);
+        cluster.run_for(15s);
+        for (Member member = 1; member < cluster.size(); ++member) {
+            cluster.announce_restart(member);
+        }
+
+        EXPECT_FALSE(cluster.run_until([&] { return !cluster.status(0).doubt.empty(); }, 20s));
+        stop_for_restart(cluster, 0);
+        for (Member member = 0; member < cluster.size(); ++member) {
+            cluster.restart(member);
+        }
+        cluster.run_for(5s);
+
+        EXPECT_TRUE(cluster.deaths().empty()) << cluster.explain();
+        EXPECT_EQ(cluster.seen_by_programs(0).view().find(cluster.name(0))->restarts, 0U);
+    }
+}
+
 TEST_P(AnnouncedRestart, RevivesNoMemberThatHasDiedMeanwhile) {
     CheckedCluster cluster(options_of(GetParam() + 2));
     cluster.run_for(15s);

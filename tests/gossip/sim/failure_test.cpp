@@ -49,7 +49,7 @@ TEST_P(Failure, IsNotDeclaredForAPauseOfTwoSeconds) {
     EXPECT_TRUE(cluster.all_see_all()) << cluster.explain();
 }
 
-// detector/README.md promises these times. The pauses begin at all phases of the probe period.
+// DETECTION.md promises these times. The pauses begin at all phases of the probe period.
 TEST(Pauses, ThatAProfileCallsHarmlessCauseNoDeath) {
     for (const auto& [profile, pause] :
          {std::pair(TimingProfile::Local, 1s), std::pair(TimingProfile::Wan, 4s)}) {

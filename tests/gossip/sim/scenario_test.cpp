@@ -2,7 +2,9 @@
 #include "chaos/scenarios/scenario.hpp"
 
 #include <algorithm>
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include <gtest/gtest.h>
@@ -118,6 +120,16 @@ TEST(Scenarios, AreAllSweptAtSmallAndLargeSizesWithValidSettings) {
         EXPECT_LE(least, 12U) << scenario.name;
         EXPECT_GT(most, scenario.name == "orders" ? 50U : 128U) << scenario.name;
     }
+}
+
+TEST(Scenarios, AreSweptWithTwoToFourMembersAndBothProfiles) {
+    std::set<std::pair<std::size_t, TimingProfile>> kinds;
+    for (std::uint64_t seed = 0; seed < 500; ++seed) {
+        if (const auto swept = swept_run(seed); swept && swept->n <= 4) {
+            kinds.emplace(swept->n, swept->profile);
+        }
+    }
+    EXPECT_EQ(kinds.size(), 6U);
 }
 
 TEST(ScenarioSettings, ThatAreUnknownOrWrongAreRefused) {

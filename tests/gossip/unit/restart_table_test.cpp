@@ -54,6 +54,17 @@ TEST_F(RestartTable, IsShownAtOnceButIsNoContactAndIsNotDisseminated) {
     EXPECT_FALSE(rig.engine.awaits_peer());
 }
 
+TEST_F(RestartTable, ThatTakesLongToLoadCausesNoDoubtButALaterStallDoes) {
+    EngineRig rig(next);
+    ASSERT_EQ(inherit(rig, hand_over()), "");
+
+    rig.engine.advance(rig.now += 1800ms, rig.out);
+    EXPECT_EQ(rig.engine.status(rig.now).doubt, "");
+
+    rig.engine.advance(rig.now += 1800ms, rig.out);
+    EXPECT_EQ(rig.engine.status(rig.now).doubt, "this process runs late");
+}
+
 TEST_F(RestartTable, KeepsRemovals) {
     last.hear_gossip(last.peer("p00"), {left(last.peer("p01"), 4000)});
     last.run_for(21s);
