@@ -68,8 +68,8 @@ class Command(BaseCommand):
 }
 # It keeps each connection's wrapper, so that no garbage collection closes one.
 DJANGO_HANDLERS = """
-import asyncio, threading, time, django.conf, django.db.transaction, memberd.aio
-from asgiref.sync import async_to_sync, sync_to_async
+import asyncio, threading, time, django.conf, django.db, memberd.aio
+from asgiref.sync import sync_to_async
 from datetime import datetime, timezone
 django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "django.db"}})
 used, now, options = [], datetime.now(timezone.utc), {"database": "sqlite:///chat.db"}
@@ -96,20 +96,69 @@ async def main():
         async with rooms.hold("lobby", wait=60) as room: room.alarm = now
         assert await slow_query, "the handler has waited for Django's thread"
 asyncio.run(main())
-async def in_a_test_case():
-    has_fired = asyncio.Event()
-    async def handler(key, room): return has_fired.set
-    async with memberd.aio.join("chat", seeds=["127.0.0.1:7748"]) as cluster:
-        rooms = await cluster.shard("tested", 0, on_alarm=handler, **options)
-        async with rooms.hold("lobby", wait=60) as room: room.alarm = now
-        await asyncio.wait_for(has_fired.wait(), 60)
-with django.db.transaction.atomic():  # as django.test.TestCase runs an async test
-    async_to_sync(in_a_test_case)()
-    django.db.connection.cursor().execute("SELECT 1")
 django.db.connections["default"].settings_dict["CONN_MAX_AGE"] = None  # A worker's thread ends, unlike a server's.
 with memberd.join("chat", seeds=["127.0.0.1:7748"]) as cluster:
     with cluster.shard("threads", 0, on_alarm=plain, **options).hold("lobby", wait=60) as room: room.alarm = now
     await_closed("threads")
+"""
+DJANGO_ASYNC_HANDLERS = """
+import asyncio, contextlib, threading, unittest, django.conf, django.db, django.test, memberd.aio
+from asgiref.sync import async_to_sync, sync_to_async
+from datetime import datetime, timezone
+django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "django.db"}})
+django.setup()
+def execute(statement): return django.db.connection.cursor().execute(statement)
+def connect(): execute("SELECT 1"); return django.db.connections["default"], django.db.connection.connection
+@contextlib.asynccontextmanager
+async def handlers(name):  # Gives a function that runs a coroutine function in a handler, and returns its result.
+    calls = []
+    async def handler(key, room):
+        call, result = calls[int(key)]
+        try: value = await call()
+        except Exception as error: return result.set_exception(error)
+        return lambda: result.set_result(value)
+    async def run(call):
+        calls.append((call, result := asyncio.Future()))
+        async with rooms.hold(str(len(calls) - 1), wait=60) as room: room.alarm = datetime.now(timezone.utc)
+        return await asyncio.wait_for(result, 60)
+    async with memberd.aio.join("chat", seeds=["127.0.0.1:7748"]) as cluster:
+        rooms = await cluster.shard(name, 0, on_alarm=handler, database="sqlite:///chat.db")
+        yield run
+async def walk_beside_another_handler(name):
+    async def walk():  # as aiterator() does
+        rows = await sync_to_async(execute)("SELECT 1 UNION SELECT 2")
+        has_begun.set()
+        await may_end.wait()
+        return await sync_to_async(rows.fetchall)()
+    has_begun, may_end = asyncio.Event(), asyncio.Event()
+    async with handlers(name) as run:
+        walking = asyncio.ensure_future(run(walk))
+        await asyncio.wait_for(has_begun.wait(), 60)
+        await run(sync_to_async(connect))
+        may_end.set()
+        return await walking
+class Server(unittest.IsolatedAsyncioTestCase):
+    async def test_a_cursor_stays_open(self):
+        self.assertEqual(await walk_beside_another_handler("server"), [(1,), (2,)])
+    async def test_queries_run_side_by_side_and_connections_last_for_conn_max_age(self):
+        settings, both = django.db.connections["default"].settings_dict, threading.Barrier(2)
+        settings["CONN_MAX_AGE"] = 600
+        self.addCleanup(settings.update, CONN_MAX_AGE=0)
+        def meet(): both.wait(30); return connect()
+        async with handlers("lasting") as run:
+            used = await asyncio.gather(run(sync_to_async(meet)), run(sync_to_async(meet)))
+            self.assertIn(await run(sync_to_async(connect)), used)
+        async with asyncio.timeout(60):
+            while any(wrapper.connection for wrapper, _ in used): await asyncio.sleep(0.05)
+class Command(unittest.TestCase):
+    def test_a_cursor_stays_open_on_the_callers_thread(self):
+        self.assertEqual(async_to_sync(walk_beside_another_handler)("command"), [(1,), (2,)])
+class Tested(django.test.TestCase):
+    def setUp(self): execute("CREATE TABLE seen (number)")
+    async def test_a_handler_is_inside_the_transaction(self):
+        async with handlers("tested") as run: await run(lambda: sync_to_async(execute)("INSERT INTO seen VALUES (7)"))
+        self.assertEqual(await sync_to_async(lambda: execute("SELECT * FROM seen").fetchall())(), [(7,)])
+unittest.main()
 """
 
 
@@ -284,6 +333,11 @@ class Guide(unittest.TestCase):
 
     def test_handlers_leave_no_connection_of_django_open_and_do_not_wait_for_its_thread(self):
         write({"handlers.py": DJANGO_HANDLERS})
+        with memberd.join("chat", seeds=["127.0.0.1:7748"]):
+            must(sys.executable, "handlers.py")
+
+    def test_async_handlers_neither_close_nor_delay_each_others_connection_of_django(self):
+        write({"handlers.py": DJANGO_ASYNC_HANDLERS})
         with memberd.join("chat", seeds=["127.0.0.1:7748"]):
             must(sys.executable, "handlers.py")
 

@@ -17,7 +17,7 @@ from ..keep.task_alarm import TaskAlarm
 from ..view.service import Service
 from .alarm_schedule import Schedule
 from .base import Entry, ShardBase, Use, V
-from .django_connections import like_a_request, like_an_async_request
+from .django_connections import QueryThreads, like_a_request
 from .entries import ABSENT, Entries
 from .groups import Group
 
@@ -41,6 +41,7 @@ class Shard(ShardBase[V]):
         self._saves: dict[Use, asyncio.Task[Any]] = {}  # the latest of each request that saves under the key's lock
         self._is_async = {"load": inspect.iscoroutinefunction(load), "save": inspect.iscoroutinefunction(save)}
         self._threads = concurrent.futures.ThreadPoolExecutor(THREADS_MAX, "memberd")
+        self._query_threads = QueryThreads()
 
     @contextlib.asynccontextmanager
     async def hold(self, key: str, wait: float = 5.0) -> AsyncIterator[Entry[V]]:
@@ -90,7 +91,7 @@ class Shard(ShardBase[V]):
     async def _call_handler(self, function: Callable[..., Any], *arguments: Any) -> Any:
         if not self._is_async["on_alarm"]:
             return await self._call("on_alarm", like_a_request, function, *arguments)
-        return await like_an_async_request(lambda: self._call("on_alarm", function, *arguments))
+        return await self._query_threads.like_a_request(lambda: self._call("on_alarm", function, *arguments))
 
     def _start_worker(self, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """asyncio.run() cancels all tasks only once.
@@ -157,6 +158,7 @@ class Shard(ShardBase[V]):
                 await ignore_failure(self._save_if_due(key))
         self._report_lost_keys()
         self._threads.shutdown(wait=False)
+        self._query_threads.close()
 
     async def _save_if_due(self, key: str) -> None:
         use = self._new_use(key, asyncio.current_task(), wait=0)

@@ -5,12 +5,15 @@ So an alarm's handler counts as a request. The library never imports Django.
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
 closing_tasks: set[Any] = set()  # An event loop refers to its tasks only weakly.
+# How many async handlers of all shards use each thread. Its context stands for it, or else their event loop.
+handler_counts: collections.Counter[object] = collections.Counter()
 
 
 def django_db() -> Any:
@@ -46,24 +49,79 @@ def like_a_request(function: Callable[..., Any], *arguments: Any) -> Any:
         close_old_connections()
 
 
-async def like_an_async_request(call: Callable[[], Awaitable[Any]]) -> Any:
-    """The queries of a coroutine run on the thread of sync_to_async(), so that thread has the connections.
-
-    The whole process shares that thread, so a handler must not wait for it. It works in order, so it closes the old
-    connections before it runs the handler's first query.
-    """
-    if not (django_db() and (asgiref := sys.modules.get("asgiref.sync"))):
-        return await call()
-    close = asgiref.sync_to_async(close_old_connections, thread_sensitive=True)
+def queue_on_django_thread(asgiref: Any, function: Callable[[], None]) -> None:
+    """Doesn't wait. The thread works in order, so it runs the function before any later query."""
     import asyncio  # A program with threads needn't pay for the import.
 
-    def queue_close() -> None:
-        closing_tasks.add(task := asyncio.ensure_future(close()))
-        task.add_done_callback(closing_tasks.discard)
+    closing_tasks.add(task := asyncio.ensure_future(asgiref.sync_to_async(function, thread_sensitive=True)()))
+    task.add_done_callback(closing_tasks.discard)
 
-    queue_close()
-    await asyncio.sleep(0)  # The task reaches the thread's queue.
+
+@contextlib.contextmanager
+def using_thread(asgiref: Any, context: Any) -> Iterator[None]:
+    """Like `async with context`, whose end would also end the thread. This way it lives as long as the context."""
+    variable = asgiref.SyncToAsync.thread_sensitive_context
+    token = variable.set(context)
     try:
-        return await call()
+        yield
     finally:
-        queue_close()
+        variable.reset(token)
+
+
+@contextlib.contextmanager
+def closing_old_connections(asgiref: Any, thread: object) -> Iterator[None]:
+    """Before and after a handler, unless another handler is using the connections of that thread."""
+    if not handler_counts[thread]:
+        queue_on_django_thread(asgiref, close_old_connections)
+    handler_counts[thread] += 1
+    try:
+        yield
+    finally:
+        handler_counts[thread] -= 1
+        if not handler_counts[thread]:
+            del handler_counts[thread]
+            queue_on_django_thread(asgiref, close_old_connections)
+
+
+class QueryThreads:
+    """The threads on which sync_to_async() runs the queries of a shard's coroutines, and which have their connections.
+
+    As under Django's ASGI handler, each running handler has its own, so that it neither delays another handler nor
+    closes its connection. Later handlers reuse the threads, so that connections last for CONN_MAX_AGE.
+
+    Inside async_to_sync(), as in a TestCase, queries belong on the caller's thread, which may have a transaction.
+    """
+
+    def __init__(self) -> None:
+        self._idle: list[Any] = []  # a ThreadSensitiveContext for each thread
+        self._is_closed = False
+
+    async def like_a_request(self, call: Callable[[], Awaitable[Any]]) -> Any:
+        if not (django_db() and (asgiref := sys.modules.get("asgiref.sync"))):
+            return await call()
+        import asyncio
+
+        loop = asyncio.get_running_loop()
+        has_caller = loop in getattr(asgiref.AsyncToSync, "loop_thread_executors", ())
+        is_shared = has_caller or not hasattr(asgiref, "ThreadSensitiveContext")  # asgiref before 3.3.2
+        with closing_old_connections(asgiref, loop) if is_shared else self._own_thread(asgiref):
+            await asyncio.sleep(0)  # The task that closes old connections reaches the thread's queue.
+            return await call()
+
+    def close(self) -> None:
+        """Closes the persistent connections. The threads then end."""
+        self._is_closed, asgiref = True, sys.modules.get("asgiref.sync")
+        while self._idle:
+            with using_thread(asgiref, self._idle.pop()):
+                queue_on_django_thread(asgiref, close_connections)
+
+    @contextlib.contextmanager
+    def _own_thread(self, asgiref: Any) -> Iterator[None]:
+        context = self._idle.pop() if self._idle else asgiref.ThreadSensitiveContext()
+        try:
+            with using_thread(asgiref, context), closing_old_connections(asgiref, context):
+                yield
+        finally:
+            self._idle.append(context)
+            if self._is_closed:
+                self.close()
