@@ -36,6 +36,8 @@ class ProblemLog(logging.Handler):
 
 def on_member(change: memberd.MemberChange) -> None:
     say("member", change.name, f"{change.after.state} {change.after.weight}" if change.after else "forgotten 0")
+    if moves := [f"{key}:{move.from_ or '-'}:{move.to or '-'}" for key in KEYS if (move := change.move_of(key))]:
+        say("moved", change.name, *moves)
 
 
 def on_instance(change: memberd.InstanceChange) -> None:
@@ -43,6 +45,8 @@ def on_instance(change: memberd.InstanceChange) -> None:
     instance = change.after or change.before
     assert instance
     say("instance", instance.name, kind)
+    if change.after and "load" in instance.tags:
+        say("load", instance.name, instance.tags["load"])
 
 
 def on_ring(rings: tuple[memberd.Ring, memberd.Ring]) -> None:
@@ -107,10 +111,17 @@ class Probe:
             return await self.serve()
         if command == "stop":
             await result_of(self.me.stop())
+        elif command.startswith("load="):
+            try:
+                await result_of(self.me.set_tags({"load": command.removeprefix("load=")}))
+            except memberd.Error as error:
+                say("refused", error)
         elif command == "block":
             self.may_go_on.clear()
         elif command == "resume":
             self.may_go_on.set()
+        elif command == "owners":
+            say("owners", self.cluster.local_member(), *(self.cluster.owner(key) or "-" for key in KEYS))
         elif command == "lookup":
             for number in itertools.islice(self.names, LOOKUPS):
                 self.cluster.service(f"preview-{number}").instances()

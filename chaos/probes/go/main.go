@@ -4,6 +4,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"log/slog"
@@ -47,6 +48,33 @@ func owner(ring *memberd.Ring[memberd.Instance], key int) string {
 	return "-"
 }
 
+func nameOrDash(member *memberd.Member) string {
+	if member == nil {
+		return "-"
+	}
+	return member.Name
+}
+
+func sayMoves(change memberd.MemberChange) {
+	var moves []string
+	for key := range keyCount {
+		if move, ok := change.MoveOf(fmt.Sprint("k", key)); ok {
+			moves = append(moves, fmt.Sprintf("k%d:%s:%s", key, nameOrDash(move.From), nameOrDash(move.To)))
+		}
+	}
+	if len(moves) > 0 {
+		say("moved", change.Member.Name, strings.Join(moves, " "))
+	}
+}
+
+func sayOwners(cluster *memberd.Cluster) {
+	words := []any{"owners", nameOrDash(cluster.LocalMember())}
+	for key := range keyCount {
+		words = append(words, nameOrDash(cluster.Ring().Owner(fmt.Sprint("k", key))))
+	}
+	say(words...)
+}
+
 func followMembers(cluster *memberd.Cluster) {
 	for change := range cluster.MemberChanges(ctx) {
 		if change.Kind == memberd.MemberForgotten {
@@ -54,12 +82,16 @@ func followMembers(cluster *memberd.Cluster) {
 		} else {
 			say("member", change.Member.Name, change.Member.State, change.Member.Weight)
 		}
+		sayMoves(change)
 	}
 }
 
 func followInstances(service *memberd.Service) {
 	for change := range service.InstanceChanges(ctx) {
 		say("instance", change.Instance.Name, change.Kind)
+		if load, ok := change.Instance.Tags["load"]; ok && change.Kind != memberd.InstanceEnded {
+			say("load", change.Instance.Name, load)
+		}
 	}
 }
 
@@ -98,7 +130,7 @@ func obey(cluster *memberd.Cluster, service *memberd.Service) {
 	var me *memberd.Registration
 	var moves sync.Once
 	for lines, names := bufio.NewScanner(os.Stdin), 0; lines.Scan(); {
-		switch lines.Text() {
+		switch command, value, _ := strings.Cut(lines.Text(), "="); command {
 		case "serve":
 			var err error
 			if me, err = cluster.Serve(ctx, service.Name(), 0, memberd.ServeOptions{}); err != nil {
@@ -110,8 +142,14 @@ func obey(cluster *memberd.Cluster, service *memberd.Service) {
 			continue
 		case "stop":
 			me.Stop()
+		case "load":
+			if err := me.SetTags(ctx, map[string]string{"load": value}); errors.Is(err, memberd.ErrRefused) {
+				say("refused", err)
+			}
 		case "block", "resume":
 			isBlocked.Store(lines.Text() == "block")
+		case "owners":
+			sayOwners(cluster)
 		case "lookup":
 			for range lookupCount {
 				names++

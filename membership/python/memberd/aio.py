@@ -29,7 +29,7 @@ import contextlib
 import inspect
 import logging
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable, Mapping
 from typing import Any, Generic, TypeVar
 
 import memberd
@@ -120,6 +120,10 @@ class Registration:
     async def set_weight(self, weight: float) -> None:
         """Its share of keys and requests, relative to other instances."""
         await in_thread(self._registration.set_weight, weight)
+
+    async def set_tags(self, tags: Mapping[str, str]) -> None:
+        """Replaces the tags, such as a version or a load: see memberd.Registration.set_tags()."""
+        await in_thread(self._registration.set_tags, tags)
 
     async def stop(self, hold: float | None = None) -> None:
         """Ends the instance. Waits until the readers of moves() have handled the keys that leave, 5 s at most.

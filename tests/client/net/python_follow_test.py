@@ -99,6 +99,31 @@ class Following(JoinCase):
             self.expect(changes, name, kind)
         self.expect_owners_of_agent(changes, cluster, birch)
 
+    def test_new_tags_spare_those_of_the_library_and_refused_ones_change_nothing(self):
+        ash = self.node("ash")
+        cluster = self.enterContext(memberd.connect(ash.runtime_dir, LIMIT_S))
+        rooms = cluster.shard("rooms", 0, database=f"sqlite:///{self.root}/rooms.db", tags={"version": "1"})
+
+        def shown():
+            return [(sorted(one.tags), one.tags.get("load")) for one in cluster.service("rooms").instances()]
+
+        self.until(lambda: shown() == [(["memberd.database", "version"], None)])
+        rooms.set_tags({"load": "2"})
+        for tags in None, {"load": 3}, {3: "load"}, {"load": "3\n"}:
+            self.assertRaisesRegex(memberd.Error, "tags must", rooms.set_tags, tags)
+        self.until(lambda: shown() == [(["load", "memberd.database"], "2")])
+
+        former_id = cluster.local_member().id
+        ash.stop_agent(signal.SIGKILL)
+        pathlib.Path(ash.runtime_dir, "services").unlink(missing_ok=True)
+        rooms.set_tags({"load": "3\n"})  # No agent is there to refuse them.
+        ash.agent.stdout.close()
+        with self.assertLogs("memberd") as logs:
+            ash.start_agent()
+            self.until(lambda: cluster.local_member().id != former_id)
+            self.until(lambda: shown() == [(["load", "memberd.database"], "2")])
+        self.assertIn("keeps its former tags", str(logs.output))
+
     def test_asyncio_follows_after_join_also_when_its_agent_is_killed(self):
         birch = self.node("birch")
 

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import pathlib
+import re
 import subprocess
 import tempfile
 
@@ -12,6 +13,7 @@ from tests.support.service_events import request_change
 from tests.support.waits import poll, wait_until
 
 LIMIT_S = 60
+KEYS = [f"k{number}" for number in range(200)]
 
 
 class Probe:
@@ -52,6 +54,15 @@ class Probe:
 
     def keys_of(self, instance, ring=-1):
         return {f"k{number}" for number, owner in enumerate(self.got("ring")[ring][1:]) if owner == instance}
+
+    def moved_owners(self):
+        """The owner of each key on the members' ring, by all moves since the probe's start."""
+        owners = dict.fromkeys(KEYS, "-")
+        for cause, moves in re.findall(r"(?m)^\S+ moved (\S+) (.*)\n", self.output.read_text()):
+            for key, old, new in (move.split(":") for move in moves.split()):
+                assert owners[key] == old != new and cause in (old, new), (self.library, cause, key, old, new)
+                owners[key] = new
+        return list(owners.values())
 
     def name(self, member, number=1):
         return f"{member}/{self.library}/{number}"
@@ -118,6 +129,18 @@ class ProbeCluster(contextlib.ExitStack):
             return (member, state) in [(one["name"], one["state"]) for one in node.ask("members") or ()]
 
         wait_until(is_shown, f"{node.name} sees {member} as {state}", LIMIT_S, 0.5)
+
+    def expect_owners(self, ash, *members):
+        """The agent, each probe's moves and its lookups agree on a ring of these members."""
+
+        def settled_owners():
+            owners = [entry["owner"] for entry in ash.ask("ring", "lookup", *KEYS) or ()]
+            return set(owners) == set(members) and owners
+
+        owners = wait_until(settled_owners, f"the agent's ring has {members}", LIMIT_S, 0.5)
+        self.expect(f"gets the moves to {members}", lambda probe: probe.moved_owners() == owners)
+        self.tell("owners")
+        self.check("looks up the same owners", lambda probe: probe.last("owners") == ["ash", *owners])
 
     def expect(self, what, condition, limit_s=LIMIT_S):
         """Waits until the condition holds for each probe."""

@@ -20,6 +20,7 @@ from tests.support.go_toolchain import Go
 from tests.support.instances import start
 from tests.support.ports import free_ports
 from tests.support.service_events import overflow_event_queues
+from tests.support.waits import wait_until
 
 PROBES = SOURCES / "chaos/probes"
 VISITOR, RESIDENT = 8, 9  # the numbers of the test's own instances
@@ -101,6 +102,36 @@ def test_a_loop_gets_joins_deaths_and_leaves(cluster):
     cluster.expect("gets the instance's end", lambda probe: probe.got("instance", probe.name("cedar"), "ended"))
     birch.stop_agent()
     cluster.expect("gets the leave", lambda probe: probe.got("member", "birch", "left"))
+
+
+def test_the_moves_of_members_add_up_to_the_owners(cluster):
+    ash = cluster.agent("ash")
+    cluster.follow()
+    cluster.expect_owners(ash, "ash")
+    birch = cluster.agent("birch")
+    cluster.expect_owners(ash, "ash", "birch")
+    cedar = cluster.agent("cedar", "weight = 2")
+    cluster.expect_owners(ash, "ash", "birch", "cedar")
+    cedar.stop_agent(SIGKILL)
+    cluster.expect_owners(ash, "ash", "birch")
+    birch.stop_agent()
+    cluster.expect_owners(ash, "ash")
+
+
+def test_a_loop_gets_the_members_that_differ_after_a_crash(cluster):
+    birch, cedar, ash = map(cluster.agent, ("birch", "cedar", "ash"))
+    cluster.follow()
+    cluster.expect_owners(ash, "ash", "birch", "cedar")
+    cluster.mark()
+    ash.stop_agent(SIGKILL)
+    cedar.stop_agent()
+    cluster.await_state(birch, "cedar", "left")
+    cluster.agent("elm")
+    cluster.await_state(birch, "elm", "alive")
+    ash.start_agent()
+    cluster.expect_owners(ash, "ash", "birch", "elm")
+    cluster.check("gets the leave", lambda probe: probe.got("member", "cedar", "left"))
+    cluster.check("gets no other move", lambda probe: {words[0] for words in probe.got("moved")} == {"cedar", "elm"})
 
 
 def test_a_busy_loop_gets_the_moves_of_each_ring(cluster):
@@ -244,6 +275,8 @@ def test_the_view_stays_for_10_s_if_a_crashed_agent_finds_no_peer(cluster):
 
     cluster.check("has kept it for 10 s", lambda probe: 8 < kept_s(probe) < 14)
     cluster.expect("gives up birch", lambda probe: probe.got("member", "birch", "forgotten"))
+    cluster.check("gets its death first", lambda probe: probe.got("member", "birch", "dead"))
+    cluster.expect("gets its keys", lambda probe: set(probe.moved_owners()) == {"ash"})
     cluster.expect("is told that its agent is alone", lambda probe: probe.got("problem", "alone"))
 
 
@@ -254,6 +287,36 @@ def test_an_instance_that_stops_while_its_agent_is_away_is_gone(cluster):
     cluster.tell("stop")
     ash.start_agent()
     cluster.expect("leaves no instance", lambda probe: probe.owners() == {"-"})
+
+
+def test_the_latest_tags_reach_all_members_and_outlast_the_agent(cluster):
+    ash, birch = serve_beside_birch(cluster)
+
+    def expect_load(value):
+        cluster.expect(f"gets the load {value}", lambda probe: probe.last("load", probe.name("ash")) == [value])
+
+        def tags():
+            members = {one["name"]: one for one in birch.ask("members") or ()}
+            return [one["tags"] for one in members.get("ash", {}).get("services", ())]
+
+        wait_until(lambda: tags() == [{"load": value}] * len(cluster.probes), lambda: f"{value}: {tags()}", LIMIT_S, 1)
+
+    cluster.tell("load=1")
+    expect_load("1")
+    cluster.tell("load=" + "9" * 600)
+    cluster.check("is told the limit", lambda probe: "512" in probe.last("refused"))
+    cluster.check("gets no move and no ring", lambda probe: not any(map(probe.got, ("came", "left", "ring"))))
+
+    ash.stop_agent(SIGKILL)
+    cluster.await_state(birch, "ash", "dead")
+    pathlib.Path(ash.runtime_dir, "services").unlink(missing_ok=True)  # Only the libraries know the tags now.
+    ash.start_agent()
+    expect_load("1")
+
+    ash.stop_agent(SIGUSR1)
+    cluster.tell("load=2")
+    ash.start_agent()
+    expect_load("2")
 
 
 def test_a_failed_serve_leaves_no_instance(cluster):

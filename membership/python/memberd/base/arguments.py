@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 import json
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from .error import Error
@@ -33,6 +33,12 @@ def as_addresses(value: str | Iterable[str]) -> list[str]:
         if not is_valid:
             raise Error(f"listens must be addresses such as 10.0.0.9:7000 or [2001:db8::9]:7000, not {address!r}")
     return addresses
+
+
+def as_tags(value: Any) -> dict[str, str]:
+    if not (isinstance(value, Mapping) and all(isinstance(text, str) for tag in value.items() for text in tag)):
+        raise Error(f"tags must map strings to strings, not {value!r}")
+    return dict(value)
 
 
 def as_float(name: str, value: Any) -> float:

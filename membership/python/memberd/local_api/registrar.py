@@ -11,10 +11,10 @@ import socket
 import threading
 import time
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
-from ..base.arguments import as_float, check_arguments
+from ..base.arguments import as_float, as_tags, check_arguments
 from ..base.error import Error
 from ..base.problem import Problem
 from .interfaces import interface_addresses
@@ -24,6 +24,7 @@ ABSENCE_MAX_S = 10  # After this time without an agent, its absence is logged.
 
 REASON_MAX = 1000  # The agent refuses lines that are too long, and cuts the rest itself.
 CLOSED = "the connection to the agent has been closed"
+LIBRARY_TAG_PREFIX = "memberd."  # shard() and Forward add such tags.
 
 log = logging.getLogger("memberd")
 
@@ -50,6 +51,7 @@ class Registration:
         self.may_have_crashed = False  # If so, the agent counts its end as a crash.
         self.asked: dict[str, Any] = {}  # the options of the latest `serve`
         self.told: dict[str, Any] | None = None  # those that the agent has confirmed on this connection
+        self._accepted_tags: dict[str, str] = {}  # the latest that any agent has confirmed
         self.retry_at = 0.0
 
     def __eq__(self, other: object) -> bool:
@@ -90,7 +92,7 @@ class Registration:
     def drain(self, reason: str = "", limit: float | None = None) -> None:
         """It wants no new requests, but keeps its keys. Becomes ready again after `limit` seconds, if given.
 
-        Like the next three, this returns when the agent knows. If no agent is there, it is told later.
+        Like the next four, this returns when the agent knows. If no agent is there, it is told later.
         """
         self._registrar.change(self, "draining", reason, limit)
 
@@ -105,6 +107,27 @@ class Registration:
     def set_weight(self, weight: float) -> None:
         """Its share of keys and requests, relative to other instances."""
         self._registrar.change_options(self, weight=as_float("weight", weight))
+
+    def set_tags(self, tags: Mapping[str, str]) -> None:
+        """Replaces the tags, such as a version or a load: 512 bytes each and 4 KiB together at most.
+
+        Clients get the latest tags, but may skip earlier ones. If the agent refuses them, this raises Error, and the
+        former tags stay. So do the library's own, whose names begin with "memberd.".
+        """
+        self._registrar.check_process(self)
+        with self._registrar.answered:  # Another thread may add a tag of the library.
+            self._registrar.change_options(self, tags=self._with_library_tags(as_tags(tags)))
+
+    def _with_library_tags(self, tags: dict[str, str]) -> dict[str, str]:
+        present = self.options["tags"].items()
+        return {**tags, **{name: value for name, value in present if str(name).startswith(LIBRARY_TAG_PREFIX)}}
+
+    def _withdraw_refused_tags(self) -> None:
+        """set_tags() may have returned while no agent was there. Its tags must not keep the instance unregistered."""
+        tags = self.asked.get("tags")
+        if tags and tags == self.options["tags"] != (former := self._with_library_tags(self._accepted_tags)):
+            log.warning("%s keeps its former tags: %s", self.name, self.refusal)
+            self.options = {**self.options, "tags": former}
 
     def stop(self, hold: float | None = None) -> None:
         """Ends the instance. Waits until the readers of moves() have handled the keys that leave, 5 s at most.
@@ -164,11 +187,14 @@ class Registrar:
                 instance.is_ending = True
                 raise
 
+    def check_process(self, instance: Registration) -> None:
+        if self.process != os.getpid():
+            raise Error(f"{instance.name} belongs to process {self.process}, and this is another one")
+
     def change(self, instance: Registration, state: str, reason: str, limit: float | None, patience: float = 5) -> None:
         check_arguments(reason=reason, limit=limit)
         limit = None if limit is None else as_float("limit", limit)
-        if self.process != os.getpid():
-            raise Error(f"{instance.name} belongs to process {self.process}, and this is another one")
+        self.check_process(instance)
         with self.answered:
             if instance.has_ended:
                 return  # Its problem still says so.
@@ -190,8 +216,7 @@ class Registrar:
     def change_options(self, instance: Registration, patience: float = 5, **options: Any) -> None:
         """Waits until the agent knows. If no agent is there, it is told later."""
         check_arguments(**options)
-        if self.process != os.getpid():
-            raise Error(f"{instance.name} belongs to process {self.process}, and this is another one")
+        self.check_process(instance)
         with self.answered:
             if instance.has_ended:
                 return
@@ -340,7 +365,7 @@ class Registrar:
             instance.refusal, instance.changes_told = "", changes
             if op == "serve":
                 instance.name, instance.member, instance.number = reply["name"], reply["member"], reply["number"]
-                instance.told = instance.asked
+                instance.told, instance._accepted_tags = instance.asked, instance.asked.get("tags") or {}
                 self.ended.discard((instance.member, instance.name))
                 if instance.options.get("check") and "check" not in reply:
                     log.warning("%s has no health check: its agent is older than this library", instance.name)
@@ -355,10 +380,13 @@ class Registrar:
             # The agent has refused a change, perhaps because it has lost the instance. So register the instance again.
             instance.refusal, instance.changes_told, instance.told = reply["error"], changes, None
         else:
-            if instance.number and instance.told is None and instance.refusal != reply["error"]:
+            is_unregistered = instance.number and instance.told is None
+            if is_unregistered and instance.refusal != reply["error"]:
                 log.warning("%s is not registered: %s", instance.name, reply["error"])
             instance.refusal, instance.has_ended, instance.told = reply["error"], not instance.number, None
             instance.retry_at = time.monotonic() + 1
+            if is_unregistered:
+                instance._withdraw_refused_tags()
         self.answered.notify_all()
 
     def send_next(self, now: float) -> None:
