@@ -40,11 +40,11 @@ add_custom_command(TARGET memberctl POST_BUILD VERBATIM
 # hiredis is static: Debian 13 lacks the shared library of Debian 12, whose packages must install there.
 find_library(MEMBERD_HIREDIS NAMES libhiredis.a hiredis REQUIRED)
 file(GLOB redis_driver_sources CONFIGURE_DEPENDS drivers/redis/*.cpp)
-add_executable(memberd-driver-redis ${redis_driver_sources} ../detector/base/check.cpp ../membership/os/atomic_file.cpp ../membership/os/os_clock.cpp
+add_executable(memberd-driver-redis ${redis_driver_sources} ../detector/base/check.cpp ../membership/os/atomic_file.cpp ../membership/os/folder_owner.cpp ../membership/os/os_clock.cpp
                ../membership/os/text_lines.cpp ../membership/os/own_addresses.cpp ../membership/os/bound_socket.cpp ../membership/os/netlink.cpp
                ../gossip/wire/endpoint.cpp ../gossip/zmq/socket_address.cpp)
 target_include_directories(memberd-driver-redis PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(memberd-driver-redis PRIVATE memberd_options ${MEMBERD_HIREDIS} PkgConfig::XXHASH)
-# Loading the shared libstdc++ would be much of a check's CPU time.
-target_link_options(memberd-driver-redis PRIVATE "$<$<CONFIG:Release>:-static-libstdc++;-static-libgcc;LINKER:--gc-sections,--as-needed>")
+# Loading the shared libstdc++ would be much of a check's CPU time. Debian's static libgcc needs glibc 2.35, which RHEL 9 lacks.
+target_link_options(memberd-driver-redis PRIVATE "$<$<CONFIG:Release>:-static-libstdc++;LINKER:--gc-sections,--as-needed>")
 add_dependencies(memberctl memberd-driver-redis)

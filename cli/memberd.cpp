@@ -188,14 +188,15 @@ int start(const Flags& flags) {
     }
     const auto output = make_log_output(config->log_format);
     const auto log = make_logger(config->log_level, config->log_format, output);
+    const auto files = std::make_shared<SavedFiles>(log);
     std::string runtime_dir;
     while (true) {
         runtime_dir = config ? config->runtime_dir : runtime_dir;
         std::string missing = config ? config->missing : config.error().text;
         if (missing.empty()) {
             const Entropy entropy = draw_entropy();
-            auto agent = Agent::create(*config, entropy, read_again, log, output,
-                                       std::make_unique<HttpAndDns>(entropy.instance, log));
+            auto agent = Agent::create(*config, entropy, read_again, log, output, files,
+                                       std::make_unique<HttpAndDns>(entropy.instance, log, files));
             if (agent) {
                 wait->end();
                 const ExitCode exit_code = (*agent)->run();

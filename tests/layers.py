@@ -100,6 +100,7 @@ TOP_LEVEL = {folder for folder in MAY_INCLUDE if "/" not in folder} | {
     "CHANGELOG.md",
     "LICENSE",
     "docs",
+    "mkdocs.yml",
     "pyproject.toml",
     "setup.py",
     ".ci",
@@ -173,6 +174,7 @@ OWNED = [
         r"\bstd\s*::\s*o?fstream\b|\bO_TRUNC\b|\bcopy_file\s*\(|\bfopen\s*\(|\brename\s*\(",
         {
             "membership/os/atomic_file.cpp",
+            "membership/config/saved_files.cpp",  # It renames a damaged file.
             "membership/agent/events/history.cpp",
             "cli/failover/store_admin/installation.cpp",
             "cli/failover/process/watchdog_process.cpp",

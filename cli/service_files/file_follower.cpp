@@ -29,8 +29,9 @@
 #include "cli/service_files/service_program.hpp"
 #include "cli/systemd/crashes.hpp"
 #include "cli/systemd/systemd.hpp"
-#include "membership/addons/keys/files/key_files.hpp"
 #include "membership/addons/services/check_helper.hpp"
+#include "membership/os/atomic_file.hpp"
+#include "membership/os/folder_owner.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/text_lines.hpp"
 
@@ -52,7 +53,11 @@ void copy(const ServiceFile& file, const fs::path& from, const fs::path& to) {
         again->is_private = file.is_private;
     }
     if (again && *again == file) {
-        [[maybe_unused]] const Status written = write_key_file(to.string(), text);
+        FileDraft draft(to.string(), std::to_string(::getpid()), 0640);
+        give_to_folder_owner(draft.fd(), draft.path());
+        if (draft.write(text)) {
+            static_cast<void>(draft.commit());
+        }
     }
 }
 
@@ -72,8 +77,7 @@ void remove_others(const fs::path& folder, const fs::path& copies) {
 // of these versions, and is created if it is missing.
 ServiceFolder read_last_valid_files(const std::string& folder, const std::string& copies) {
     ServiceFolder result = read_service_folder(folder);
-    std::error_code exists;
-    fs::create_directory(copies, exists);
+    make_folder_for_owner(copies, 0777);
     for (const ServiceFile& file : result.files) {
         copy(file, fs::path(folder) / file.name, fs::path(copies) / file.name);
     }

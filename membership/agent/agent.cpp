@@ -36,9 +36,11 @@ Result<std::unique_ptr<Agent>> Agent::create(const AgentConfig& config,
                                              ReloadFunction reload,
                                              std::shared_ptr<spdlog::logger> log,
                                              std::shared_ptr<LogOutput> output,
+                                             std::shared_ptr<SavedFiles> files,
                                              std::unique_ptr<Servers> servers) {
     const Instant now = os_now();
-    auto opened = open_agent_resources(config, entropy, now, log, std::move(output));
+    auto opened =
+        open_agent_resources(config, entropy, now, log, std::move(output), std::move(files));
     if (!opened) {
         return opened.error();
     }
@@ -82,9 +84,12 @@ Agent::Agent(const AgentConfig& config,
                    [this](std::vector<PublicKey> guests) {
                        machine_.transport->admit_guests(std::move(guests));
                    }),
-      feed_(core_, std::move(opened.beginning.publisher)),
-      services_(
-          core_, saving_.disk(), machine_.runtime_dir.path(), std::move(opened.beginning.services)),
+      feed_(core_, std::move(opened.beginning.publisher), machine_.files),
+      services_(core_,
+                saving_.disk(),
+                machine_.files,
+                machine_.runtime_dir.path(),
+                std::move(opened.beginning.services)),
       maintenance_(core_,
                    member_.profile,
                    services_,
@@ -98,11 +103,11 @@ Agent::Agent(const AgentConfig& config,
                  feed_, status_, connections_, [this] { return info_document(); },
                  [this] { return snapshots_.losses(); }, [this] { announcer_.tick(); }}),
       snapshots_(core_, status_, std::move(servers), services_.files()),
-      announcer_(
-          core_,
-          {status_, member_.profile, saving_, services_, requests_, snapshots_, connections_},
-          machine_.inbox,
-          machine_.runtime_dir.path()),
+      announcer_(core_,
+                 {status_, member_.profile, saving_, services_, requests_, snapshots_, connections_,
+                  machine_.files},
+                 machine_.inbox,
+                 machine_.runtime_dir.path()),
       reload_(std::move(reload)) {
     member_.host = {machine_.transport.get(), os_now, {&network_, &rotation_, this}};
     machine_.transport->add_to(waiter_);
@@ -248,6 +253,7 @@ void Agent::after_output() {
     Output& out = core_.out;
     for (const ProbeResult& result : out.probe_results) {
         requests_.on_probe_result(result);
+        announcer_.on_probe_result(result);
     }
     for (EvidenceReply& reply : out.evidence_replies) {
         requests_.on_evidence(std::move(reply));

@@ -49,6 +49,7 @@ class Agent final : private LoopHooks {
                                                  ReloadFunction reload,
                                                  std::shared_ptr<spdlog::logger> log,
                                                  std::shared_ptr<LogOutput> output,
+                                                 std::shared_ptr<SavedFiles> files,
                                                  std::unique_ptr<Servers> servers);
 
     // Runs until the agent has left the cluster or failed. Prints the line `memberd ready ...` on

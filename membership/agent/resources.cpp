@@ -45,8 +45,9 @@ struct Stored {
 };
 
 // An Error of kind Unavailable means that the directory may be there later, such as on a disk that
-// is not mounted yet. A damaged state file is only logged: the agent can do without it.
-Result<Stored> open_data_dir(const std::string& directory, spdlog::logger& log) {
+// is not mounted yet.
+Result<Stored> open_data_dir(const std::string& directory,
+                             const std::shared_ptr<SavedFiles>& files) {
     const auto refuse = [&directory](const Error& error) {
         const bool is_wrong = error.code == ErrorCode::BadInput;
         return Error{is_wrong ? ErrorCode::BadInput : ErrorCode::Unavailable,
@@ -58,43 +59,27 @@ Result<Stored> open_data_dir(const std::string& directory, spdlog::logger& log) 
     Stored stored;
     Result<LockFile> lock = LockFile::acquire(directory, "data directory");
     if (!lock) {
-        return lock.error().code == ErrorCode::Conflict ? lock.error() : refuse(lock.error());
+        Error error = lock.error();
+        error.text += error.code == ErrorCode::System ? chown_advice(directory + "/lock") : "";
+        return error.code == ErrorCode::Conflict ? error : refuse(error);
     }
     stored.lock.emplace(*std::move(lock));
-    stored.file = std::make_shared<StateFile>(directory, system_file_calls());
-    auto loaded = stored.file->load();
-    if (!loaded && loaded.error().code != ErrorCode::BadInput) {
+    stored.file = std::make_shared<StateFile>(directory, files);
+    Result<SavedState> loaded = stored.file->load();
+    if (!loaded) {
         return refuse(loaded.error());
     }
-    if (!loaded) {
-        log.error("{}; ignoring it: the seeds will help to find the cluster", loaded.error().text);
-    } else if (*loaded) {
-        stored.state = **std::move(loaded);
+    stored.state = *std::move(loaded);
 
-        struct stat file {};
+    struct stat file {};
 
-        if (stat(stored.file->path().c_str(), &file) == 0) {
-            stored.state.saved_at_s = file.st_mtime;
-        }
+    if (stat(stored.file->path().c_str(), &file) == 0) {
+        stored.state.saved_at_s = file.st_mtime;
     }
-    const auto maintenance = stored.file->load_maintenance();
-    if (!maintenance && maintenance.error().code != ErrorCode::BadInput) {
-        return refuse(maintenance.error());
-    }
-    if (maintenance) {
-        stored.state.overrides.maintenance = *maintenance;
-    } else {
-        log.error("{}; so this machine is no longer in maintenance", maintenance.error().text);
-    }
-    stored.state.corrections = stored.file->load_corrections();
-    stored.state.cordons = stored.file->load_cordons();
-    stored.state.addresses = stored.file->load_addresses();
-    stored.declarations = stored.file->load_declarations();
-    if (const auto id = stored.file->load_id()) {
-        stored.state.id = *id;
-    } else {
-        log.error("{}; it gets another one", id.error().text);
-    }
+    files->load(declarations_file(directory), [&stored](std::string_view text) {
+        stored.declarations = DeclarationLedger::can_restore(text) ? text : "";
+        return !stored.declarations.empty();
+    });
     return stored;
 }
 
@@ -159,7 +144,9 @@ void drop_state_of_original(Stored& stored, const AgentConfig& config, spdlog::l
 void begin_generation(Stored& stored, std::uint64_t new_id) {
     stored.state.generation =
         next_generation(stored.state.generation, unix_seconds(os_wall_time()));
-    stored.state.id = stored.state.id == 0 ? new_id : stored.state.id;
+    if (stored.state.id == 0 && (!stored.file || stored.file->can_have_id())) {
+        stored.state.id = new_id;
+    }
     if (!stored.file) {
         return;
     }
@@ -193,13 +180,14 @@ Result<AgentResources> open_all(const AgentConfig& config,
                                 const Entropy& entropy,
                                 Instant now,
                                 const std::shared_ptr<spdlog::logger>& log,
-                                std::shared_ptr<LogOutput> output) {
+                                std::shared_ptr<LogOutput> output,
+                                std::shared_ptr<SavedFiles> files) {
     Result<Lifeline> lifeline = config.lifeline ? Lifeline::open(*config.lifeline) : Lifeline();
     auto directory = lifeline ? RuntimeDir::acquire(config.runtime_dir) : lifeline.error();
     if (!directory) {
         return directory.error();
     }
-    Result<Stored> stored = config.data_dir ? open_data_dir(*config.data_dir, *log) : Stored{};
+    Result<Stored> stored = config.data_dir ? open_data_dir(*config.data_dir, files) : Stored{};
     if (!stored) {
         return stored.error();
     }
@@ -244,7 +232,7 @@ Result<AgentResources> open_all(const AgentConfig& config,
     return AgentResources{
         {*std::move(signals), *std::move(lifeline), *std::move(directory), std::move(stored->lock),
          *std::move(context), *std::move(transport), *std::move(control), *std::move(resolver),
-         *std::move(inbox), std::move(output), ServiceNotifier()},
+         *std::move(inbox), std::move(output), ServiceNotifier(), std::move(files)},
         {std::move(stored->state),
          std::move(stored->file),
          std::move(stored->error),
@@ -266,9 +254,11 @@ Result<AgentResources> open_agent_resources(const AgentConfig& config,
                                             const Entropy& entropy,
                                             Instant now,
                                             const std::shared_ptr<spdlog::logger>& log,
-                                            std::shared_ptr<LogOutput> output) {
+                                            std::shared_ptr<LogOutput> output,
+                                            std::shared_ptr<SavedFiles> files) {
     use_descriptors(*log);
-    Result<AgentResources> opened = open_all(config, entropy, now, log, std::move(output));
+    Result<AgentResources> opened =
+        open_all(config, entropy, now, log, std::move(output), std::move(files));
     if (!opened) {
         return opened;
     }

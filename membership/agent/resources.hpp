@@ -37,6 +37,7 @@ struct AgentResources {
         std::shared_ptr<Inbox> inbox;       // shared with the other threads
         std::shared_ptr<LogOutput> output;  // shared with the log
         ServiceNotifier systemd;
+        std::shared_ptr<SavedFiles> files;  // shared with the threads that write files
     };
 
     // What the parts of the agent begin with.
@@ -64,6 +65,7 @@ Result<AgentResources> open_agent_resources(const AgentConfig& config,
                                             const Entropy& entropy,
                                             Instant now,
                                             const std::shared_ptr<spdlog::logger>& log,
-                                            std::shared_ptr<LogOutput> output);
+                                            std::shared_ptr<LogOutput> output,
+                                            std::shared_ptr<SavedFiles> files);
 
 }  // namespace memberd

@@ -33,6 +33,9 @@ namespace {
 constexpr Duration kCountEvery = std::chrono::seconds(5);
 constexpr Duration kDiskCheckInterval = std::chrono::seconds(10);
 constexpr std::size_t kFullDisksMax = 3;
+constexpr Duration kHolderPingTimeout = std::chrono::seconds(3);
+// Tells the cookie of a holder's ping from those of the request `ping`, which count up from 1.
+constexpr std::uint64_t kHolderPingBit = std::uint64_t{1} << 63U;
 
 // "2026-12-24T15:02:03Z"
 std::string text_of_second(WallTime time) {
@@ -173,15 +176,25 @@ void add_hook_errors(const Document& errors, std::vector<MemberFinding>& finding
     }
 }
 
+MemberFinding saved_file_finding(const SavedFileProblem& problem) {
+    using Kind = SavedFileProblem::Kind;
+    if (problem.kind != Kind::Foreign) {
+        return {problem.kind == Kind::Damaged ? finding::kDamagedSave : finding::kUnreadableSave,
+                problem.path, problem.detail};
+    }
+    // With a path that is cut, the status would advise a chown of the wrong folder.
+    return problem.path.size() > kFindingTextBytesMax
+               ? MemberFinding{finding::kUnreadableSave, problem.path, "Permission denied"}
+               : MemberFinding{finding::kForeignSave, problem.path, problem.detail};
+}
+
 }  // namespace
 
 void StatusAnnouncer::restore(std::string_view text) {
     const auto is_own = [this](const Endpoint& saved) {
         return is_same_machine(core_.config, core_.address(), saved);
     };
-    if (!parts_.keeper.restore(text, is_own)) {
-        core_.log->error("the saved declarations are damaged; other members will relay them");
-    }
+    parts_.keeper.restore(text, is_own);
     accounted_before_ = parts_.keeper.accounted();
 }
 
@@ -214,6 +227,17 @@ StatusTags StatusAnnouncer::facts() const {
     return facts;
 }
 
+void StatusAnnouncer::add_saving_findings(std::vector<MemberFinding>& findings) const {
+    if (const std::string& error =
+            parts_.saving.error().empty() ? save_error_ : parts_.saving.error();
+        !error.empty()) {
+        findings.push_back({finding::kDataDir, core_.config.data_dir.value_or(""), error});
+    }
+    for (const SavedFileProblem& problem : parts_.files->problems()) {
+        findings.push_back(saved_file_finding(problem));
+    }
+}
+
 LocalFacts StatusAnnouncer::local_facts() const {
     LocalFacts local;
     local.programs = told_;
@@ -243,11 +267,7 @@ LocalFacts StatusAnnouncer::local_facts() const {
     if (core_.now < core_.damped_until && !core_.withheld.is_empty()) {
         findings.push_back({finding::kRemoved});
     }
-    if (const std::string& error =
-            parts_.saving.error().empty() ? save_error_ : parts_.saving.error();
-        !error.empty()) {
-        findings.push_back({finding::kDataDir, core_.config.data_dir.value_or(""), error});
-    }
+    add_saving_findings(findings);
     if (!config_problem_.empty()) {
         findings.push_back({finding::kConfig, "", config_problem_});
     }
@@ -289,10 +309,30 @@ void StatusAnnouncer::tick() {
     parts_.keeper.set_cordoned(cordoned_members(core_));
     check_disks();
     announce(parts_.keeper.tags(local_facts(), core_.moment()));
+    ping_returned_holders();
     write_held_vips();
     // What a crash loses of the declarations, the agent learns again, as after any downtime.
     if (save_pace_.allows(core_.now)) {
         save();
+    }
+}
+
+// The detector's pings wouldn't do: in a large cluster, a candidate rarely observes the holder.
+void StatusAnnouncer::ping_returned_holders() {
+    pinged_holders_.take_late(core_.now);
+    for (const std::string& holder : parts_.keeper.returned_holders()) {
+        if (!pinged_holders_.is_full()) {
+            const std::uint64_t number =
+                pinged_holders_.add(holder, core_.now + kHolderPingTimeout);
+            core_.engine.probe(core_.now, holder, number ^ kHolderPingBit, core_.out);
+        }
+    }
+}
+
+void StatusAnnouncer::on_probe_result(const ProbeResult& result) {
+    const auto holder = pinged_holders_.pop(result.cookie ^ kHolderPingBit);
+    if (holder && result.answered) {
+        parts_.keeper.on_holder_answered(*holder);
     }
 }
 
@@ -372,7 +412,7 @@ void StatusAnnouncer::check_disks() {
     const bool has_hung_stop =
         self != nullptr && std::any_of(self->services.begin(), self->services.end(), is_hung);
     const std::string folder = core_.config.has_service_files ? "" : core_.config.service_folder;
-    if (!has_hung_stop && folder.empty()) {
+    if (!has_hung_stop && folder.empty() && parts_.files->problems().empty()) {
         on_disks_.clear();
         return;
     }
@@ -380,12 +420,14 @@ void StatusAnnouncer::check_disks() {
         return;
     }
     // `this` is only used in the loop.
-    const bool is_begun = Worker::do_apart([this, has_hung_stop, folder, inbox = inbox_] {
-        inbox->put([this, found = findings_on_disks(has_hung_stop, folder)] {
-            on_disks_ = found;
-            next_disk_check_ = core_.now + kDiskCheckInterval;
+    const bool is_begun =
+        Worker::do_apart([this, has_hung_stop, folder, inbox = inbox_, files = parts_.files] {
+            files->forget_removed();
+            inbox->put([this, found = findings_on_disks(has_hung_stop, folder)] {
+                on_disks_ = found;
+                next_disk_check_ = core_.now + kDiskCheckInterval;
+            });
         });
-    });
     next_disk_check_ = is_begun ? kNever : core_.now + kDiskCheckInterval;
 }
 
@@ -394,14 +436,14 @@ void StatusAnnouncer::save() {
         return;
     }
     if (auto unsaved = parts_.keeper.take_unsaved()) {
-        const std::string path = declarations_path(*core_.config.data_dir);
+        const SavedFile file = declarations_file(*core_.config.data_dir);
         const auto bytes = std::make_shared<std::size_t>();  // from the disk's thread to the loop
         parts_.saving.disk().save(
-            path,
-            [path, bytes, ledger = *std::move(unsaved)] {
+            file.path,
+            [file, files = parts_.files, bytes, ledger = *std::move(unsaved)] {
                 const std::string text = ledger.text();
                 *bytes = text.size();
-                return replace_file(path, text, 0640);
+                return files->replace(file, text);
             },
             [this, bytes](const Status& saved) {
                 save_pace_.spend(core_.now, saved ? *bytes : 0);

@@ -20,6 +20,7 @@
 #include "membership/agent/state/saving.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/member/core/own_profile.hpp"
+#include "membership/member/core/pending.hpp"
 #include "membership/os/inbox.hpp"
 #include "membership/os/pace.hpp"
 
@@ -38,6 +39,7 @@ class StatusAnnouncer {
         const Requests& requests;
         const SnapshotMaker& snapshots;
         const ConnectionCheck& connections;
+        std::shared_ptr<SavedFiles> files;  // shared with the threads that use the disk
     };
 
     // `core` and the parts must outlive this object.
@@ -61,6 +63,9 @@ class StatusAnnouncer {
 
     // Call this once a second, and when other members must hear a change at once.
     void tick();
+
+    // Ignores the results of pings that this object hasn't sent.
+    void on_probe_result(const ProbeResult& result);
 
     // Saves the declarations now. tick() paces that by the size of their file.
     void save_at_exit() { save(); }
@@ -88,11 +93,13 @@ class StatusAnnouncer {
   private:
     [[nodiscard]] StatusTags facts() const;
     [[nodiscard]] LocalFacts local_facts() const;
+    void add_saving_findings(std::vector<MemberFinding>& findings) const;
     void announce(const std::vector<TagList>& choices);
     void compare_keys();
     void log_limits();
     void check_disks();
     void forget_ephemeral_members();
+    void ping_returned_holders();
     void write_held_vips();
     void save();
 
@@ -116,6 +123,8 @@ class StatusAnnouncer {
     std::vector<MemberFinding> on_disks_;
     const std::string vips_path_;
     HeldVips held_vips_;
+    static constexpr std::size_t kHolderPingsMax = 32;
+    Pending<std::string> pinged_holders_{kHolderPingsMax};
 };
 
 }  // namespace memberd

@@ -1,12 +1,13 @@
 #include "membership/os/atomic_file.hpp"
 
-#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <fcntl.h>
 #include <system_error>
 #include <unistd.h>
 #include <utility>
+
+#include "membership/os/folder_owner.hpp"
 
 namespace memberd {
 
@@ -82,9 +83,7 @@ Status FileDraft::commit_without_sync() {
 
 // The new name is part of the directory, so that must be synced too.
 Status FileDraft::sync_directory() {
-    const std::size_t slash = path_.rfind('/');
-    const std::string directory =
-        slash == std::string::npos ? "." : path_.substr(0, std::max<std::size_t>(slash, 1));
+    const std::string directory = folder_of_path(path_);
     const int fd = calls_.open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC, 0);
     if (fd < 0) {
         return fail(directory);

@@ -12,6 +12,7 @@
 #include <fmt/format.h>
 
 #include "membership/local_protocol.hpp"
+#include "membership/os/folder_owner.hpp"
 
 namespace memberd {
 namespace {
@@ -143,6 +144,7 @@ Result<LockFile> LockFile::acquire(const std::string& directory, const std::stri
             return system_error("locking " + path, failure);
         }
     }
+    give_to_folder_owner(fd, path);
     const std::string id = std::to_string(getpid()) + "\n";
     // The lock works even if the process id can't be written, for example because the disk is full.
     if (ftruncate(fd, 0) != 0 || pwrite(fd, id.data(), id.size(), 0) < 0) {

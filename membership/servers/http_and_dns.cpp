@@ -10,9 +10,12 @@
 
 namespace memberd {
 
-HttpAndDns::HttpAndDns(std::uint64_t seed, std::shared_ptr<spdlog::logger> log)
+HttpAndDns::HttpAndDns(std::uint64_t seed,
+                       std::shared_ptr<spdlog::logger> log,
+                       std::shared_ptr<SavedFiles> saved_files)
     : seed_(seed),
-      log_(std::move(log)) {}
+      log_(std::move(log)),
+      saved_files_(std::move(saved_files)) {}
 
 std::map<std::string, std::string> HttpAndDns::start(const AgentConfig& config,
                                                      const std::shared_ptr<CheckHelper>& files) {
@@ -69,7 +72,7 @@ Status HttpAndDns::start_consul(const std::string& flag,
                                 const std::shared_ptr<CheckHelper>& files) {
     if (!registrations_ && !config.consul_register.empty()) {
         registrations_ = std::make_shared<consul::Registrations>(
-            config.runtime_dir, config.consul_register, files, log_);
+            config.runtime_dir, config.consul_register, saved_files_, files, log_);
     }
     const auto api = std::make_shared<consul::Api>(board_, config.cluster, config.name,
                                                    config.is_http_public, registrations_);

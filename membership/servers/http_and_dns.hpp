@@ -9,6 +9,7 @@
 #include <spdlog/logger.h>
 
 #include "membership/agent/servers.hpp"
+#include "membership/config/saved_files.hpp"
 #include "membership/servers/dns/dns_server.hpp"
 #include "membership/servers/http/http_server.hpp"
 
@@ -21,7 +22,9 @@ class Registrations;
 class HttpAndDns final : public Servers {
   public:
     // `seed` is for the order of the answers to DNS queries.
-    HttpAndDns(std::uint64_t seed, std::shared_ptr<spdlog::logger> log);
+    HttpAndDns(std::uint64_t seed,
+               std::shared_ptr<spdlog::logger> log,
+               std::shared_ptr<SavedFiles> saved_files);
 
     std::map<std::string, std::string> start(const AgentConfig& config,
                                              const std::shared_ptr<CheckHelper>& files) override;
@@ -37,6 +40,7 @@ class HttpAndDns final : public Servers {
 
     std::uint64_t seed_;
     std::shared_ptr<spdlog::logger> log_;
+    std::shared_ptr<SavedFiles> saved_files_;  // shared with the agent
     SnapshotBoard board_;
     std::unique_ptr<HttpServer> http_;                      // nullptr without --http
     std::unique_ptr<DnsServer> dns_;                        // nullptr without --dns

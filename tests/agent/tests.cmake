@@ -22,6 +22,7 @@ memberd_add_system_test(large-inputs 60 system/large_inputs_test.py ${programs})
 memberd_add_system_test(network 180 system/network_test.py ${memberd})
 memberd_add_system_test(lost-address 60 system/lost_address_test.py ${programs})
 memberd_add_system_test(new-machine 20 system/new_machine_test.py ${memberd} ${memberctl})
+memberd_add_system_test(saved-files 30 system/saved_files_test.py ${memberd} ${memberctl})
 memberd_add_system_test(data-disk 5 system/data_disk_test.py ${memberd} ${memberctl})
 
 if(NOT is_release_build)

@@ -14,8 +14,6 @@ namespace memberd {
 namespace {
 
 constexpr std::uint64_t kMaintenanceSecondsMax = 365ULL * 86'400;
-// The reason is short, because it is announced with each instance.
-constexpr std::size_t kMaintenanceReasonMax = 100;
 
 Deadline end_of(const std::optional<Maintenance>& maintenance, const Moment& now) {
     if (!maintenance || maintenance->ends == 0) {

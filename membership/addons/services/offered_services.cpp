@@ -8,8 +8,6 @@
 #include "membership/addons/services/registry/service_request.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/member/core/arguments.hpp"
-#include "membership/os/atomic_file.hpp"
-#include "membership/os/text_lines.hpp"
 #include "membership/service_document.hpp"
 
 namespace memberd {
@@ -36,17 +34,23 @@ bool is_of_other_boot(const std::string& saved, std::uint64_t machine_boot) {
 
 OfferedServices::OfferedServices(AgentCore& core,
                                  Disk& disk,
+                                 std::shared_ptr<SavedFiles> saved_files,
                                  const std::string& runtime_dir,
                                  LocalServices services)
     : core_(core),
       disk_(disk),
-      path_(runtime_dir + "/services"),
+      saved_files_(std::move(saved_files)),
+      file_{runtime_dir + "/services", SavedFile::Content::Settings, 0644},
       offers_(core, std::move(services)),
       files_(std::make_shared<CheckHelper>(core.log)) {}
 
 void OfferedServices::restore(bool was_announced) {
+    std::string text;
+    saved_files_->load(file_, [&text](std::string_view saved) {
+        text = can_restore_services(saved) ? saved : "";
+        return !text.empty();
+    });
     // A runtime directory outside /run may survive a reboot, but the programs don't.
-    const std::string text = text_of_file(path_);
     offers_.restore(is_of_other_boot(text, machine_boot_) ? "" : text, was_announced);
     note_changes();
 }
@@ -77,10 +81,10 @@ void OfferedServices::follow_checks() {
 }
 
 void OfferedServices::save() {
-    disk_.save(path_,
-               [path = path_, boot = machine_boot_, text = offers_.programs.saved(core_.moment())] {
-                   return replace_file(path, with_boot(text, boot));
-               });
+    disk_.save(file_.path, [file = file_, files = saved_files_, boot = machine_boot_,
+                            text = offers_.programs.saved(core_.moment())] {
+        return files->replace(file, with_boot(text, boot));
+    });
 }
 
 void OfferedServices::follow_files() {

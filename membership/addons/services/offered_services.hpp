@@ -9,6 +9,7 @@
 
 #include "membership/addons/services/check_helper.hpp"
 #include "membership/addons/services/registry/offers.hpp"
+#include "membership/config/saved_files.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/os/disk.hpp"
 
@@ -20,6 +21,7 @@ class OfferedServices {
     // must outlive this object.
     OfferedServices(AgentCore& core,
                     Disk& disk,
+                    std::shared_ptr<SavedFiles> saved_files,
                     const std::string& runtime_dir,
                     LocalServices services);
 
@@ -73,7 +75,8 @@ class OfferedServices {
 
     AgentCore& core_;
     Disk& disk_;
-    std::string path_;
+    std::shared_ptr<SavedFiles> saved_files_;  // shared with the disk's thread
+    SavedFile file_;
     std::uint64_t machine_boot_ = os_machine_boot();
     Offers offers_;
     std::shared_ptr<CheckHelper> files_;

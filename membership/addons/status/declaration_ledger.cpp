@@ -7,6 +7,7 @@
 
 #include "membership/addons/status/status_index.hpp"
 #include "membership/config/ephemeral_tag.hpp"
+#include "membership/config/json_shape.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/local_protocol.hpp"
 
@@ -20,6 +21,14 @@ std::uint64_t version_after(const Declaration* before, WallTime now) {
 }
 
 }  // namespace
+
+bool DeclarationLedger::can_restore(std::string_view text) {
+    const JsonShape shape(R"({"cluster": "", "?name": "", "?address": "", "?accounted": [""],
+        "declarations": [{"member": "", "version": 0, "services": [""], "?failover": [""],
+            "?store": "", "?maintenance": true, "?maintenance_ends": 0, "?ephemeral": true,
+            "?supersedes": 0}]})");
+    return shape.fits(parse_json(text));
+}
 
 bool DeclarationLedger::restore(std::string_view text, const IsOwnAddress& is_own_address) {
     const Document document = parse_json(text);

@@ -59,6 +59,8 @@ class DeclarationLedger {
     // machine's address. Otherwise this machine is a clone, and its original a member like any
     // other.
     bool restore(std::string_view text, const IsOwnAddress& is_own_address);
+    // True if each value of the text has the type that Saved::text() gives it.
+    static bool can_restore(std::string_view text);
     // Nothing if there is no change since the last call.
     std::optional<Saved> take_unsaved();
     // Sets this member's address, for take_unsaved().

@@ -15,7 +15,6 @@
 namespace memberd {
 namespace {
 
-constexpr std::size_t kFindingTextBytesMax = 200;
 // A declaration's highest version: it leaves room to increment, and is exact in every JSON reader.
 constexpr std::uint64_t kDeclarationVersionMax = std::uint64_t{1} << 52U;
 

@@ -56,6 +56,8 @@ Document to_document(const Declaration& declaration);
 // Ignores malformed fields.
 Declaration declaration_in(const Document& document);
 
+inline constexpr std::size_t kFindingTextBytesMax = 200;
+
 // A fact that only one member can observe. status/differences.cpp makes faults of them.
 struct MemberFinding {
     std::string kind;          // one of those below
@@ -93,6 +95,10 @@ inline constexpr const char* kDuplicateVip = "duplicate-vip";  // `detail`: the 
 // The subject is a path.
 inline constexpr const char* kFullDisk = "full-disk";  // only while a stop hangs
 inline constexpr const char* kDataDir = "data-dir";    // can't be written
+// The subject is a file that the agent has saved; see SavedFileProblem.
+inline constexpr const char* kForeignSave = "foreign-save";        // `detail`: the agent's user
+inline constexpr const char* kUnreadableSave = "unreadable-save";  // `detail`: the error
+inline constexpr const char* kDamagedSave = "damaged-save";
 // No subject.
 inline constexpr const char* kConfig = "config";        // a change of memberd.toml isn't applied
 inline constexpr const char* kServer = "server";        // for HTTP, DNS or Consul's API doesn't run

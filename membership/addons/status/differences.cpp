@@ -11,6 +11,7 @@
 #include <fmt/format.h>
 
 #include "membership/config/words.hpp"
+#include "membership/os/folder_owner.hpp"
 
 namespace memberd {
 namespace {
@@ -19,8 +20,8 @@ namespace {
 constexpr std::size_t kAbsentMax = 3;
 
 // Format strings for a fault that members report. In `text`, {0} is the members, {1} what is faulty
-// and {2} a detail. In the suggested command `next`, {0} is what is faulty and {1} the detail,
-// both quoted for the shell.
+// and {2} a detail. In the suggested command `next`, {0} is what is faulty, {1} the detail and
+// {2} the folder of {0}, all quoted for the shell.
 struct FindingWords {
     std::string_view kind;
     std::string_view text;
@@ -60,6 +61,17 @@ constexpr std::array kFindingWords{
                  "{0} can't save its state: {2}. Repair that before you restart memberd, or it may "
                  "forget what was set by command.",
                  "df {0}"},
+    FindingWords{finding::kForeignSave,
+                 "{0} runs without a saved file: {1} belongs to another user.",
+                 "chown -R {1} {2} && systemctl restart memberd"},
+    FindingWords{
+        finding::kUnreadableSave,
+        "{0} runs without a saved file: {1} can't be read ({2}). Repair that, and restart memberd.",
+        "ls -ld {0}"},
+    FindingWords{finding::kDamagedSave,
+                 "{0} may have lost settings: {1} was damaged. Repeat the commands that had set "
+                 "them, and remove {1}.damaged.",
+                 "cat -v {0}.damaged"},
     FindingWords{finding::kConfig, "The configuration of {0} isn't applied: {2}.",
                  "systemctl status memberd"},
     FindingWords{finding::kServer, "A server of {0} doesn't run: {2}. The agent keeps trying.",
@@ -112,14 +124,24 @@ std::string declared_text(const Declaration& declaration) {
 
 }  // namespace
 
+std::vector<std::string> absent_members(const StatusSources& sources) {
+    std::vector<std::string> names;
+    for (const auto& [name, declaration] : *sources.expectations().declared) {
+        const MemberInfo* const member = sources.members.get(name);
+        if ((member == nullptr || member->state == MemberState::Left) && !declaration.is_empty() &&
+            !sources.is_dispensable(name)) {
+            names.push_back(name);
+        }
+    }
+    return names;
+}
+
 void find_absent_members(const StatusSources& sources, std::vector<Fault>& faults) {
     std::vector<Fault> found;
     std::vector<std::string> names;
-    for (const auto& [name, declaration] : *sources.expectations().declared) {
-        const auto member = sources.members.find(name);
-        if ((member != sources.members.end() && member->second.state != MemberState::Left) ||
-            declaration.is_empty() || sources.is_in_maintenance(name, declaration) ||
-            sources.is_dispensable(name)) {
+    for (const std::string& name : absent_members(sources)) {
+        const Declaration& declaration = *sources.expectations().declared->get(name);
+        if (sources.is_in_maintenance(name, declaration)) {
             continue;
         }
         names.push_back(name);
@@ -168,7 +190,8 @@ void find_reported_faults(const StatusSources& sources, std::vector<Fault>& faul
              fmt::format(fmt::runtime(words.text), few_of(names, kNamesInFault), found.subject,
                          found.detail),
              fmt::format("on {}: {}", names.front(),
-                         fmt::format(fmt::runtime(words.next), word, shell_word(found.detail))),
+                         fmt::format(fmt::runtime(words.next), word, shell_word(found.detail),
+                                     shell_word(folder_of_path(found.subject)))),
              "", names});
         if (words.text.starts_with("{1}")) {  // A whole path is too long for a headline.
             faults.back().title =

@@ -2,18 +2,23 @@
 
 #include <utility>
 
+#include "membership/agent/events/tag_changes.hpp"
 #include "membership/member/core/arguments.hpp"
 
 namespace memberd {
 
-EventFeed::EventFeed(AgentCore& core, Publisher publisher)
+EventFeed::EventFeed(AgentCore& core, Publisher publisher, std::shared_ptr<SavedFiles> files)
     : core_(core),
       publisher_(std::move(publisher)),
-      history_(core.config.data_dir.value_or(""), History::kEventsMax, core.log) {}
+      history_(core.config.data_dir.value_or(""), History::kEventsMax, core.log, std::move(files)) {
+}
 
 EventBatch EventFeed::publish() {
     const SharedView& view = core_.recorder.view();
     auto [present, earlier] = start_events_.select(core_.events, view.members());
+    const auto tag_changes =
+        instance_tag_changes(std::exchange(published_members_, view.members()), core_.events);
+    std::erase_if(present, [&](const Event& event) { return tag_changes.contains(event.seq); });
     history_.insert(std::move(earlier));
     history_.add(std::move(present));
     EventBatch events = std::make_shared<std::vector<Event>>(std::exchange(core_.events, {}));

@@ -13,7 +13,7 @@ namespace memberd {
 class EventFeed {
   public:
     // `core` must outlive this object.
-    EventFeed(AgentCore& core, Publisher publisher);
+    EventFeed(AgentCore& core, Publisher publisher, std::shared_ptr<SavedFiles> files);
 
     // Publishes the events so far, and returns them. Call this at the end of each iteration.
     EventBatch publish();
@@ -33,6 +33,7 @@ class EventFeed {
     Publisher publisher_;
     History history_;
     StartEvents start_events_;
+    SharedMembers published_members_;  // as of the last publish()
     bool is_heartbeat_due_ = false;
 };
 

@@ -6,7 +6,6 @@
 #include <cstdio>
 #include <deque>
 #include <fcntl.h>
-#include <fstream>
 #include <mutex>
 #include <system_error>
 #include <tuple>
@@ -15,8 +14,10 @@
 #include <utility>
 
 #include "detector/base/owned_fd.hpp"
+#include "membership/config/json_shape.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/parse_json.hpp"
+#include "membership/os/folder_owner.hpp"
 
 namespace memberd {
 namespace {
@@ -30,10 +31,14 @@ constexpr std::size_t kTransfersMax = 16;
 // The event history, in memory and in its file. The history's thread calls everything but find().
 class History::Store {
   public:
-    Store(std::string directory, std::size_t events_max, std::shared_ptr<spdlog::logger> log)
+    Store(std::string directory,
+          std::size_t events_max,
+          std::shared_ptr<spdlog::logger> log,
+          std::shared_ptr<SavedFiles> files)
         : directory_(std::move(directory)),
           events_max_(events_max),
-          log_(std::move(log)) {}
+          log_(std::move(log)),
+          files_(files ? std::move(files) : std::make_shared<SavedFiles>(log_)) {}
 
     void load();
     void on_events(const std::vector<Event>& events);
@@ -68,6 +73,7 @@ class History::Store {
     std::string directory_;
     std::size_t events_max_;
     std::shared_ptr<spdlog::logger> log_;
+    std::shared_ptr<SavedFiles> files_;
     OwnedFd file_;
     std::size_t lines_ = 0;  // in the present file
     bool is_losing_ = false;
@@ -81,8 +87,9 @@ class History::Store {
 
 History::History(const std::string& directory,
                  std::size_t events_max,
-                 std::shared_ptr<spdlog::logger> log)
-    : store_(std::make_shared<Store>(directory, events_max, std::move(log))),
+                 std::shared_ptr<spdlog::logger> log,
+                 std::shared_ptr<SavedFiles> files)
+    : store_(std::make_shared<Store>(directory, events_max, std::move(log), std::move(files))),
       worker_(kBatchesWaitingMax) {
     if (!directory.empty()) {
         worker_.post([store = store_] { store->load(); });
@@ -147,18 +154,25 @@ void History::Store::insert(const Event& event) {
 }
 
 void History::Store::load() {
+    const JsonShape shape(R"({"seq": 0, "time": "", "type": "", "?change": "",
+        "?member": {"name": "", "state": "", "address": "", "zone": "", "tags": {"*": ""}},
+        "?instance": {"service": "", "name": "", "state": ""},
+        "?transfers": [{"from": "", "to": "", "share": 0.5}]})");
     bool ends_well = true;
     for (const char* name : {"/events.1.jsonl", "/events.jsonl"}) {
-        std::ifstream file(directory_ + name);
         lines_ = 0;
         ends_well = true;
-        for (std::string line; std::getline(file, line); ++lines_) {
-            ends_well = !file.eof();
+        const SavedFile file{directory_ + name, SavedFile::Content::Learned, 0644};
+        files_->load_lines(file, [&](std::string_view line) {
+            ++lines_;
+            ends_well = line.ends_with('\n');
             const Document event = parse_json(line);
-            if (!text_at(event, "time").empty()) {
-                remember(event);
+            if (!shape.fits(event) || text_at(event, "time").empty()) {
+                return false;
             }
-        }
+            remember(event);
+            return true;
+        });
     }
     open_file();
     if (!ends_well) {
@@ -230,7 +244,7 @@ void History::Store::remember(const Document& event, const std::deque<Entry>::it
 }
 
 void History::Store::write(const Document& event) {
-    if (directory_.empty()) {
+    if (directory_.empty() || !files_->check_readable(directory_ + "/events.jsonl")) {
         return;
     }
     if (!file_) {  // The disk may have been full or read-only until now.
@@ -247,7 +261,13 @@ void History::Store::write(const Document& event) {
     if (is_written && ++lines_ >= events_max_) {
         const std::string path = directory_ + "/events.jsonl";
         file_.reset();
-        std::rename(path.c_str(), (directory_ + "/events.1.jsonl").c_str());
+        if (const std::string older = directory_ + "/events.1.jsonl";
+            files_->check_readable(older)) {
+            std::rename(path.c_str(), older.c_str());
+        } else {
+            ::unlink(
+                path.c_str());  // The unreadable file stays, and this one must not grow for ever.
+        }
         open_file();
         lines_ = 0;
     }
@@ -267,8 +287,10 @@ bool History::Store::append(std::string_view line) {
 }
 
 void History::Store::open_file() {
-    file_.reset(::open((directory_ + "/events.jsonl").c_str(),
-                       O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644));
+    if (const std::string path = directory_ + "/events.jsonl"; files_->check_readable(path)) {
+        file_.reset(::open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644));
+        give_to_folder_owner(file_.get(), path);
+    }
 }
 
 }  // namespace memberd

@@ -2,8 +2,7 @@
 //
 // A thread of its own converts the events and writes them to the disk, so add() never waits. With a
 // data directory, the history survives a restart: the file events.jsonl there has one event on each
-// line. When it is full, it becomes events.1.jsonl, and a new one begins. Lines that can't be read
-// are ignored.
+// line. When it is full, it becomes events.1.jsonl, and a new one begins.
 //
 // Ring events are shortened: instead of `moved`, they have `moved_share` and the largest
 // `transfers`.
@@ -16,6 +15,7 @@
 
 #include <spdlog/logger.h>
 
+#include "membership/config/saved_files.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/os/worker.hpp"
 #include "membership/view.hpp"
@@ -29,10 +29,12 @@ class History {
     static constexpr std::size_t kBytesMax = std::size_t{16} << 20U;
 
     // Keeps the latest `events_max` events. `directory` must exist and belong to this process
-    // alone. With an empty path, the history stays in memory.
+    // alone. With an empty path, the history stays in memory. Without `files`, only the log
+    // names an unreadable file.
     History(const std::string& directory,
             std::size_t events_max,
-            std::shared_ptr<spdlog::logger> log);
+            std::shared_ptr<spdlog::logger> log,
+            std::shared_ptr<SavedFiles> files = nullptr);
 
     // Writes the queued events, but gives up after a moment if the disk hangs.
     ~History();

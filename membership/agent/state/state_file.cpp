@@ -1,16 +1,13 @@
 #include "membership/agent/state/state_file.hpp"
 
 #include <algorithm>
-#include <cerrno>
-#include <fcntl.h>
-#include <system_error>
-#include <tuple>
-#include <unistd.h>
 #include <utility>
+#include <vector>
 
 #include <xxhash.h>
 
 #include "detector/base/number.hpp"
+#include "gossip/wire/msgpack.hpp"
 #include "membership/member_info.hpp"
 #include "membership/os/text_lines.hpp"
 
@@ -18,9 +15,8 @@ namespace memberd {
 namespace {
 
 constexpr std::string_view kFirstLine = "memberd-state 1";
-// The largest declarations of the most members that an agent keeps.
-constexpr std::size_t kDeclarationsBytesMax = std::size_t{64} << 20U;
-constexpr std::size_t kReadAtOnceBytes = std::size_t{64} << 10U;
+// A time beyond this many seconds would overflow in nanoseconds.
+constexpr std::int64_t kSavedSecondsMax = 9'000'000'000;
 
 std::string checksum(std::string_view text) {
     return hex_text(XXH3_64bits(text.data(), text.size()), 16);
@@ -105,7 +101,11 @@ std::optional<Maintenance> decode_maintenance(std::string_view text) {
     if (lines.size() > 1 && !read_number(lines[1].text, maintenance.boot_ends)) {
         return std::nullopt;
     }
-    return maintenance;
+    const auto fits = [](std::int64_t s) { return s > -kSavedSecondsMax && s < kSavedSecondsMax; };
+    const bool is_right = fits(maintenance.ends) && fits(maintenance.boot_ends) &&
+                          maintenance.reason.size() <= kMaintenanceReasonMax &&
+                          wire::is_plain_text(maintenance.reason);
+    return is_right ? std::optional(std::move(maintenance)) : std::nullopt;
 }
 
 // Saves one cordon per line: its version, its planned end, whether it is over, whether this member
@@ -128,18 +128,46 @@ std::string_view take_until(char end, std::string_view& text) {
     return part;
 }
 
+bool read_saved_flag(std::string_view word, bool& flag) {
+    flag = word == "1";
+    return flag || word == "0";
+}
+
+bool can_be_gossiped(const Cordon& cordon) {
+    std::vector<std::uint8_t> bytes;
+    wire::Writer writer(bytes);
+    write_cordons(writer, {cordon});
+    return read_cordons(bytes).has_value();
+}
+
 std::optional<KnownCordon> decode_cordon(std::string_view line) {
     KnownCordon known;
     Cordon& cordon = known.cordon;
     const bool is_right = read_number(take_until(' ', line), cordon.number) &&
-                          read_number(take_until(' ', line), cordon.ends);
-    cordon.is_over = take_until(' ', line) == "1";
-    known.is_announced_here = take_until(' ', line) == "1";
+                          read_number(take_until(' ', line), cordon.ends) &&
+                          read_saved_flag(take_until(' ', line), cordon.is_over) &&
+                          read_saved_flag(take_until(' ', line), known.is_announced_here) &&
+                          std::count(line.begin(), line.end(), '\t') == 3;
     cordon.member = take_until('\t', line);
     cordon.service = take_until('\t', line);
     cordon.by = take_until('\t', line);
     cordon.reason = line;
-    return is_right && !cordon.member.empty() ? std::optional(std::move(known)) : std::nullopt;
+    return is_right && can_be_gossiped(cordon) ? std::optional(std::move(known)) : std::nullopt;
+}
+
+// Decodes lines into `values`, however an editor has ended them.
+template <typename Value, typename DecodeLine>
+SavedFiles::Decode append_decoded(std::vector<Value>& values, DecodeLine decode) {
+    return [&values, decode](std::string_view text) {
+        const std::vector<TextLine> lines = text_lines(text);
+        const std::size_t wanted_count = values.size() + lines.size();
+        for (const TextLine& line : lines) {
+            if (auto value = decode(line)) {
+                values.push_back(*std::move(value));
+            }
+        }
+        return values.size() == wanted_count;
+    };
 }
 
 }  // namespace
@@ -191,171 +219,88 @@ std::optional<SavedState> decode_state(std::string_view text) {
     return is_whole && has_generation ? std::optional(std::move(state)) : std::nullopt;
 }
 
-std::string declarations_path(const std::string& data_dir) {
-    return data_dir + "/declarations";
+SavedFile declarations_file(const std::string& data_dir) {
+    return {data_dir + "/declarations"};
 }
 
-StateFile::StateFile(const std::string& data_dir, FileCalls calls)
-    : path_(data_dir + "/state"),
-      maintenance_path_(data_dir + "/maintenance"),
-      corrections_path_(data_dir + "/weights"),
-      cordons_path_(data_dir + "/orders"),
-      addresses_path_(data_dir + "/addresses"),
-      declarations_path_(declarations_path(data_dir)),
-      id_path_(data_dir + "/id"),
-      calls_(std::move(calls)) {}
+StateFile::StateFile(const std::string& data_dir, std::shared_ptr<SavedFiles> files)
+    : files_(std::move(files)),
+      state_{data_dir + "/state", SavedFile::Content::Essential},
+      id_file_{data_dir + "/id"},
+      maintenance_{{data_dir + "/maintenance", SavedFile::Content::Settings}},
+      corrections_{{data_dir + "/weights"}},
+      cordons_{{data_dir + "/orders", SavedFile::Content::Settings}},
+      addresses_{{data_dir + "/addresses"}} {}
 
-Error StateFile::failed(const std::string& doing) const {
-    const int number = errno;
-    // EACCES, as after root has copied the state file, is permanent. Other errors may be temporary.
-    return Error{number == EACCES ? ErrorCode::BadInput : ErrorCode::System,
-                 doing + ": " + std::generic_category().message(number)};
-}
-
-Result<std::optional<std::string>> StateFile::read_all(const std::string& path,
-                                                       std::size_t bytes_max) {
-    const int fd = calls_.open(path.c_str(), O_RDONLY | O_CLOEXEC, 0);
-    if (fd < 0) {
-        if (errno == ENOENT) {
-            return std::optional<std::string>();
-        }
-        return failed("reading " + path);
+Result<SavedState> StateFile::load() {
+    SavedState state;
+    files_->load(state_, [&state](std::string_view text) {
+        const std::optional<SavedState> decoded = decode_state(text);
+        state = decoded.value_or(SavedState());
+        return decoded.has_value();
+    });
+    if (const Status readable = files_->check_readable(state_.path); !readable) {
+        return readable.error();
     }
-    std::string text;
-    std::size_t size = 0;
-    ssize_t got = 1;
-    while (got > 0 && size < bytes_max) {
-        text.resize(std::min(bytes_max, size + kReadAtOnceBytes));
-        got = calls_.read(fd, text.data() + size, text.size() - size);
-        size += got > 0 ? static_cast<std::size_t>(got) : 0;
-    }
-    if (got < 0) {
-        const Error error = failed("reading " + path);
-        calls_.close(fd);
-        return error;
-    }
-    calls_.close(fd);
-    text.resize(size);
-    return std::optional(std::move(text));
-}
-
-Result<std::optional<SavedState>> StateFile::load() {
-    const auto text = read_all(path_);
-    if (!text) {
-        return text.error();
-    }
-    if (!*text) {
-        return std::optional<SavedState>();
-    }
-    std::optional<SavedState> state = decode_state(**text);
-    if (!state) {
-        return Error{ErrorCode::BadInput, path_ + " is damaged or not a state file of memberd"};
+    files_->load(id_file_, [&state](std::string_view text) {
+        const std::vector<TextLine> lines = text_lines(text);
+        state.id = lines.size() == 1 ? parse_hex16(lines[0].text).value_or(0) : 0;
+        return state.id != 0;
+    });
+    id_ = state.id;
+    load_side_files(state);
+    for (auto& [side, text] : side_texts(state)) {
+        side->text = std::move(text);
     }
     return state;
 }
 
-Result<std::optional<Maintenance>> StateFile::load_maintenance() {
-    const auto text = read_all(maintenance_path_);
-    if (!text) {
-        return text.error();
-    }
-    maintenance_ = text->value_or("");
-    if (maintenance_.empty()) {
-        return std::optional<Maintenance>();
-    }
-    std::optional<Maintenance> maintenance = decode_maintenance(maintenance_);
-    if (!maintenance) {
-        return Error{ErrorCode::BadInput, maintenance_path_ + " is damaged"};
-    }
-    return maintenance;
+void StateFile::load_side_files(SavedState& state) {
+    files_->load(maintenance_.file, [&state](std::string_view text) {
+        state.overrides.maintenance = decode_maintenance(text);
+        return state.overrides.maintenance || text_lines(text).empty();
+    });
+    files_->load_lines(corrections_.file, [&state](std::string_view line) {
+        const WeightCorrections found = corrections_in(line);
+        state.corrections.insert(found.begin(), found.end());
+        return !found.empty();
+    });
+    const auto cordon_in = [](const TextLine& line) { return decode_cordon(line.untrimmed); };
+    files_->load_lines(cordons_.file, append_decoded(state.cordons, cordon_in));
+    const auto address_in = [](const TextLine& line) { return parse_endpoint(line.text); };
+    files_->load_lines(addresses_.file, append_decoded(state.addresses, address_in));
 }
 
-Result<std::uint64_t> StateFile::load_id() {
-    const auto text = read_all(id_path_);
-    if (!text) {
-        return text.error();
-    }
-    if (!*text) {
-        return std::uint64_t{0};
-    }
-    const std::vector<TextLine> lines = text_lines(**text);
-    const auto id = lines.size() == 1 ? parse_hex16(lines[0].text) : std::nullopt;
-    if (!id || *id == 0) {
-        return Error{ErrorCode::BadInput, id_path_ + " is damaged"};
-    }
-    id_ = *id;
-    return id_;
-}
-
-WeightCorrections StateFile::load_corrections() {
-    if (const auto text = read_all(corrections_path_)) {
-        corrections_ = text->value_or("");
-    }
-    return corrections_in(corrections_);
-}
-
-std::vector<KnownCordon> StateFile::load_cordons() {
-    std::vector<KnownCordon> cordons;
-    if (const auto text = read_all(cordons_path_)) {
-        cordons_ = text->value_or("");
-    }
-    for (const TextLine& line : text_lines(cordons_)) {
-        if (auto cordon = decode_cordon(line.untrimmed)) {
-            cordons.push_back(*std::move(cordon));
-        }
-    }
-    return cordons;
-}
-
-std::vector<Endpoint> StateFile::load_addresses() {
-    std::vector<Endpoint> addresses;
-    if (const auto text = read_all(addresses_path_)) {
-        addresses_ = text->value_or("");
-    }
-    for (const TextLine& line : text_lines(addresses_)) {
-        if (const auto address = parse_endpoint(line.text)) {
-            addresses.push_back(*address);
-        }
-    }
-    return addresses;
-}
-
-std::string StateFile::load_declarations() {
-    const auto text = read_all(declarations_path_, kDeclarationsBytesMax);
-    return text ? text->value_or("") : "";
-}
-
-Status StateFile::save(const SavedState& state) {
-    if (state.id != id_) {
-        if (Status saved = replace(id_path_, hex16(state.id) + '\n'); !saved) {
-            return saved;
-        }
-        id_ = state.id;
-    }
+std::array<std::pair<StateFile::SideFile*, std::string>, 4> StateFile::side_texts(
+    const SavedState& state) {
     std::string addresses;
     for (const Endpoint& address : state.addresses) {
         addresses += to_string(address) + '\n';
     }
-    for (const auto& [path, content, wanted] :
-         {std::tuple(&maintenance_path_, &maintenance_,
-                     encode_maintenance(state.overrides.maintenance)),
-          std::tuple(&corrections_path_, &corrections_, to_text(state.corrections)),
-          std::tuple(&cordons_path_, &cordons_, encode_cordons(state.cordons)),
-          std::tuple(&addresses_path_, &addresses_, addresses)}) {
-        if (wanted != *content) {
-            if (Status saved = replace(*path, wanted); !saved) {
-                return saved;
-            }
-            *content = wanted;
-        }
-    }
-    return replace(path_, encode_state(state));
+    return {{{&maintenance_, encode_maintenance(state.overrides.maintenance)},
+             {&corrections_, to_text(state.corrections)},
+             {&cordons_, encode_cordons(state.cordons)},
+             {&addresses_, addresses}}};
 }
 
-Status StateFile::replace(const std::string& path, std::string_view text) {
-    FileDraft draft(path, 0640, calls_);
-    const Status written = draft.write(text);
-    return written ? draft.commit() : written;
+Status StateFile::save(const SavedState& state) {
+    if (state.id != id_) {
+        if (Status saved = files_->replace(id_file_, hex16(state.id) + '\n'); !saved) {
+            return saved;
+        }
+        id_ = state.id;
+    }
+    Status sides;  // One file that can't be replaced must not keep the others from being saved.
+    for (auto& [side, wanted] : side_texts(state)) {
+        if (const Status saved =
+                wanted == side->text ? Status() : files_->replace(side->file, wanted)) {
+            side->text = std::move(wanted);
+        } else {
+            sides = saved;
+        }
+    }
+    const Status saved = files_->replace(state_, encode_state(state));
+    return sides ? saved : sides;
 }
 
 }  // namespace memberd

@@ -4,6 +4,7 @@
 // reload or a restart, until the operator removes them. Plain values and pure functions.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -26,6 +27,9 @@ struct Maintenance {
 
     bool operator==(const Maintenance&) const = default;
 };
+
+// The reason is short, because it is announced with each instance.
+inline constexpr std::size_t kMaintenanceReasonMax = 100;
 
 // "maintenance: kernel update"
 std::string text_of(const Maintenance& maintenance);

@@ -1,16 +1,15 @@
 #include "membership/servers/consul/consul_folder.hpp"
 
 #include <cerrno>
-#include <filesystem>
-#include <sys/stat.h>
 #include <system_error>
 #include <unistd.h>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "membership/config/json_shape.hpp"
 #include "membership/local_api/parse_json.hpp"
-#include "membership/os/atomic_file.hpp"
+#include "membership/os/folder_owner.hpp"
 #include "membership/os/text_lines.hpp"
 #include "membership/servers/consul/consul_service_file.hpp"
 #include "membership/servers/http/http_message.hpp"
@@ -18,7 +17,13 @@
 namespace memberd::consul {
 namespace {
 
-constexpr const char* kReports = "reports.json";
+SavedFile reports_file(const std::string& folder) {
+    return {folder + "/reports.json", SavedFile::Content::Reports, 0644};
+}
+
+SavedFile registration_file(const std::string& folder, const std::string& name) {
+    return {folder + "/" + name, SavedFile::Content::Settings};
+}
 
 Error failed_to(std::string_view what, const std::string& path) {
     return Error{ErrorCode::System,
@@ -46,16 +51,18 @@ std::string Folder::external_file(const std::string& node, const std::string& id
 
 std::map<std::string, Document> Folder::registrations() const {
     std::map<std::string, Document> found;
-    std::error_code error;
-    for (std::filesystem::directory_iterator file(path_, error), end; !error && file != end;
-         file.increment(error)) {
-        const std::string name = file->path().filename().string();
+    for (const std::string& name : files_->names_in(path_)) {
         if (!name.ends_with(".toml")) {
             continue;  // Ignore the temporary file of a write that a crash interrupted.
         }
-        if (Document registration = registration_in(read(name)); !registration.is_null()) {
+        files_->load(registration_file(path_, name), [&](std::string_view text) {
+            Document registration = registration_in(text);
+            if (registration.is_null()) {
+                return name.find('=') == std::string::npos;  // Such a file is not the agent's.
+            }
             found[name] = std::move(registration);
-        }
+            return true;
+        });
     }
     return found;
 }
@@ -65,8 +72,8 @@ std::string Folder::read(const std::string& name) const {
 }
 
 Status Folder::write(const std::string& name, std::string_view text) const {
-    mkdir(path_.c_str(), 0750);
-    return replace_file(path_ + "/" + name, text, 0640);
+    make_folder_for_owner(path_, 0750);
+    return files_->replace(registration_file(path_, name), text);
 }
 
 Status Folder::remove(const std::string& name) const {
@@ -78,17 +85,22 @@ Status Folder::remove(const std::string& name) const {
 }
 
 Document Folder::reports() const {
-    Document reports = parse_json(read(kReports));
-    return reports.is_object() ? std::move(reports) : Document();
+    const JsonShape shape(
+        R"({"*": {"at": -1, "?boot": 0, "?problem": "", "?status": "", "?output": ""}})");
+    Document reports;
+    if (files_->check_readable(path_)) {
+        files_->load(reports_file(path_), [&](std::string_view text) {
+            Document saved = parse_json(text);
+            reports = shape.fits(saved) ? std::move(saved) : Document();
+            return !reports.is_null();
+        });
+    }
+    return reports;
 }
 
-// Saves the results of TTL checks without fsync(), because several may arrive each second. After a
-// crash, clients report again.
 void Folder::save_reports(const Document& reports) const {
-    FileDraft draft(path_ + "/" + kReports);
-    if (draft.write(reports.dump(-1, ' ', false, Document::error_handler_t::replace))) {
-        static_cast<void>(draft.commit_without_sync());
-    }
+    const std::string text = reports.dump(-1, ' ', false, Document::error_handler_t::replace);
+    static_cast<void>(files_->replace(reports_file(path_), text));  // Clients report again.
 }
 
 }  // namespace memberd::consul

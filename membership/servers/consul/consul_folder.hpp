@@ -3,17 +3,22 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "detector/base/result.hpp"
+#include "membership/config/saved_files.hpp"
 #include "membership/document.hpp"
 
 namespace memberd::consul {
 
 class Folder {
   public:
-    explicit Folder(std::string path) : path_(std::move(path)) {}
+    Folder(std::string path, std::shared_ptr<SavedFiles> files)
+        : path_(std::move(path)),
+          files_(std::move(files)) {}
 
     [[nodiscard]] std::map<std::string, Document> registrations() const;
 
@@ -36,6 +41,7 @@ class Folder {
 
   private:
     std::string path_;
+    std::shared_ptr<SavedFiles> files_;  // shared with the agent
 };
 
 }  // namespace memberd::consul

@@ -12,9 +12,7 @@
 #include "gossip/wire/msgpack.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/local_api/reason_codes.hpp"
-#include "membership/os/atomic_file.hpp"
 #include "membership/os/os_clock.hpp"
-#include "membership/os/text_lines.hpp"
 #include "membership/os/worker.hpp"
 #include "membership/servers/consul/consul_address.hpp"
 #include "membership/servers/consul/consul_checks.hpp"
@@ -60,13 +58,18 @@ std::string service_of(const Document& registration) {
 
 // A number that lasts as long as the runtime directory. In a container, that is the only sign of a
 // reboot, because the sandbox of the agent's unit shows the boot_id of the host.
-std::uint64_t runtime_dir_id(const std::string& runtime_dir) {
-    const std::string path = runtime_dir + "/boot";
-    if (const Document saved = parse_json(text_of_file(path)); saved.is_number_unsigned()) {
+std::uint64_t runtime_dir_id(const std::string& runtime_dir, SavedFiles& files) {
+    const SavedFile file{runtime_dir + "/boot", SavedFile::Content::Learned, 0644};
+    Document saved;
+    files.load(file, [&saved](std::string_view text) {
+        saved = parse_json(text);
+        return saved.is_number_unsigned();
+    });
+    if (saved.is_number_unsigned()) {
         return saved.get<std::uint64_t>();
     }
     const auto id = static_cast<std::uint64_t>(unix_time(os_wall_time()).count());
-    static_cast<void>(replace_file(path, std::to_string(id)));  // At worst, clients report again.
+    static_cast<void>(files.replace(file, std::to_string(id)));  // At worst, clients report again.
     return id;
 }
 
@@ -78,11 +81,12 @@ std::string Registrations::Report::problem() const {
 
 Registrations::Registrations(const std::string& runtime_dir,
                              const std::string& folder,
+                             const std::shared_ptr<SavedFiles>& saved_files,
                              std::shared_ptr<CheckHelper> files,
                              std::shared_ptr<spdlog::logger> log)
     : log_(std::move(log)),
-      folder_(folder),
-      machine_boot_(os_machine_boot() ^ runtime_dir_id(runtime_dir)),
+      folder_(folder, saved_files),
+      machine_boot_(os_machine_boot() ^ runtime_dir_id(runtime_dir, *saved_files)),
       files_(std::move(files)),
       questions_(runtime_dir) {}
 
@@ -124,16 +128,14 @@ void Registrations::load() {
 
 // Rewrites the files that another version of memberd has written differently.
 void Registrations::write_again(const RegisteredByFile& registrations) {
-    bool is_changed = false;
     for (const auto& [file, registration] : registrations) {
         const Result<std::string> text = service_file_of(registration);
         if (text && *text != folder_.read(file)) {
-            is_changed = folder_.write(file, *text).has_value() || is_changed;
+            static_cast<void>(folder_.write(file, *text));  // At worst, the old file applies.
         }
     }
-    if (is_changed) {
-        files_->read_again(CheckHelper::Source::Registered);
-    }
+    // The helper may also have read a damaged file before load() has set it aside.
+    files_->read_again(CheckHelper::Source::Registered);
 }
 
 std::map<std::string, Document> Registrations::all() {

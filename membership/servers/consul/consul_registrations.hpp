@@ -37,6 +37,7 @@ class Registrations {
     // Writes service files to `folder`, which `files` follows.
     Registrations(const std::string& runtime_dir,
                   const std::string& folder,
+                  const std::shared_ptr<SavedFiles>& saved_files,
                   std::shared_ptr<CheckHelper> files,
                   std::shared_ptr<spdlog::logger> log);
 

@@ -11,6 +11,7 @@
 #include "gossip/wire/messages.hpp"
 #include "membership/addons/services/check_helper.hpp"
 #include "membership/addons/services/consul_tags.hpp"
+#include "membership/config/json_shape.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/servers/consul/consul_checks.hpp"
 #include "membership/servers/http/http_message.hpp"
@@ -217,7 +218,13 @@ Document registration_in(std::string_view service_file) {
     }
     const std::string_view line = service_file.substr(0, service_file.find('\n'));
     Document registration = parse_json(line.substr(kHead.size()));
-    return registration.is_object() ? std::move(registration) : Document();
+    // Today's limits of a registration don't apply: an earlier release may have accepted more.
+    const JsonShape shape(R"({"ID": "", "Name": "", "Port": 0, "Address": "", "Tags": [""],
+        "Meta": {"*": ""}, "Checks": [{"CheckID": "", "?Name": ""}], "?More": {}, "?Node": "",
+        "?Written": "", "?IsOfNode": true})");
+    const bool is_right =
+        shape.fits(registration) && registration["Port"].get<std::uint64_t>() <= 65535;
+    return is_right ? std::move(registration) : Document();
 }
 
 }  // namespace memberd::consul

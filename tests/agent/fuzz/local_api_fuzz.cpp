@@ -232,12 +232,13 @@ class FuzzedAgent : FuzzedMember {
     std::map<std::uint64_t, std::string> open_;  // the op of each request without a reply
     std::shared_ptr<Inbox> inbox_ = *Inbox::create();
     InitialSync sync_{core, member.bootstrap};
+    std::shared_ptr<SavedFiles> files_ = std::make_shared<SavedFiles>(core.log);
     Saving saving_{core, inbox_, nullptr, ""};
     KeysInUse keys_{core, member.profile, member.bootstrap, *machine_.transport, inbox_, {}};
     KeyRotation rotation_{core, keys_};
     Invitations invitations_{core, member.profile, [](const auto& /*guests*/) {}};
-    EventFeed feed_{core, *Publisher::create(machine_.context, machine_.directory)};
-    OfferedServices services_{core, saving_.disk(), folder_, connect_program()};
+    EventFeed feed_{core, *Publisher::create(machine_.context, machine_.directory), files_};
+    OfferedServices services_{core, saving_.disk(), files_, folder_, connect_program()};
     MaintenanceMode maintenance_{core,           member.profile, services_,
                                  member.cordons, saving_.disk(), folder_};
     StatusKeeper status_{core.config.name, core.config.cluster, core.now};
@@ -251,7 +252,7 @@ class FuzzedAgent : FuzzedMember {
                         [this] { return snapshots_.losses(); }, [this] { announcer_.tick(); }}};
     StatusAnnouncer announcer_{
         core,
-        {status_, member.profile, saving_, services_, requests_, snapshots_, connections_},
+        {status_, member.profile, saving_, services_, requests_, snapshots_, connections_, files_},
         inbox_,
         folder_};
 };

@@ -37,14 +37,13 @@ bool says(const ChildProcess& process, const std::string& text) {
     return eventually(10s, [&] { return process.errors().find(text) != std::string::npos; });
 }
 
-// This machine may be in maintenance.
 TEST_F(AgentLife, WaitsUntilItsStateCanBeRead) {
-    const std::string unreadable = path("data/maintenance");
+    const std::string unreadable = path("data/state");
     std::filesystem::create_directories(unreadable);
     const auto agent =
         launch({"--bind", "127.0.0.1:0", "--runtime-dir", path("r"), "--data-dir", path("data")});
     EXPECT_TRUE(says(*agent, "can't start yet")) << agent->errors();
-    EXPECT_TRUE(says(*agent, "reading " + unreadable)) << agent->errors();
+    EXPECT_TRUE(says(*agent, unreadable + " can't be read")) << agent->errors();
 }
 
 TEST_F(AgentLife, WaitsForAPortThatIsInUse) {

@@ -37,13 +37,18 @@ class SavingTest : public ::testing::Test {
         }
     }
 
+    [[nodiscard]] std::shared_ptr<StateFile> state_file(const FileCalls& calls) const {
+        return std::make_shared<StateFile>(directory,
+                                           std::make_shared<SavedFiles>(rig.core.log, calls));
+    }
+
     std::filesystem::path directory;
     tests::CoreRig rig;
     std::shared_ptr<Inbox> inbox = *Inbox::create();
 };
 
 TEST_F(SavingTest, AnswersOnceTheChangeIsOnTheDisk) {
-    const auto file = std::make_shared<StateFile>(directory, system_file_calls());
+    const auto file = state_file(system_file_calls());
     Saving saving(rig.core, inbox, file, "");
     rig.core.saved.overrides.tags["role"] = "db";
 
@@ -51,8 +56,8 @@ TEST_F(SavingTest, AnswersOnceTheChangeIsOnTheDisk) {
 
     EXPECT_EQ(*rig.reply(), "done");
     const auto saved = file->load();
-    ASSERT_TRUE(saved && *saved);
-    EXPECT_EQ(**saved, rig.core.saved);
+    ASSERT_TRUE(saved);
+    EXPECT_EQ(*saved, rig.core.saved);
 }
 
 TEST_F(SavingTest, SaysThatAChangeCouldNotBeSavedAndTriesAgain) {
@@ -62,7 +67,7 @@ TEST_F(SavingTest, SaysThatAChangeCouldNotBeSavedAndTriesAgain) {
         errno = ENOSPC;
         return is_full ? -1 : fsync(fd);
     };
-    Saving saving(rig.core, inbox, std::make_shared<StateFile>(directory, calls), "");
+    Saving saving(rig.core, inbox, state_file(calls), "");
 
     save_change(saving);
     EXPECT_EQ(*rig.reply(), "not_saved");
@@ -83,7 +88,7 @@ TEST_F(SavingTest, TellsTheIdOfTheDirectoryOnceItIsOnTheDisk) {
         errno = ENOSPC;
         return is_full ? -1 : fsync(fd);
     };
-    const auto file = std::make_shared<StateFile>(directory, calls);
+    const auto file = state_file(calls);
     rig.core.saved.id = 7;
     Saving saving(rig.core, inbox, file, "full");
     save_change(saving);
@@ -96,8 +101,8 @@ TEST_F(SavingTest, TellsTheIdOfTheDirectoryOnceItIsOnTheDisk) {
     save_change(saving);
     EXPECT_EQ(rig.core.data_id, 7U) << "it is still there";
     rig.core.data_id = 0;
-    const auto next = std::make_shared<StateFile>(directory, calls);
-    EXPECT_EQ(*next->load_id(), 7U);
+    const auto next = state_file(calls);
+    EXPECT_EQ(next->load()->id, 7U);
     const Saving later(rig.core, inbox, next, "full");
     EXPECT_EQ(rig.core.data_id, 7U) << "also after a restart with a full disk";
 }

@@ -2,7 +2,6 @@
 #include "membership/agent/state/state_file.hpp"
 
 #include <cerrno>
-#include <cstring>
 #include <map>
 #include <memory>
 #include <string>
@@ -20,6 +19,7 @@ using ::testing::HasSubstr;
 struct FakeDisk {
     std::map<std::string, std::string> files;
     std::map<int, std::string> open_files;
+    std::map<int, std::size_t> offsets;
     int next_fd = 3;
     int calls_left = -1;  // after this many calls each one fails; -1: never
     int error = EIO;
@@ -55,11 +55,9 @@ FileCalls calls_of(FakeDisk& disk) {
                          if (disk.fails()) {
                              return -1;
                          }
-                         std::string& content = disk.files[disk.open_files[fd]];
-                         const std::size_t count = std::min(size, content.size());
-                         std::memcpy(data, content.data(), count);
-                         // Read once, because the tests open the file again each time.
-                         content.erase(0, count);
+                         const std::size_t count = disk.files[disk.open_files[fd]].copy(
+                             static_cast<char*>(data), size, disk.offsets[fd]);
+                         disk.offsets[fd] += count;
                          return static_cast<ssize_t>(count);
                      },
                      [&disk](int fd, const void* data, std::size_t size) -> ssize_t {
@@ -87,6 +85,11 @@ FileCalls calls_of(FakeDisk& disk) {
                      }};
 }
 
+std::shared_ptr<SavedFiles> saved_files_on(FakeDisk& disk) {
+    return std::make_shared<SavedFiles>(std::make_shared<spdlog::logger>("without sinks"),
+                                        calls_of(disk));
+}
+
 SavedState state_with(std::uint64_t generation) {
     SavedState state{generation,
                      {*parse_endpoint("127.0.0.1:7747"), *parse_endpoint("[2001:db8::1]:7747")}};
@@ -98,34 +101,36 @@ SavedState state_with(std::uint64_t generation) {
 
 TEST(StateFile, WhatIsSavedIsLoaded) {
     FakeDisk disk;
-    StateFile file("/data", calls_of(disk));
-    EXPECT_FALSE(file.load()->has_value());
+    StateFile file("/data", saved_files_on(disk));
+    EXPECT_EQ(*file.load(), SavedState());
 
     ASSERT_TRUE(file.save(state_with(42)));
 
-    EXPECT_EQ(**file.load(), state_with(42));
+    EXPECT_EQ(*file.load(), state_with(42));
 }
 
 // Older agents refuse a state file with lines that they don't know.
 TEST(StateFile, AMaintenanceIsSavedBesideTheState) {
     FakeDisk disk;
-    StateFile file("/data", calls_of(disk));
+    StateFile file("/data", saved_files_on(disk));
     SavedState state = state_with(42);
-    EXPECT_FALSE(file.load_maintenance()->has_value());
+    EXPECT_FALSE(file.load()->overrides.maintenance);
     for (const Maintenance& maintenance :
          {Maintenance{"new disk", 1797822000}, Maintenance{"", 0}}) {
         state.overrides.maintenance = maintenance;
         ASSERT_TRUE(file.save(state));
         EXPECT_EQ(disk.files["/data/state"], encode_state(state_with(42)));
-        EXPECT_EQ(**StateFile("/data", calls_of(disk)).load_maintenance(), maintenance);
+        EXPECT_EQ(StateFile("/data", saved_files_on(disk)).load()->overrides.maintenance,
+                  maintenance);
     }
 
     state.overrides.maintenance.reset();
     ASSERT_TRUE(file.save(state));
-    EXPECT_FALSE(StateFile("/data", calls_of(disk)).load_maintenance()->has_value());
+    EXPECT_FALSE(StateFile("/data", saved_files_on(disk)).load()->overrides.maintenance);
 
     disk.files["/data/maintenance"] = "garbage";
-    EXPECT_EQ(file.load_maintenance().error().code, ErrorCode::BadInput);
+    EXPECT_FALSE(file.load()->overrides.maintenance);
+    EXPECT_EQ(disk.files["/data/maintenance.damaged"], "garbage");
 }
 
 TEST(StateFile, TheFilesBesideTheStateMayEndTheirLinesWithCrLf) {
@@ -134,19 +139,17 @@ TEST(StateFile, TheFilesBesideTheStateMayEndTheirLinesWithCrLf) {
     disk.files["/data/maintenance"] = "7 a new fan\r\n8\r\n";
     disk.files["/data/orders"] = "7 8 0 1 cedar\t\talice on ash\tdisk\r\n";
     disk.files["/data/weights"] = "1000 1100 web\r\n";
-    StateFile file("/data", calls_of(disk));
+    StateFile file("/data", saved_files_on(disk));
 
-    EXPECT_TRUE(file.load_id());
-    const auto maintenance = file.load_maintenance();
-    ASSERT_TRUE(maintenance && maintenance->has_value());
-    EXPECT_EQ((*maintenance)->reason, "a new fan");
-    EXPECT_EQ(file.load_cordons().at(0).cordon.reason, "disk");
-    EXPECT_TRUE(file.load_corrections().contains("web"));
+    EXPECT_NE(file.load()->id, 0U);
+    EXPECT_EQ(file.load()->overrides.maintenance.value().reason, "a new fan");
+    EXPECT_EQ(file.load()->cordons.at(0).cordon.reason, "disk");
+    EXPECT_TRUE(file.load()->corrections.contains("web"));
 }
 
 TEST(StateFile, CordonsAreSavedBesideTheState) {
     FakeDisk disk;
-    StateFile file("/data", calls_of(disk));
+    StateFile file("/data", saved_files_on(disk));
     SavedState state = state_with(42);
     state.cordons = {{{"cedar", "", 7, 1797537962, false, "alice on ash", "new disk"}, true},
                      {{"oak 2", "web", 8, 1797537962, true, "elm", ""}, false}};
@@ -155,28 +158,30 @@ TEST(StateFile, CordonsAreSavedBesideTheState) {
 
     EXPECT_EQ(disk.files["/data/state"], encode_state(state_with(42)));
     const std::string saved = disk.files["/data/orders"];
-    EXPECT_EQ(StateFile("/data", calls_of(disk)).load_cordons(), state.cordons);
+    EXPECT_EQ(StateFile("/data", saved_files_on(disk)).load()->cordons, state.cordons);
     disk.files["/data/orders"] = "garbage\n1 2\n" + saved;
-    EXPECT_EQ(StateFile("/data", calls_of(disk)).load_cordons(), state.cordons);
+    EXPECT_EQ(StateFile("/data", saved_files_on(disk)).load()->cordons, state.cordons);
+    EXPECT_EQ(disk.files["/data/orders"], saved);
+    EXPECT_EQ(disk.files["/data/orders.damaged"], "garbage\n1 2\n" + saved);
 }
 
 TEST(StateFile, CorrectedWeightsAreSavedBesideTheState) {
     FakeDisk disk;
-    StateFile file("/data", calls_of(disk));
-    EXPECT_TRUE(file.load_corrections().empty());
+    StateFile file("/data", saved_files_on(disk));
+    EXPECT_TRUE(file.load()->corrections.empty());
     SavedState state = state_with(42);
     state.corrections = {{"ash", {1000, 1043}}};
     ASSERT_TRUE(file.save(state));
     EXPECT_EQ(disk.files["/data/state"], encode_state(state_with(42)));
     EXPECT_EQ(disk.files["/data/weights"], "1000 1043 ash\n");
-    EXPECT_EQ(StateFile("/data", calls_of(disk)).load_corrections(), state.corrections);
+    EXPECT_EQ(StateFile("/data", saved_files_on(disk)).load()->corrections, state.corrections);
 }
 
 // It tells others whether this machine still knows what it has promised them.
 TEST(StateFile, TheIdIsSavedBesideTheStateAndStays) {
     FakeDisk disk;
-    StateFile file("/data", calls_of(disk));
-    EXPECT_EQ(*file.load_id(), 0U);
+    StateFile file("/data", saved_files_on(disk));
+    EXPECT_EQ(file.load()->id, 0U);
     SavedState state = state_with(42);
     state.id = 0x1234567890abcdef;
 
@@ -185,14 +190,15 @@ TEST(StateFile, TheIdIsSavedBesideTheStateAndStays) {
     EXPECT_EQ(file.id(), state.id);
     EXPECT_EQ(disk.files["/data/state"], encode_state(state_with(42)));
     EXPECT_EQ(disk.files["/data/id"], "1234567890abcdef\n");
-    StateFile next("/data", calls_of(disk));
-    EXPECT_EQ(*next.load_id(), state.id);
+    StateFile next("/data", saved_files_on(disk));
+    EXPECT_EQ(next.load()->id, state.id);
     EXPECT_EQ(next.id(), state.id);
     for (const char* const damaged :
          {"", "\n", "1234", "1234567890abcdeg\n", "0000000000000000\n"}) {
         disk.files["/data/id"] = damaged;
-        StateFile other("/data", calls_of(disk));
-        EXPECT_EQ(other.load_id().error().code, ErrorCode::BadInput) << damaged;
+        StateFile other("/data", saved_files_on(disk));
+        EXPECT_EQ(other.load()->id, 0U) << damaged;
+        EXPECT_EQ(disk.files.at("/data/id.damaged"), damaged);
         EXPECT_EQ(other.id(), 0U);
     }
 }
@@ -204,12 +210,12 @@ TEST(StateFile, AnIdThatIsNotSurelyOnTheDiskDoesNotCount) {
     for (int calls = 0; !is_saved; ++calls) {
         SCOPED_TRACE("fails from call " + std::to_string(calls));
         FakeDisk disk;
-        StateFile file("/data", calls_of(disk));
+        StateFile file("/data", saved_files_on(disk));
         disk.calls_left = calls;
         is_saved = static_cast<bool>(file.save(state));
         disk.calls_left = -1;
         if (file.id() != 0) {
-            EXPECT_EQ(*StateFile("/data", calls_of(disk)).load_id(), 7U);
+            EXPECT_EQ(StateFile("/data", saved_files_on(disk)).load()->id, 7U);
         }
         ASSERT_TRUE(file.save(state)) << "later there is room";
         EXPECT_EQ(file.id(), 7U);
@@ -225,7 +231,7 @@ TEST(StateFile, AFailureDuringASaveLeavesTheOldOrTheNewFile) {
             SCOPED_TRACE("fails from call " + std::to_string(calls));
             FakeDisk disk;
             disk.writes_half = true;
-            StateFile file("/data", calls_of(disk));
+            StateFile file("/data", saved_files_on(disk));
             ASSERT_TRUE(file.save(state_with(1)));
 
             disk.calls_left = calls;
@@ -272,21 +278,43 @@ TEST(StateFile, EveryDamagedFileIsRefused) {
     EXPECT_FALSE(decode_state(std::string(1000, '\0')));
 }
 
-TEST(StateFile, ADamagedFileGivesAnotherErrorThanAnUnreadableOne) {
-    FakeDisk disk;
-    StateFile file("/data", calls_of(disk));
-    disk.files["/data/state"] = "garbage";
-    EXPECT_EQ(file.load().error().code, ErrorCode::BadInput);
+TEST(StateFile, AnUnreadableFileIsAnErrorAndIsNotReplaced) {
+    for (const int error : {EACCES, EIO}) {
+        FakeDisk disk;
+        StateFile file("/data", saved_files_on(disk));
+        disk.files["/data/state"] = encode_state(state_with(1));
+        disk.calls_left = error == EACCES ? 0 : 1;
+        disk.error = error;
 
-    disk.files["/data/state"] = encode_state(state_with(1));
-    disk.calls_left = 1;
-    EXPECT_EQ(file.load().error().code, ErrorCode::System);
+        EXPECT_THAT(file.load().error().text, HasSubstr("/data/state can't be read"));
+        disk.calls_left = -1;
+        EXPECT_FALSE(file.save(state_with(2)));
 
-    // It belongs to somebody else. The agent must start all the same, and replaces it.
-    disk.calls_left = 0;
-    disk.error = EACCES;
-    EXPECT_EQ(file.load().error().code, ErrorCode::BadInput);
-    EXPECT_EQ(file.load_maintenance().error().code, ErrorCode::BadInput);
+        EXPECT_EQ(*file.load(), state_with(1));
+        EXPECT_TRUE(file.save(state_with(2)));
+    }
+}
+
+TEST(StateFile, ADamagedFileIsKeptWhereverTheDiskFails) {
+    for (int calls = 0; calls < 60; ++calls) {
+        SCOPED_TRACE("fails from call " + std::to_string(calls));
+        FakeDisk disk;
+        disk.files = {{"/data/state", "garbage"}, {"/data/orders", "garbage"}};
+        StateFile file("/data", saved_files_on(disk));
+        SavedState state = state_with(2);
+        state.cordons = {{{"cedar", "", 7, 8, false, "alice on ash", ""}, true}};
+
+        disk.calls_left = calls;
+        const bool starts = file.load().has_value();
+        disk.calls_left = -1;
+        const bool is_saved = starts && file.save(state);
+
+        for (const char* const path : {"/data/state", "/data/orders"}) {
+            EXPECT_TRUE(disk.files[std::string(path) + ".damaged"] == "garbage" ||
+                        (!is_saved && disk.files[path] == "garbage"))
+                << path;
+        }
+    }
 }
 
 TEST(StateFile, OnlyALimitedNumberOfPeersIsSaved) {

@@ -6,6 +6,8 @@
 
 #include "gossip/wire/service.hpp"
 #include "membership/addons/services/registry/service_request.hpp"
+#include "membership/config/json_shape.hpp"
+#include "membership/local_api/parse_json.hpp"
 #include "membership/service_document.hpp"
 
 namespace memberd {
@@ -129,6 +131,32 @@ std::optional<RegisteredService> RegisteredService::from_saved(const Moment& now
     instance->reason.clear();
     result.offered = *std::move(instance);
     return result;
+}
+
+bool can_restore_services(std::string_view saved) {
+    const std::string condition = R"({"reason": "", "ends": -1, "?ends_utc": -1})";
+    const std::string state =
+        R"({"?draining": )" + condition + R"(, "?unhealthy": )" + condition + "}";
+    const JsonShape of_operator(R"({"operator_on": "", "word": )" + state + "}");
+    // Earlier releases lack the optional fields.
+    const std::string fields = R"("service": "", "number": 0, "port": 0, "state": "", "weight": 0.5,
+        "hold_s": 0.5, "tags": {"*": ""}, "pid": 0, "started": 0, "?state_ends": -1, "?host": "",
+        "?reason": "", "?problem": "", "?request_weight": 0.5, "?keys": {}, "?for_other": true,
+        "?from_file": true, "?strict_readiness": true, "?check": "", "?check_problem": "",
+        "?has_lost_keys": true, "?listens": [""], "?addresses": [""], "?has_listened": true,
+        "?is_starting": true)";
+    const JsonShape of_instance("{" + fields + R"(, "?by_program": )" + state +
+                                R"(, "?by_operator": )" + state + "}");
+    const auto is_right = [&](const Document& entry) {
+        if (entry.contains("operator_on") || entry.contains("word")) {
+            return of_operator.fits(entry) && !text_at(entry, "operator_on").empty();
+        }
+        // restore() skips an entry of another kind, which a later version may add.
+        return !(entry.contains("service") || entry.contains("pid")) || of_instance.fits(entry);
+    };
+    const Document list = parse_json(saved);
+    return JsonShape(R"([{"?boot": 0}])").fits(list) &&
+           std::all_of(list.begin(), list.end(), is_right);
 }
 
 }  // namespace memberd

@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "detector/base/owned_fd.hpp"
@@ -79,5 +80,9 @@ struct RegisteredService {
     // hold time. With one, the hold begins now.
     static std::optional<RegisteredService> from_saved(const Moment& now, const Document& saved);
 };
+
+// True if each value of the text has the type that LocalServices::saved() gives it, which
+// LocalServices::restore() and from_saved() require.
+bool can_restore_services(std::string_view saved);
 
 }  // namespace memberd
