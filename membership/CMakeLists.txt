@@ -67,49 +67,16 @@ file(GLOB MEMBERD_MEMBER_SOURCES CONFIGURE_DEPENDS member/*.cpp member/*/*.cpp
 add_library(memberd_member STATIC ${MEMBERD_MEMBER_SOURCES})
 target_link_libraries(memberd_member PUBLIC memberd_machine PRIVATE PkgConfig::XXHASH)
 
-# What a program needs to join() a cluster, in one archive: installed as memberd::member.
-#
-# libzmq ends its process at some network errors, and takes a whole core while no descriptor is free. In our own programs, guards
-# replace the functions that it calls, but no library may do that to its users. So this one has a copy of the static libzmq, which
-# calls the guards by names of their own.
-foreach(call accept accept4 close getsockopt recv send)
-  list(APPEND renamed --redefine-sym ${call}=memberd_${call})
-  list(APPEND names ${call}=memberd_${call})
-endforeach()
-set(zmq ${CMAKE_CURRENT_BINARY_DIR}/libmemberd_zmq.a)
-find_library(MEMBERD_ZMQ_ARCHIVE libzmq.a REQUIRED)
-add_custom_command(OUTPUT ${zmq} DEPENDS ${MEMBERD_ZMQ_ARCHIVE} VERBATIM
-                   COMMAND ${CMAKE_OBJCOPY} ${renamed} ${MEMBERD_ZMQ_ARCHIVE} ${zmq})
-add_custom_target(memberd_zmq DEPENDS ${zmq})
-add_library(memberd_named_guards OBJECT ../gossip/zmq/replaced/replaced_calls.cpp)
-target_compile_definitions(memberd_named_guards PRIVATE ${names})
-target_link_libraries(memberd_named_guards PRIVATE memberd_options)
-foreach(part detector gossip transport member machine named_guards)
-  list(APPEND parts $<TARGET_OBJECTS:memberd_${part}>)
-endforeach()
-add_library(memberd_join STATIC ${parts} $<$<TARGET_EXISTS:memberd_spdlog>:$<TARGET_OBJECTS:memberd_spdlog>>)
-add_library(memberd::member ALIAS memberd_join)
-set_target_properties(memberd_join PROPERTIES EXPORT_NAME member LINKER_LANGUAGE CXX)
-add_dependencies(memberd_join memberd_zmq)
-set(add_zmq "addlib ${zmq}\n")
-if(MEMBERD_SANITIZE STREQUAL "thread")
-  # This sanitizer sees false races in libzmq, and can ignore only those of a shared library: see tests/tsan.supp.
-  target_link_libraries(memberd_join PUBLIC zmq)
-  set(add_zmq "")
+find_library(MEMBERD_ZMQ_ARCHIVE libzmq.a)
+set(advice "Install the static libzmq, or name it with -DMEMBERD_ZMQ_ARCHIVE=FILE.")
+if(MEMBERD_ZMQ_ARCHIVE)
+  include(embedded/libraries.cmake)
+elseif(MEMBERD_MEMBER)
+  message(FATAL_ERROR "memberd::member contains a copy of libzmq.a, which wasn't found. ${advice}")
+else()
+  message(NOTICE "Leaving out memberd::member, memberd::testing and their tests: they contain a copy of libzmq.a, which wasn't found. "
+                 "Only C++ programs that call join() need them. ${advice}")
 endif()
-set(archive $<TARGET_FILE:memberd_join>)
-file(GENERATE OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/add_zmq CONTENT "create ${archive}.new\naddlib ${archive}\n${add_zmq}save\nend\n")
-add_custom_command(TARGET memberd_join POST_BUILD COMMAND ${CMAKE_AR} -M < ${CMAKE_CURRENT_BINARY_DIR}/add_zmq
-                   COMMAND ${CMAKE_COMMAND} -E rename ${archive}.new ${archive})
-target_link_libraries(memberd_join PUBLIC memberd_client norm pgm sodium gssapi_krb5 bsd)
-if(MEMBERD_SHARED_SPDLOG)
-  target_link_libraries(memberd_join PUBLIC spdlog fmt)
-endif()
-# The same with a simulated network, for tests of such programs: installed as memberd::testing.
-add_library(memberd_testing STATIC embedded/testing/world.cpp)
-add_library(memberd::testing ALIAS memberd_testing)
-set_target_properties(memberd_testing PROPERTIES EXPORT_NAME testing)
-target_link_libraries(memberd_testing PUBLIC memberd_join PRIVATE $<BUILD_INTERFACE:memberd_options>)
 if(NOT PROJECT_IS_TOP_LEVEL)
   return()
 endif()
@@ -121,8 +88,10 @@ target_compile_options(memberd_lease PRIVATE $<$<CONFIG:Debug>:-O1>)
 target_link_libraries(memberd_lease PUBLIC memberd_client memberd_gossip)
 
 # The web page becomes a string in the program.
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS servers/http/page.html)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS servers/http/page.html servers/http/member_list.js)
 file(READ servers/http/page.html MEMBERD_PAGE)
+file(READ servers/http/member_list.js member_list)
+string(REPLACE [[<script src="member_list.js">]] "<script>${member_list}" MEMBERD_PAGE "${MEMBERD_PAGE}")
 configure_file(servers/http/page.cpp.in page.cpp @ONLY)
 
 file(GLOB MEMBERD_AGENT_SOURCES CONFIGURE_DEPENDS addons/*/*.cpp agent/*.cpp agent/*/*.cpp servers/*.cpp servers/*/*.cpp)

@@ -36,6 +36,7 @@ constexpr const char* kContents =
     "/v1/ring     what each member owns\n"
     "/v1/services who serves what\n"
     "/v1/overview the last five, at the same moment\n"
+    "/v1/versions which version of memberd each member runs\n"
     "/v1/why/NAME why a member was suspected\n"
     "/v1/owners   who has keys, the owner first: ?service=NAME&key=KEY&key=KEY&copies=1\n"
     "/v1/events   past changes: ?since_s=SECONDS&last=COUNT\n"
@@ -208,6 +209,9 @@ HttpReply Site::answer(const HttpRequest& request) {
     constexpr std::string_view kWhy = "/v1/why/";
     if (request.path.starts_with(kWhy)) {
         return ask("why", Document{{"name", request.path.substr(kWhy.size())}});
+    }
+    if (request.path == "/v1/versions") {
+        return ask("versions", Document::object());
     }
     if (request.path == "/v1/events") {
         return answer_events(request);

@@ -3,8 +3,9 @@
 
     tests/servers/system/page_mock.py PORT STATE      then open http://127.0.0.1:PORT/
 
-STATE is well, incident, large (500 members), large-well, huge (1,000), alone, empty, minority, removed, doubt, twelve,
-twenty, deploy, cloud or hostile (names that try to be HTML).
+STATE is well, incident, large (500 members), large-well, huge (10,000), alone, empty, minority, removed, doubt, twelve,
+twenty, deploy, cloud, checks (40 members, some unhealthy), three (one unhealthy) or
+hostile (names that try to be HTML).
 """
 
 import contextlib
@@ -43,6 +44,7 @@ def member(name, zone="", services=(), state="alive", age_s=23 * DAY, tags=None)
         "rtt_ms": number % 12 / 10 + 0.3,
         "since": stamp(age_s),
         "_services": list(services),
+        "_failing": "",  # the service whose check fails
         "services": [],
     }
 
@@ -71,9 +73,9 @@ def services_of(members):
         documents.append(
             {
                 "service": name,
-                "ready": len(live),
+                "ready": sum(one["_failing"] != name for one in live),
                 "draining": 0,
-                "unhealthy": 0,
+                "unhealthy": sum(one["_failing"] == name for one in live),
                 "gone": len(gone),
                 "instances": [
                     {
@@ -81,8 +83,9 @@ def services_of(members):
                         "number": 1,
                         "name": f"{one['name']}/{name}/1",
                         "port": port,
-                        "state": "ready",
-                        "reason": "",
+                        "address": one["address"].replace(":7747", f":{port}"),
+                        "state": "unhealthy" if one["_failing"] == name else "ready",
+                        "reason": "its check fails: HTTP 503" if one["_failing"] == name else "",
                         "member": one["name"],
                         "gone": one["state"] == "dead",
                         "share": 0.0 if one["state"] == "dead" else share[one["name"]],
@@ -130,6 +133,30 @@ def many(count, has_trouble=True):
     return members
 
 
+def checks():
+    offers = [[API], [WEB, CACHE], [WORK], [("search", 9200), WORK], [STORE]]
+    members = [
+        member(
+            f"ip-10-20-{i % 3}-{i * 5 + 11}",
+            f"eu-west-1{'abc'[i % 3]}",
+            offers[i % 5] if i else [],
+            tags={"rack": f"r{i % 12}"},
+        )
+        for i in range(40)
+    ]
+    for i in 10, 15, 25:
+        members[i]["_failing"] = "api"
+    members[27].update(state="dead", since=stamp(42))
+    members[6].update(health="draining", tags={"maintenance": "disk"})
+    return members
+
+
+def three():
+    members = [member(name, "", [CACHE, WEB]) for name in ("ash", "birch", "cedar")]
+    members[2]["_failing"] = "web"
+    return members
+
+
 def hostile():
     bad = "<img src=x onerror=document.title='broken'>"
     members = five(store_1=("dead", 42))
@@ -146,7 +173,7 @@ STATES = {
     "incident": lambda: five(store_1=("dead", 42), web_2=("suspect", 0.8)),
     "large": lambda: many(500),
     "large-well": lambda: many(500, False),
-    "huge": lambda: many(1000),
+    "huge": lambda: many(10000),
     "twelve": lambda: [
         member(f"node-{i:02}.example.org", f"eu-{i % 3 + 1}", [WEB] if i % 2 else [WEB, STORE]) for i in range(12)
     ],
@@ -164,6 +191,8 @@ STATES = {
     "removed": lambda: five(store_2=("dead", 9)),
     "doubt": five,
     "hostile": hostile,
+    "checks": checks,
+    "three": three,
     "deploy": lambda: five(store_1=("dead", 400), web_2=("suspect", 3)),
 }
 PROBLEMS = {
@@ -202,6 +231,11 @@ def status_of(state, members, services):
         for one in members
         if one["state"] == "suspect"
     ]
+    faults += [
+        fault(1, f"{one['_failing']} is unhealthy on {one['name']}", " for 25 s.", one["name"])
+        for one in members
+        if one["_failing"]
+    ][:1]
     if state in ("minority", "doubt"):
         faults = [
             fault(3, "store-2 reaches 1 of 4 others, so it may be partitioned", ". Ask another member too.", "store-2")
@@ -307,7 +341,8 @@ def documents(state):
         "ring": ring,
         "status": status_of(state, members, services),
     }
-    return {"overview": overview, "status": overview["status"], "events": events, "why": why}
+    versions = [{"name": one["name"], "version": "0.10.0"} for one in members]
+    return {"versions": versions, "overview": overview, "status": overview["status"], "events": events, "why": why}
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -327,6 +362,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         key = self.path.split("?")[0].removeprefix("/v1/").split("/")[0]
         if self.path.split("?")[0] == "/":
             kind, body = "text/html", PAGE.read_bytes()
+        elif self.path == "/member_list.js":
+            kind, body = "text/javascript", PAGE.with_name("member_list.js").read_bytes()
         elif key in self.server.documents:
             document = self.server.documents[key]
             if key == "overview":

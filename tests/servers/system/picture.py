@@ -28,6 +28,7 @@ SERVICES = {
     "fir": ("web", 8080),
 }
 PAGE = "127.0.0.1:7780"
+HEIGHT = 1180  # with the list of members
 LIVED_S, DEAD_S = 60, 30  # The page shows these times.
 
 
@@ -81,7 +82,7 @@ def main(programs: pathlib.Path) -> None:
                 time.sleep(DEAD_S)
                 subprocess.run([programs / "memberctl", "--runtime-dir", f"{root}/ash", "why", "cedar"], check=True)
                 for look in ("light", "dark"):
-                    page.look(1440, 900, look == "dark")
+                    page.look(1440, HEIGHT, look == "dark")
                     time.sleep(1)
                     # On a busy machine, the agent may doubt itself for a while.
                     assert page.wait_for("document.querySelector('h1').textContent === 'cedar has died.'"), (

@@ -117,6 +117,7 @@ OVERLAPS = """[...document.querySelectorAll('#ring text, #history text')].filter
   const [a, b] = [one.getBoundingClientRect(), other.getBoundingClientRect()];
   return a.left < b.right && b.left < a.right && a.top + 3 < b.bottom - 3 && b.top + 3 < a.bottom - 3;
 }).map(other => one.textContent + ' / ' + other.textContent))"""
+SERVICE_NAMES = "[...document.querySelectorAll('#services td:first-child')].map(one => one.textContent)"
 
 
 class Page(unittest.TestCase):
@@ -127,7 +128,7 @@ class Page(unittest.TestCase):
         with browser.Browser() as page:
             page.open(f"http://127.0.0.1:{server.server_port}/")
             self.assertTrue(page.wait_for(f"{draining} === 2"))
-            self.assertEqual(page.value("document.querySelector('.legend').textContent"), "storeweb")
+            self.assertEqual(page.value(SERVICE_NAMES), ["store", "web"])
             box = page.value(
                 "(box => [box.left + 12, box.top + 20])(document.querySelector('#history').getBoundingClientRect())"
             )
@@ -149,7 +150,7 @@ class Page(unittest.TestCase):
             for i in [1, 2, 3]:
                 nodes[i].serve("store", 5432)
             self.assertTrue(
-                page.wait_for("document.querySelectorAll('td i').length === 3"), "three members have a service"
+                page.wait_for("document.querySelectorAll('#rows i').length === 3"), "three members have a service"
             )
 
             nodes[3].stop_agent(signal.SIGKILL)
@@ -166,6 +167,12 @@ class Page(unittest.TestCase):
             self.assertRegex(
                 page.value("document.querySelector('.case.dead').innerText"),
                 r"m3 died .* s ago.* % of store’s keys moved\.",
+            )
+
+            page.value("document.querySelector('#rows button').click()")
+            self.assertRegex(
+                page.value("document.querySelector('#rows').innerText"),
+                r"(?s)^m3\tdead for .*store/1\s+gone.*ago\s+dead.*store started.*m0\talive\t[\d.:]+\tz0\t\d+\.\d+",
             )
 
             nodes[3].start_agent()
@@ -185,15 +192,11 @@ class Page(unittest.TestCase):
             for service in ["memberd-store", *(f"a-service-with-a-long-name-{number}" for number in range(4))]:
                 client = nodes[0].serve(service, 80)
             page.open(f"http://127.0.0.1:{nodes[0].http}/")
-            self.assertTrue(page.wait_for(f"{quiet} && document.querySelectorAll('.legend span').length === 4"))
+            self.assertTrue(page.wait_for(f"{quiet} && {SERVICE_NAMES}.length === 4"))
             self.assertNotIn(
                 "memberd-store", page.value("document.body.textContent.replace(document.scripts[0].textContent, '')")
             )
-            self.assertTrue(
-                page.value(
-                    "[...document.querySelectorAll('.legend span')].every(one => one.getClientRects().length === 1)"
-                )
-            )
+            self.assertLessEqual(page.value("document.documentElement.scrollWidth"), 390)
 
             client.sendall(b'{"op": "report", "report": {"service": "mail", "outage": "exit code 1"}}\n')
 
@@ -208,13 +211,13 @@ class Page(unittest.TestCase):
             for service in "web", "zoo":
                 nodes[2].serve(service, 80)
             page.open(f"http://127.0.0.1:{nodes[0].http}/")
-            self.assertTrue(page.wait_for("document.querySelector('.legend')?.innerText.includes('And 3 more')"))
+            self.assertTrue(page.wait_for("document.querySelector('#services')?.innerText.includes('And 3 more')"))
 
             nodes[2].stop_agent(signal.SIGKILL)
 
             self.assertTrue(page.wait_for(f"{case}.includes('of web’s keys moved')"))
             self.assertNotIn("zoo’s keys", page.value(case))
-            self.assertEqual(page.value("document.querySelector('.legend').innerText").split()[:2], ["zoo", "web"])
+            self.assertEqual(page.value(SERVICE_NAMES)[:2], ["zoo", "web"])
 
             nodes[1].serve("web", 80)
 
@@ -234,7 +237,7 @@ class Page(unittest.TestCase):
             programs[0].sendall(b'{"op": "set", "service": "web", "number": 1, "state": "draining", "weight": 5}\n')
             self.assertTrue(page.wait_for("known.services[1].draining === 1"))
             self.assertTrue(page.wait_for(f"!{words}.includes('keys moved')"))
-            self.assertTrue(page.wait_for(f"{words}.includes('web:80 (draining) +1')"))
+            self.assertTrue(page.wait_for("document.querySelector('#rows').innerText.includes('web (draining) api')"))
 
             time.sleep(3)  # Deaths within this time count as one fault.
             nodes[3].stop_agent(signal.SIGKILL)
@@ -258,7 +261,7 @@ class Page(unittest.TestCase):
                     [f"ip-10-0-{i}-14{i}"[-kept:] for i in range(8)],
                 )
                 self.assertEqual(page.value(OVERLAPS), [])
-                self.assertEqual(page.value("document.querySelector('table').innerText").count("ephemeral"), 6)
+                self.assertEqual(page.value("document.querySelector('#rows').innerText").count("ephemeral"), 6)
 
     def test_draws_every_state(self):
         sentences = {
@@ -268,6 +271,7 @@ class Page(unittest.TestCase):
             "minority": "store-2 reaches 1 of 4 others, so it may be partitioned.",
             "hostile": "store-1 has died.",
             "removed": "The other members have removed store-2 and own its keys, because it didn't answer them.",
+            "checks": "ip-10-20-0-146 has died.",
             "twenty": "node-07 has died.",
             "deploy": "store-1 has died.",
         }

@@ -1,0 +1,124 @@
+// The list of members on page.html, whose functions it uses. The build puts this file into the page.
+// The filter and the open member are in the URL: ?name=&service=&zone=&tag=&member=
+'use strict';
+const ROWS_AT_ONCE = 100;
+const EVENTS_OF_MEMBER = 10;
+const FILTERS = ['name', 'service', 'zone', 'tag'];
+const WORST_FIRST = ['dead', 'suspect', 'unhealthy', 'maintenance', 'draining', 'alive', 'left'];
+
+const query = new URLSearchParams(location.search);
+let rows_max = ROWS_AT_ONCE;
+let listed = {};  // the rows, and what they were made from
+
+const tags_of = owner => Object.entries(owner.tags || {}).filter(([name]) => !/^memberd[-.]/.test(name));
+const tag_text = ([name, value]) => value === '' ? name : `${name}=${value}`;
+const tone_of = state => ({dead: 'dead', gone: 'dead', suspect: 'suspect', unhealthy: 'suspect'})[state] || '';
+
+// All members, worst first. Made once for each answer of the agent, so that a keystroke needs no sort.
+function all_rows() {
+  if (listed.status === known.status && listed.shown_at === shown_at) return listed.rows;
+  const in_faults = new Set(shown_at ? [] : known.status.faults.flatMap(fault => fault.members));
+  const rows = (shown_at ? members_then() : known.members).map(member => {
+    const instances = instances_of(member);
+    const condition = condition_of(member);
+    const tags = [member, ...instances].flatMap(tags_of).flatMap(tag => [tag[0], tag_text(tag)]);
+    const values = {name: [member.name], service: instances.map(i => i.service), zone: [member.zone], tag: tags};
+    for (const filter of FILTERS) values[filter] = values[filter].map(value => value.toLowerCase());
+    // A member that a fault names comes before those that an operator has taken out.
+    const rank = Math.min(WORST_FIRST.indexOf(condition), in_faults.has(member.name) ? WORST_FIRST.indexOf('unhealthy') + .5 : Infinity);
+    return {member, instances, condition, values, rank};
+  }).sort(by(row => row.rank, row => row.member.name));
+  listed = {status: known.status, shown_at, rows};
+  return rows;
+}
+
+// A filter matches a part of a value. But a whole service, zone or tag matches only itself: eu-1 is not eu-10.
+function matching(all) {
+  let rows = all;
+  for (const filter of FILTERS) {
+    const wanted = (query.get(filter) || '').trim().toLowerCase();
+    if (!wanted) continue;
+    const is_whole = filter !== 'name' && all.some(row => row.values[filter].includes(wanted));
+    rows = rows.filter(row => row.values[filter].some(value => is_whole ? value === wanted : value.includes(wanted)));
+  }
+  return rows;
+}
+
+// "web ×4" stands for four instances in the same state.
+function service_labels(instances) {
+  const groups = new Map();
+  for (const instance of instances) add_to(groups, `${instance.service} ${instance.state}`, instance);
+  return [...groups.values()].map(group => {
+    const [{service, state}] = group;
+    return [html('span', {class: `word ${tone_of(state)}`}, swatch(service),
+      service + (group.length > 1 ? ` ×${group.length}` : '') + (state === 'ready' ? '' : ` (${state})`)), ' '];
+  });
+}
+
+function event_text({type, member, instance, change, state}) {
+  if (instance) return `${instance.service} ${change === 'changed' ? instance.state : change}${instance.reason ? `: ${instance.reason}` : ''}`;
+  return type === 'link' ? `link ${state}` : type + (member.cause ? `: ${member.cause}` : '');
+}
+
+function instance_text({state, reason, problem, address, share, service, ...instance}) {
+  const keys = !shown_at && state !== 'gone' && `${percent(share)} of ${service}’s keys`;
+  const why = !shown_at && state !== 'gone' && (reason || problem);
+  return [html('div', {class: tone_of(state)}, unbroken(state + (why ? `: ${why}` : ''))),
+    unbroken([address, keys, ...tags_of(instance).map(tag_text)].filter(Boolean).join(', '))];
+}
+
+function details({member, instances}) {
+  const events = known.events.filter(e => e.member?.name === member.name && time_of(e.time) <= now_s() + 1).sort(by(e => -time_of(e.time)));
+  const part = (title, pairs, rest) => html('div', {}, html('h3', {}, title), pairs.length === 0 ? 'None.'
+    : html('dl', {}, pairs.map(([term, text]) => [html('dt', {}, term), html('dd', {}, text)])), rest);
+  const facts = [['State', `${member.state} for ${duration(age(member))}${member.cause ? `: ${member.cause}` : ''}`],
+    ['Answers in', member.state === 'alive' && typeof member.rtt_ms === 'number' && `${member.rtt_ms.toFixed(1)} ms`],
+    ['Owns', !shown_at && known.shares.has(member.name) && `${percent(known.shares.get(member.name))} of the cluster’s ring`],
+    ['Tags', tags_of(member).map(tag_text).join(', ')]];
+  return html('tr', {class: 'details'}, html('td', {colspan: 6}, html('div', {},
+    part('Instances', instances.map(instance => [`${instance.service}/${instance.number}`, instance_text(instance)])),
+    part('Recent events', events.slice(0, EVENTS_OF_MEMBER).map(e => [`${duration(now_s() - time_of(e.time))} ago`, unbroken(event_text(e))]),
+      events.length > EVENTS_OF_MEMBER && `And ${events.length - EVENTS_OF_MEMBER} earlier: “memberctl events” lists them.`),
+    part('Member', facts.filter(([, text]) => text).map(([term, text]) => [term, unbroken(text)])))));
+}
+
+function member_row(row) {
+  const {member, instances, condition} = row;
+  const is_open = query.get('member') === member.name;
+  const version = known.versions.get(member.name + member.id);
+  const cell = content => html('td', {class: !content?.length && 'none'}, content?.length ? content : '–');
+  return [html('tr', {'data-member': member.name, class: is_open && 'open'},
+    html('td', {}, html('button', {type: 'button', 'aria-expanded': String(is_open)}, member.name), ephemeral_s(member) > 0 && html('small', {}, 'ephemeral')),
+    html('td', {class: tone_of(condition)}, condition, member.state !== 'alive' && ` for ${duration(age(member))}`),
+    [member.address, member.zone, version, service_labels(instances)].map(cell)), is_open && details(row)];
+}
+
+function show_members() {
+  if (!known.info) return;
+  const all = all_rows();
+  const rows = matching(all);
+  const shown = rows.filter((row, i) => i < rows_max || row.member.name === query.get('member'));
+  $('members').hidden = false;
+  patch($('count'), [(rows.length < all.length ? `${rows.length} of ` : '') + count(all.length, 'member')]);
+  patch($('rows'), rows.length ? shown.map(member_row) : [html('tr', {}, html('td', {colspan: 6}, 'No member matches the filter.'))]);
+  $('more').hidden = shown.length === rows.length;
+  patch($('more'), [`Show more (${rows.length - shown.length} not shown)`]);
+}
+
+function set_query(key, value) {
+  if (value) query.set(key, value);
+  else query.delete(key);
+  show_members();
+  history.replaceState(null, '', String(query) ? `?${query}` : location.pathname);
+}
+
+for (const input of $('members').querySelectorAll('input')) {
+  input.value = query.get(input.name) || '';
+  input.addEventListener('input', () => { rows_max = ROWS_AT_ONCE; set_query(input.name, input.value); });
+}
+$('rows').addEventListener('click', ({target}) => {
+  const name = target.closest('tr')?.dataset.member;
+  const is_selecting = !getSelection().isCollapsed && !target.closest('button');
+  if (name && !is_selecting) set_query('member', query.get('member') === name ? '' : name);
+});
+$('more').addEventListener('click', () => { rows_max *= 2; show_members(); });

@@ -1,0 +1,156 @@
+"""Tests the web page's list of members, and how it shows unhealthy instances, with made-up clusters.
+
+    member_list_test.py [TEST]...
+
+Needs the Debian package chromium; exits with 77 without it.
+"""
+
+import sys
+import threading
+import unittest
+
+from tests.servers.system import page_mock
+from tests.support import browser
+
+# The names, and the numbers with their units, that are on more than one line.
+BROKEN = r"""(() => {
+  const broken = [];
+  for (const part of document.querySelectorAll('#words, #rows')) {
+    for (const texts = document.createTreeWalker(part, NodeFilter.SHOW_TEXT); texts.nextNode();) {
+      for (const found of texts.currentNode.data.matchAll(/ip-[\d-]+|[\d.]+ (%|s|ms)/g)) {
+        const range = new Range();
+        range.setStart(texts.currentNode, found.index);
+        range.setEnd(texts.currentNode, found.index + found[0].length);
+        if (new Set([...range.getClientRects()].map(box => box.top)).size > 1) broken.push(found[0]);
+      }
+    }
+  }
+  return broken;
+})()"""
+
+
+class MemberList(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.page = cls.enterClassContext(browser.Browser())
+
+    def tearDown(self):
+        problems, self.page.problems = self.page.problems, []
+        self.assertEqual(problems, [])
+
+    def open(self, state, query=""):
+        server = page_mock.serve(0, state)
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        self.page.look(1440, 900)
+        self.page.open(f"http://127.0.0.1:{server.server_port}/{query}")
+        self.assertTrue(
+            self.page.wait_for(
+                f"location.port == {server.server_port} && document.body.innerText.includes('0.10.0')", 120
+            )
+        )
+
+    def texts(self, selector):
+        return self.page.value(
+            f"[...document.querySelectorAll(`{selector}`)].map(e => (e.innerText ?? e.textContent).trim())"
+        )
+
+    def type(self, field, text):
+        self.page.value(f"(input => (input.focus(), input.select()))(document.querySelector('[name={field}]'))")
+        self.page.call("Input.insertText", text=text)
+
+    def click(self, selector):
+        self.page.value(f"document.querySelector(`{selector}`).click()")
+
+    def test_lists_every_member_worst_first_with_all_its_services(self):
+        self.open("checks")
+        rows = [row.split("\t") for row in self.texts("#rows tr")]
+        self.assertEqual(
+            [row[1].split()[0] for row in rows], ["dead", *["unhealthy"] * 3, "maintenance", *["alive"] * 35]
+        )
+        self.assertEqual(
+            rows[4], ["ip-10-20-0-41", "maintenance", "192.0.2.242:7747", "eu-west-1a", "0.10.0", "cache web"]
+        )
+        self.open("alone")
+        self.assertEqual(self.texts("#count, #rows button"), ["1 member", "store-2"])
+
+    def test_the_url_has_the_filter_and_the_open_member(self):
+        self.open("checks")
+        # The tag rack=r1 is not rack=r10.
+        for field, text, count in ("zone", "1B", 13), ("tag", "rack=r1", 4), ("name", "6", 4), ("service", "api", 1):
+            self.type(field, text)
+            self.assertEqual(self.texts("#count"), [f"{count} of 40 members"])
+        self.click("#rows tr")
+
+        self.open("checks", self.page.value("location.search"))
+
+        self.assertEqual(self.texts("#rows button"), ["ip-10-20-1-136"])
+        self.assertEqual(self.page.value("document.querySelector('[name=tag]').value"), "rack=r1")
+        self.assertRegex(self.texts(".details")[0], r"api/1\s+unhealthy: its check fails: HTTP 503\s.* of api’s keys")
+        self.type("name", "<img src=x>")
+        self.assertEqual(self.texts("#rows tr"), ["No member matches the filter."])
+
+    def test_an_open_row_shows_tags_as_text_and_keeps_the_focus(self):
+        self.open("hostile", "?member=store-1")
+        self.page.value("document.querySelector('#rows button').focus()")
+        self.page.value("show()")
+        self.assertEqual(self.page.value("document.activeElement.textContent"), "store-1")
+        self.assertRegex(self.texts(".details")[0], r"(?s)ago\s+dead.*<img src=x")
+        self.assertEqual(self.texts("img"), [])
+
+    def test_finds_one_of_ten_thousand_members_quickly(self):
+        def cpu_s():
+            metrics = self.page.call("Performance.getMetrics")["metrics"]
+            return next(one["value"] for one in metrics if one["name"] == "ThreadTime")
+
+        def cost_s(action):
+            before = cpu_s()
+            action()
+            return cpu_s() - before
+
+        self.open("huge")
+        self.assertEqual(self.texts("#more"), ["Show more (9900 not shown)"])
+        self.click("#more")
+        self.assertEqual(len(self.texts("#rows tr")), 200)
+        self.page.call("Performance.enable")
+
+        keystroke_s = min(cost_s(lambda text=text: self.type("name", text)) for text in ("-", "-8", "-9", "-99"))
+        redraw_s = min(cost_s(lambda: self.page.value("show()")) for _ in range(2))
+        self.type("name", "-9999")
+
+        print(f"CPU time: {keystroke_s:.3f} s for a keystroke, {redraw_s:.3f} s for the whole page")
+        self.assertEqual(self.texts("#count"), ["1 of 10000 members"])
+        self.assertLess(keystroke_s, 0.3)
+        self.assertLess(redraw_s, 2)
+
+    def test_unhealthy_instances_show_in_the_table_the_zones_and_the_ring(self):
+        self.open("checks")
+        self.assertEqual(self.texts("#services tr")[1], "api\t4 of 7\t3")
+        self.assertEqual(
+            ", ".join(self.texts("#ring text")),
+            "eu-west-1a, 1 dead, 1 unhealthy, 1 draining, eu-west-1b, 2 unhealthy, eu-west-1c, all 13 well",
+        )
+        self.assertEqual(len(self.texts('#ring [stroke="var(--suspect)"]')), 3)
+        self.assertEqual(self.texts('#ring [stroke="var(--other)"]'), [], "no healthy member is grey")
+
+        self.open("three")  # The second service of cedar fails.
+        self.assertEqual(self.texts("#services tr")[1:], ["cache\t3 of 3", "web\t2 of 3\t1"])
+        self.assertEqual(self.texts("#ring .suspect, #ring .suspect + text"), ["cedar", "unhealthy"])
+        self.assertNotIn("Keys", self.texts("th"))
+
+    def test_no_line_breaks_inside_a_name_or_before_a_unit(self):
+        self.open("checks", "?member=ip-10-20-0-86")
+        for width in 320, 350, 390, 430, 910, 1024, 1280, 1440:
+            self.page.look(width, 900)
+            self.assertEqual(self.page.value(BROKEN), [], width)
+            self.assertLessEqual(
+                self.page.value("document.querySelector('#rows').getBoundingClientRect().right"), width
+            )
+
+
+if __name__ == "__main__":
+    if not browser.find_chromium():
+        print("missing: chromium")
+        sys.exit(77)
+    unittest.main(verbosity=2)
