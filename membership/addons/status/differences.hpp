@@ -1,6 +1,7 @@
 // The faults that follow from declarations and findings, apart from outages. Pure functions.
 #pragma once
 
+#include <string>
 #include <vector>
 
 #include "membership/addons/status/fault.hpp"
@@ -8,7 +9,10 @@
 
 namespace memberd {
 
-// Members that declare something, and have left or are no longer listed.
+// The members that declare something, and have left or are no longer listed.
+std::vector<std::string> absent_members(const StatusSources& sources);
+
+// Those of absent_members() that aren't in maintenance.
 void find_absent_members(const StatusSources& sources, std::vector<Fault>& faults);
 
 // What members have found on their own machines, such as a wrong service file.

@@ -568,6 +568,7 @@ Document status_document(const StatusSources& sources, std::size_t detail) {
                                                            count_text(live, "member"), services)
                                              : title_of(faults.front()) + '.'},
                     {"notes", notes},
+                    {"absent", absent_members(sources)},
                     {"faults", faults_document(faults)},
                     {"own_view", faults_document(status.own_view)},
                     {"services", std::move(listed)}};

@@ -32,8 +32,9 @@ std::string relay_key(const std::string& member, const std::string& crashed) {
     return fmt::format("crashed/{}/{}", crashed, member);
 }
 
-// A lease holder stays reported as unreachable for this long after it was last seen dead. One that
-// can send but not receive refutes its death again and again, which would make the report flicker.
+// A lease holder stays reported as unreachable for this long after it was last seen dead, unless it
+// answers a ping. One that can send but not receive refutes its death again and again, which would
+// make the report flicker.
 constexpr Duration kHolderNamedFor = std::chrono::seconds(15);
 
 // Drops the names that don't fit into `room`. Returns false if there were any.
@@ -450,6 +451,20 @@ bool StatusKeeper::has_lost_holder(const SharedView& view) const {
         const MemberInfo* const member = view.find(name);
         return member == nullptr || !member->is_on_ring();
     });
+}
+
+std::set<std::string> StatusKeeper::returned_holders() const {
+    std::set<std::string> names;
+    for (const auto& [held, at] : unreached_at_) {
+        if (holders_on_ring_.contains(held.second)) {
+            names.insert(held.second);
+        }
+    }
+    return names;
+}
+
+void StatusKeeper::on_holder_answered(const std::string& holder) {
+    std::erase_if(unreached_at_, [&](const auto& entry) { return entry.first.second == holder; });
 }
 
 // Stops announcing a single crash once other instances have served the service since. Otherwise the

@@ -88,6 +88,12 @@ class StatusKeeper {
     // that can still send refutes it within a second. O(failover services).
     [[nodiscard]] bool has_lost_holder(const SharedView& view) const;
 
+    // The holders that are alive again, but still reported as unreachable. The agent pings them.
+    [[nodiscard]] std::set<std::string> returned_holders() const;
+    // An answer shows that the holder receives as well as sends, so the next tags() drop its
+    // report.
+    void on_holder_answered(const std::string& holder);
+
     // `memberctl forget`: ends an absent member's declaration. Returns false if there is none.
     bool forget(const std::string& member, const Moment& now);
 

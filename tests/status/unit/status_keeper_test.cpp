@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -344,6 +345,24 @@ TEST_F(StatusKeeperTest, AHolderThatWasDeadForAMomentStaysNamed) {
 
     members["birch"].state = MemberState::Alive;
     EXPECT_EQ(findings_in_tags(announced(facts)).size(), 1U);
+}
+
+TEST_F(StatusKeeperTest, AReturnedHolderIsNamedOnlyUntilItAnswers) {
+    members["birch"] = sample_member("birch", {}, MemberState::Dead);
+    members["cedar"] = sample_member("cedar", {}, MemberState::Dead);
+    LocalFacts facts;
+    facts.supervised = {{"db", "birch"}, {"mail", "cedar"}, {"web", "birch"}};
+    announced(facts);
+    EXPECT_TRUE(keeper.returned_holders().empty());
+
+    members["birch"].state = members["cedar"].state = MemberState::Alive;
+    EXPECT_EQ(findings_in_tags(announced(facts)).size(), 3U);
+    EXPECT_EQ(keeper.returned_holders(), (std::set<std::string>{"birch", "cedar"}));
+
+    keeper.on_holder_answered("birch");
+    EXPECT_EQ(findings_in_tags(announced(facts)),
+              (std::vector<MemberFinding>{{finding::kHolder, "mail", "cedar"}}));
+    EXPECT_EQ(keeper.returned_holders(), std::set<std::string>{"cedar"});
 }
 
 TEST_F(StatusKeeperTest, TheSuccessorOfADeadHolderIsNotNamed) {

@@ -528,6 +528,17 @@ TEST_F(StatusTest, ADeclaredServiceMayBeInTransitionForABoundedTime) {
     EXPECT_EQ(code(), 1) << "its maintenance has expired";
 }
 
+TEST_F(StatusTest, ListsAbsentMembersAlsoInMaintenanceButNoEphemeralOnes) {
+    declare("elm", {1, {"web"}});
+    EXPECT_EQ(status()["absent"], Document::array());
+
+    declare("oak", {.version = 1, .services = {"web"}});
+    declare("pine", {.version = 1, .store = "1", .is_in_maintenance = true});
+    declare("spot", {.version = 1, .services = {"web"}, .is_ephemeral = true});
+    declare("retired", {.version = 1});
+    EXPECT_EQ(status()["absent"], Document::array({"oak", "pine"}));
+}
+
 TEST_F(StatusTest, AMissingInstanceIsReportedOnce) {
     declare("elm", {1, {"web"}});
     report("elm", {{finding::kMissing, "web"}});
