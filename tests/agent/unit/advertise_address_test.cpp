@@ -26,8 +26,8 @@ std::vector<OwnAddress> machine() {
             {*parse_endpoint("10.9.0.11:1"), 2, 24, 2, true}};
 }
 
-struct Member {
-    explicit Member(const std::string& bind) : rig({}, listening_at(bind)) {
+struct AdvertisingMember {
+    explicit AdvertisingMember(const std::string& bind) : rig({}, listening_at(bind)) {
         address.follow_machine(machine());
     }
 
@@ -41,7 +41,7 @@ struct Member {
 };
 
 TEST(AdvertiseAddress, AnAgentThatListensEverywhereKnowsAllItsAddresses) {
-    const Member member("0.0.0.0:7747");
+    const AdvertisingMember member("0.0.0.0:7747");
     EXPECT_TRUE(member.leads_here("10.9.0.1:7747"));
     EXPECT_TRUE(member.leads_here("10.9.0.11:7747"));
     EXPECT_TRUE(member.leads_here("127.0.0.1:7747"));
@@ -50,31 +50,31 @@ TEST(AdvertiseAddress, AnAgentThatListensEverywhereKnowsAllItsAddresses) {
 }
 
 TEST(AdvertiseAddress, OtherAgentsMayHaveOtherAddressesOfTheMachine) {
-    const Member member("10.9.0.11:7747");
+    const AdvertisingMember member("10.9.0.11:7747");
     EXPECT_TRUE(member.leads_here("10.9.0.11:7747"));
     EXPECT_FALSE(member.leads_here("10.9.0.1:7747"));
 }
 
 TEST(AdvertiseAddress, ASecondAddressIsOneOfTheMachine) {
-    const Member second("10.9.0.11:7747");
+    const AdvertisingMember second("10.9.0.11:7747");
     EXPECT_EQ(second.rig.core.lost_address, "");
-    const Member local("127.0.0.2:7747");
+    const AdvertisingMember local("127.0.0.2:7747");
     EXPECT_EQ(local.rig.core.lost_address, "");
-    const Member gone("10.9.0.7:7747");
+    const AdvertisingMember gone("10.9.0.7:7747");
     EXPECT_EQ(gone.rig.core.lost_address, "10.9.0.7");
 }
 
 // No descriptor may be free to ask the kernel. Then a planned restart must not look like a lost
 // address.
 TEST(AdvertiseAddress, NoAnswerOfTheKernelChangesNothing) {
-    Member member("10.9.0.11:7747");
+    AdvertisingMember member("10.9.0.11:7747");
     EXPECT_FALSE(member.address.follow_machine({}));
     EXPECT_EQ(member.rig.core.lost_address, "");
 }
 
 // The rig's agent has a loopback address.
 TEST(AdvertiseAddress, ALoopbackAddressIsNeverToldToAnotherMachine) {
-    const Member member("127.0.1.1:7747");
+    const AdvertisingMember member("127.0.1.1:7747");
     EXPECT_THAT(member.address.obstacle_to(*parse_endpoint("10.9.0.2:7747")),
                 HasSubstr("set bind to \"0.0.0.0:"));
     EXPECT_EQ(member.address.obstacle_to(*parse_endpoint("10.9.0.1:7748")), "");
