@@ -2,7 +2,13 @@
 # cli/packaging/install.cmake.
 include(CMakePackageConfigHelpers)
 set(here ${CMAKE_CURRENT_LIST_DIR})
-install(TARGETS memberd_client memberd_join memberd_testing EXPORT memberd_targets ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR}
+set(libraries memberd_client)
+set(pkg_config_files ${PROJECT_BINARY_DIR}/memberd.pc)
+if(TARGET memberd::member)
+  list(APPEND libraries memberd_join memberd_testing)
+  list(APPEND pkg_config_files ${PROJECT_BINARY_DIR}/memberd-member.pc)
+endif()
+install(TARGETS ${libraries} EXPORT memberd_targets ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR}
         INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/memberd)
 install(EXPORT memberd_targets FILE memberdTargets.cmake NAMESPACE memberd::
         DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/memberd)
@@ -49,7 +55,7 @@ Version: @PROJECT_VERSION@
 Requires: memberd
 Libs: -lmemberd_testing -lmemberd_join -lnorm -lpgm -lsodium -lgssapi_krb5 -lbsd
 ]])
-install(FILES ${PROJECT_BINARY_DIR}/memberd.pc ${PROJECT_BINARY_DIR}/memberd-member.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
+install(FILES ${pkg_config_files} DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
 
 configure_package_config_file(${here}/memberdConfig.cmake ${PROJECT_BINARY_DIR}/memberdConfig.cmake
                               INSTALL_DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/memberd PATH_VARS CMAKE_INSTALL_DATADIR)

@@ -1,4 +1,5 @@
-# Loaded by find_package(memberd). Defines the targets memberd::client, memberd::member and memberd::testing.
+# Loaded by find_package(memberd). Defines the target memberd::client and, if memberd was built with libzmq.a, memberd::member and
+# memberd::testing.
 @PACKAGE_INIT@
 include(CMakeFindDependencyMacro)
 find_dependency(Threads)
@@ -21,7 +22,9 @@ else()
   # The others need more to be built, so they are used as they are. Only functions with a Document come from the project's own library:
   # all that both have is weak there.
   include(${CMAKE_CURRENT_LIST_DIR}/memberdBuiltTargets.cmake)
-  set_property(TARGET memberd::built_member APPEND PROPERTY INTERFACE_LINK_LIBRARIES memberd::client)
-  add_library(memberd::member ALIAS memberd::built_member)
-  add_library(memberd::testing ALIAS memberd::built_testing)
+  if(TARGET memberd::built_member)
+    set_property(TARGET memberd::built_member APPEND PROPERTY INTERFACE_LINK_LIBRARIES memberd::client)
+    add_library(memberd::member ALIAS memberd::built_member)
+    add_library(memberd::testing ALIAS memberd::built_testing)
+  endif()
 endif()

@@ -12,6 +12,7 @@ list(REMOVE_ITEM MEMBERD_SUBJECTS support)
 foreach(subject ${MEMBERD_SUBJECTS})
   add_custom_target(subject_${subject})  # what `tests/run SUBJECT` builds
 endforeach()
+add_custom_target(unit_and_net_test_programs)  # what the build preset `toolchain` builds
 
 set(MEMBERD_TESTED memberd_detector memberd_gossip memberd_transport memberd_machine memberd_agent memberd_sim memberd_cli)
 add_subdirectory(support/fuzz)
@@ -39,11 +40,15 @@ add_library(clock_ahead MODULE support/programs/clock_ahead.cpp)
 
 # What the build presets `system` and `slow` build. The subjects add their programs.
 add_custom_target(system_test_programs)
-add_dependencies(system_test_programs memberd memberctl memberd_testing)
+add_dependencies(system_test_programs memberd memberctl)
+if(TARGET memberd::member)
+  add_dependencies(system_test_programs memberd_testing)
+endif()
 add_custom_target(slow_test_programs)
 add_dependencies(slow_test_programs system_test_programs memsim)
 
 memberd_add_complete_googletests()
+add_dependencies(unit_and_net_test_programs unit_tests net_tests)
 foreach(subject ${MEMBERD_SUBJECTS})
   memberd_add_subject_googletests(${subject})
   set(here ${CMAKE_CURRENT_SOURCE_DIR}/${subject})

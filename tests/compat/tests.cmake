@@ -1,29 +1,32 @@
-# Examples and test programs of released versions, as they were then.
-file(GLOB sources CONFIGURE_DEPENDS ${here}/programs/released/*/*.cpp)
-foreach(source ${sources})
-  string(REGEX REPLACE ".*/([^/]*)/([^/]*)\\.cpp$" "released_\\1_\\2" program ${source})
-  add_executable(${program} ${source})
-  target_link_libraries(${program} PRIVATE memberd::testing)
-  add_dependencies(subject_compat ${program})
-endforeach()
-
 memberd_add_script(unit shapes unit/shapes/shapes.py check ${CMAKE_CXX_COMPILER} ${PROJECT_VERSION})
 
-memberd_add_script(net released net/released_test.py ${memberd} ${programs})
 set(arguments ${memberd} ${CMAKE_CXX_COMPILER} ${CMAKE_BINARY_DIR}/released-libraries)
 memberd_add_script(net released-libraries net/released_libraries_test.py ${arguments})
 memberd_add_script(net released-libraries-short net/released_libraries_test.py ${arguments} --short)
 memberd_mark_long(net:released-libraries)
 set_tests_properties(net:released-libraries net:released-libraries-short PROPERTIES RESOURCE_LOCK released-libraries)  # They share sources.
 set_tests_properties(net:released-libraries PROPERTIES TIMEOUT 1200 COST 110)  # It compiles a library for each release, so it begins first.
-if(MEMBERD_SANITIZE)
-  set(sanitize_flag -fsanitize=${MEMBERD_SANITIZE})
+
+if(TARGET memberd::member)
+  # Examples and test programs of released versions, as they were then.
+  file(GLOB sources CONFIGURE_DEPENDS ${here}/programs/released/*/*.cpp)
+  foreach(source ${sources})
+    string(REGEX REPLACE ".*/([^/]*)/([^/]*)\\.cpp$" "released_\\1_\\2" program ${source})
+    add_executable(${program} ${source})
+    target_link_libraries(${program} PRIVATE memberd::testing)
+    add_dependencies(subject_compat ${program})
+  endforeach()
+  memberd_add_script(net released net/released_test.py ${memberd} ${programs})
+
+  if(MEMBERD_SANITIZE)
+    set(sanitize_flag -fsanitize=${MEMBERD_SANITIZE})
+  endif()
+  # Builds an application with the installed client package.
+  add_dependencies(subject_compat memberd_join memberd_testing)
+  memberd_add_command(net find_package ${here}/programs/find_package_example/run ${CMAKE_COMMAND} ${CMAKE_BINARY_DIR} ${CMAKE_CXX_COMPILER}
+                      ${sanitize_flag})
+  set_tests_properties(net:find_package PROPERTIES COST 70)  # It takes long, so it begins early.
 endif()
-# Builds an application with the installed client package.
-add_dependencies(subject_compat memberd_join memberd_testing)
-memberd_add_command(net find_package ${here}/programs/find_package_example/run ${CMAKE_COMMAND} ${CMAKE_BINARY_DIR} ${CMAKE_CXX_COMPILER}
-                    ${sanitize_flag})
-set_tests_properties(net:find_package PROPERTIES COST 70)  # It takes long, so it begins early.
 
 memberd_add_system_test(released-chat 5 system/released_chat_test.py ${memberd})
 memberd_add_system_test(released-formats 70 system/released_formats_test.py ${programs})
@@ -35,8 +38,9 @@ endif()
 
 memberd_add_system_test(package-upgrade 500 system/package_upgrade_test.py ${CMAKE_BINARY_DIR})
 memberd_add_system_test(go-released 45 system/go_released_test.py ${CMAKE_BINARY_DIR} ${go})
-# The first of these to begin builds the latest release for both.
-set_tests_properties(system:package-upgrade system:go-released PROPERTIES TIMEOUT 2400)
+memberd_add_system_test(pair-return 70 system/pair_return_test.py ${memberd})
+# The first of these to begin builds the latest release for all.
+set_tests_properties(system:pair-return system:package-upgrade system:go-released PROPERTIES TIMEOUT 2400)
 
 memberd_add_slow_script(old-waiter 1800 slow/old_waiter_test.py ${CMAKE_BINARY_DIR}/released)
 memberd_add_slow_script(upgrade 1800 slow/upgrade_test.py ${memberd} ${memberctl} ${CMAKE_BINARY_DIR}/released)

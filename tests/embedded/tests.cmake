@@ -1,3 +1,10 @@
+memberd_add_script(net join net/join_test.py ${memberd})
+set_tests_properties(net:join PROPERTIES COST 65)  # It waits for a minute, so it begins early.
+
+if(NOT TARGET memberd::member)
+  return()
+endif()
+
 foreach(example cache workers)
   add_executable(example_${example} ${PROJECT_SOURCE_DIR}/membership/examples/join/${example}.cpp)
   target_link_libraries(example_${example} PRIVATE memberd::testing)
@@ -18,5 +25,3 @@ foreach(number 1 2)
 endforeach()
 
 memberd_add_script(net member-page net/member_page_test.py ${memberd} ${memberctl} $<TARGET_FILE:member_example_1> $<TARGET_FILE:member_example_2>)
-memberd_add_script(net join net/join_test.py ${memberd})
-set_tests_properties(net:join PROPERTIES COST 65)  # It waits for a minute, so it begins early.

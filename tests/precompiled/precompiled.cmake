@@ -11,6 +11,9 @@ get_target_property(fuzzers fuzzers MANUALLY_ADDED_DEPENDENCIES)
 set(users memberd_client memberd_transport memberd_machine memberd_member memberd_testing memberd_agent memberd_plans memberd_cli
           memberd_cli_lists memberd memberctl memsim unit_tests sim_tests net_tests member_tests fuzz_replay ${fuzzers}
           echo_peer view_follower pod_server kv_store keep_endings picker_traces end_unit ${subject_programs})
+if(NOT TARGET memberd::member)
+  list(REMOVE_ITEM users memberd_testing member_tests keep_endings)
+endif()
 # clang would refuse the header for these, because only they have the macro __OPTIMIZE__. It changes no type.
 foreach(target memberd_ring memberd_lease memberd_supervisor memberd_sim handoff_model rotation_model fast_takeover_model)
   target_compile_options(${target} PRIVATE "SHELL:-Xclang -fno-validate-pch")

@@ -1,7 +1,5 @@
 add_executable(kv_store ${here}/programs/kv_store.cpp)
 target_link_libraries(kv_store PRIVATE memberd::client memberd_options)
-add_executable(keep_endings ${here}/programs/keep_endings.cpp)
-target_link_libraries(keep_endings PRIVATE memberd::testing memberd_options)
 pkg_check_modules(LIBPQ QUIET IMPORTED_TARGET libpq)  # Without it, system:history fails.
 if(LIBPQ_FOUND)
   add_executable(history_appender EXCLUDE_FROM_ALL ${here}/programs/history_appender.cpp)
@@ -18,18 +16,24 @@ memberd_add_background_test(sim handoff-traces ${MEMBERD_PYTHON} ${here}/sim/han
 
 memberd_add_script(net keep net/keep_test.py ${memberd})
 memberd_add_script(net keep-faults net/keep_faults_test.py ${memberd} ${memberctl})
-memberd_add_script(net keep-end net/keep_end_test.py ${memberd} $<TARGET_FILE:keep_endings>)
 memberd_add_script(net keep-faults-short net/keep_faults_test.py ${memberd} ${memberctl}
                    KeepFaults.test_a_crash_loses_only_unsaved_changes_and_no_replicated_ones)
-memberd_add_script(net keep-end-short net/keep_end_test.py ${memberd} $<TARGET_FILE:keep_endings> -k hands_off_before_main -k sigterm_ends_a_program)
-memberd_mark_long(net:keep-faults net:keep-end)
+memberd_mark_long(net:keep-faults)
+if(TARGET memberd::member)
+  add_executable(keep_endings ${here}/programs/keep_endings.cpp)
+  target_link_libraries(keep_endings PRIVATE memberd::testing memberd_options)
+  memberd_add_script(net keep-end net/keep_end_test.py ${memberd} $<TARGET_FILE:keep_endings>)
+  memberd_add_script(net keep-end-short net/keep_end_test.py ${memberd} $<TARGET_FILE:keep_endings> -k hands_off_before_main -k sigterm_ends_a_program)
+  memberd_mark_long(net:keep-end)
+  set_tests_properties(net:keep-end PROPERTIES TIMEOUT 900 COST 105)
+endif()
 memberd_add_script(net shard net/shard_test.py ${memberd})
 memberd_add_script(net shard-requests net/shard_requests_test.py ${memberd})
 # The example store loses nothing while its machines fail, and its checker notices stores that are wrong on purpose.
 set(kv ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DIR}/chaos/kv/run --bin ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --every 0)
 set(half_in_cpp --store $<TARGET_FILE:kv_store> --store ${PROJECT_SOURCE_DIR}/chaos/kv/store)
 memberd_add_command(net kv ${kv} --members 5 --faults 7 --keys 500 ${half_in_cpp})
-set_tests_properties(net:keep-faults net:keep-end PROPERTIES TIMEOUT 900 COST 105)  # They mostly wait, so they begin early.
+set_tests_properties(net:keep-faults PROPERTIES TIMEOUT 900 COST 105)  # It mostly waits, so it begins early.
 set_tests_properties(net:kv net:shard net:shard-requests PROPERTIES COST 85)  # They wait for a minute, so they begin early.
 
 memberd_add_system_test(chat 100 system/chat_test.py ${memberd})
@@ -62,8 +66,11 @@ memberd_add_slow_script(history-long-sqlite 7200 system/shard_history_test.py ${
 memberd_add_slow_test(kv 900 ${kv} --members 6 --faults 50 --keys 5000 ${half_in_cpp})
 memberd_add_slow_test(kv-copies 600 ${kv} --members 5 --faults 9 --keys 500 --only kill,kill-member --break copies)
 memberd_add_slow_test(kv-hand-over 600 ${kv} --members 5 --faults 9 --keys 500 --only kill,drain --break hand-over)
-memberd_add_slow_test(keep 300 ${CMAKE_COMMAND} -E env KEEP_FAULTS=50 KEEP_KEYS=5000 $<TARGET_FILE:member_tests> --gtest_filter=Keep.*)
-add_dependencies(slow_test_programs kv_store member_tests)
+if(TARGET memberd::member)
+  memberd_add_slow_test(keep 300 ${CMAKE_COMMAND} -E env KEEP_FAULTS=50 KEEP_KEYS=5000 $<TARGET_FILE:member_tests> --gtest_filter=Keep.*)
+  add_dependencies(slow_test_programs member_tests)
+endif()
+add_dependencies(slow_test_programs kv_store)
 
 memberd_add_model(handoff-model handoff_model)
 memberd_add_model(group-commit-model ${MEMBERD_PYTHON} ${here}/unit/group_commit_test.py --all)
