@@ -32,6 +32,12 @@ type MemberChange struct {
 	Kind   ChangeKind
 	Member *Member // as it is now, or as it was last if it is forgotten; never nil
 	Before *Member // nil if this loop hasn't seen the member before
+}
+
+// A Change is what [Cluster.Changes] yields: a change of a member that knows which keys it has moved.
+// It may gain fields.
+type Change struct {
+	MemberChange
 
 	step *ringStep // nil if the change moves no key
 }
@@ -40,7 +46,7 @@ type MemberChange struct {
 // state that the member has entered: "alive" (also after its restart), "suspect", "dead" or "left".
 // Or it is "updated" or "forgotten". It is empty for a change that those libraries don't report, as
 // of the member's Instances or BrokenLink.
-func (c MemberChange) Transition() string {
+func (c Change) Transition() string {
 	switch {
 	case c.Kind == MemberForgotten:
 		return string(MemberForgotten)
@@ -57,15 +63,15 @@ func (c MemberChange) Transition() string {
 // all moves in order has the owners of [Cluster.Ring], however slow its loop is.
 //
 // A loop builds its ring when the program first asks for a move.
-func (c MemberChange) Moves() []Move[Member] { return slices.Clone(c.sharedMoves()) }
+func (c Change) Moves() []Move[Member] { return slices.Clone(c.sharedMoves()) }
 
-// MoveOf returns the one of [MemberChange.Moves] that contains the key, or false if this change
+// MoveOf returns the one of [Change.Moves] that contains the key, or false if this change
 // hasn't moved the key.
-func (c MemberChange) MoveOf(key string) (Move[Member], bool) {
+func (c Change) MoveOf(key string) (Move[Member], bool) {
 	return findMove(c.sharedMoves(), KeyHash(key))
 }
 
-func (c MemberChange) sharedMoves() []Move[Member] {
+func (c Change) sharedMoves() []Move[Member] {
 	if c.step == nil {
 		return nil
 	}
@@ -83,7 +89,7 @@ func memberChange(before, after *Member) MemberChange {
 	kind := MemberUpdated
 	switch {
 	case after == nil:
-		return MemberChange{Kind: MemberForgotten, Member: before, Before: before}
+		return MemberChange{MemberForgotten, before, before}
 	case after.isLive() && !before.isLive():
 		kind = MemberJoined
 	case before != nil && before.State == after.State:
@@ -92,7 +98,7 @@ func memberChange(before, after *Member) MemberChange {
 	case after.State == Left:
 		kind = MemberLeft
 	}
-	return MemberChange{Kind: kind, Member: after, Before: before}
+	return MemberChange{kind, after, before}
 }
 
 // instanceChange returns false for a change of an instance that only retains its keys.

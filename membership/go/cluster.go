@@ -160,6 +160,17 @@ func (c *Cluster) LocalMember() *Member { return c.view.local.Load() }
 // net change of each member. A slow loop delays neither lookups nor other loops.
 func (c *Cluster) MemberChanges(ctx context.Context) iter.Seq[MemberChange] {
 	return func(yield func(MemberChange) bool) {
+		for rev := range c.view.members.revisions(ctx) {
+			if !yield(memberChange(rev.before, rev.after)) {
+				return
+			}
+		}
+	}
+}
+
+// Changes is like [Cluster.MemberChanges], but each change also knows which keys it has moved.
+func (c *Cluster) Changes(ctx context.Context) iter.Seq[Change] {
+	return func(yield func(Change) bool) {
 		changesOf(ctx, c.view.members, newMoveTracker().changes)(yield)
 	}
 }

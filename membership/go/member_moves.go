@@ -94,8 +94,8 @@ func newMoveTracker() *moveTracker {
 	return &moveTracker{latest: &lazyRing{built: new(Ring[Member])}, entries: map[string]*entry[Member]{}}
 }
 
-func (t *moveTracker) changes(revisions []revision[Member]) iter.Seq[MemberChange] {
-	return func(yield func(MemberChange) bool) {
+func (t *moveTracker) changes(revisions []revision[Member]) iter.Seq[Change] {
+	return func(yield func(Change) bool) {
 		for len(revisions) > 0 {
 			changes := t.nextStep(revisions)
 			revisions = revisions[len(changes):]
@@ -109,7 +109,7 @@ func (t *moveTracker) changes(revisions []revision[Member]) iter.Seq[MemberChang
 }
 
 // nextStep returns a change for each of the first revisions that fit into one ringStep.
-func (t *moveTracker) nextStep(revisions []revision[Member]) (changes []MemberChange) {
+func (t *moveTracker) nextStep(revisions []revision[Member]) (changes []Change) {
 	t.mutex.Lock()
 	defer t.mutex.Unlock()
 	if t.unmerged > len(t.entries)+backlogMin {
@@ -118,7 +118,7 @@ func (t *moveTracker) nextStep(revisions []revision[Member]) (changes []MemberCh
 	}
 	step := &ringStep{mutex: &t.mutex, before: t.latest, after: &lazyRing{parent: t.latest}, gains: map[string]int{}}
 	for _, rev := range revisions {
-		change, before, after := memberChange(rev.before, rev.after), t.entries[rev.name], memberEntry(rev.after)
+		change, before, after := Change{MemberChange: memberChange(rev.before, rev.after)}, t.entries[rev.name], memberEntry(rev.after)
 		if gain := after.pointCount() - before.pointCount(); gain != 0 {
 			if step.gains[rev.name] != 0 {
 				break

@@ -1,4 +1,4 @@
-// The moves and transitions of a MemberChange.
+// The moves and transitions of a Change.
 
 package memberd
 
@@ -15,7 +15,7 @@ func TestMovesAddUpToTheRingHoweverLateTheyAreAskedFor(t *testing.T) {
 	for _, size := range []int{1, 2, 3, 40} {
 		random := rand.New(rand.NewPCG(1, uint64(size)))
 		members, tracker, owners := newRoster(memberEntry, nil), newMoveTracker(), make([]*Member, 60)
-		var changes []MemberChange
+		var changes []Change
 		for round := range 40 {
 			var backlog []revision[Member]
 			for range 1 + random.IntN(6) {
@@ -43,7 +43,7 @@ func TestMovesAddUpToTheRingHoweverLateTheyAreAskedFor(t *testing.T) {
 }
 
 // applyMoves updates the owners of the keys "0", "1" and so on.
-func applyMoves(t *testing.T, change MemberChange, owners []*Member) {
+func applyMoves(t *testing.T, change Change, owners []*Member) {
 	moves := change.Moves()
 	for number, owner := range owners {
 		key := fmt.Sprint(number)
@@ -82,7 +82,7 @@ func TestAMassFailureMovesEachKeyOnceToASurvivor(t *testing.T) {
 func TestALoopThatAsksForNoMoveBuildsNoRingAndTakesBoundedMemory(t *testing.T) {
 	t.Parallel()
 	tracker := newMoveTracker()
-	var last MemberChange
+	var last Change
 	for i := range 3 * backlogMin {
 		member := &Member{Name: "ash", State: Alive, Weight: float64(i % 2), Restarts: i}
 		last = tracker.nextStep([]revision[Member]{{"ash", last.Member, member}})[0]
@@ -99,7 +99,7 @@ func TestALoopThatAsksForNoMoveBuildsNoRingAndTakesBoundedMemory(t *testing.T) {
 func TestTransitionsAreTheKindsOfTheOtherLibraries(t *testing.T) {
 	t.Parallel()
 	agent := startFakeAgent(t, ash)
-	changes := collect(agent.connect(t).MemberChanges(context.Background()))
+	changes := collect(agent.connect(t).Changes(context.Background()))
 	receive(t, changes)
 	expect := func(event string, member document, transition string, movesKeys bool) {
 		t.Helper()

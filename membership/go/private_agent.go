@@ -101,7 +101,10 @@ func (a *privateAgent) run(ctx context.Context) (failure, exit string) {
 			a.failure.Store(nil)
 		case <-time.After(touchInterval):
 			a.dir.touch()
-		case <-ended:
+		case err := <-ended:
+			if process.ProcessState == nil { // The program has reaped it, as a container's process 1 may.
+				return a.explain(output.lastWords), err.Error()
+			}
 			return a.explain(output.lastWords), process.ProcessState.String()
 		}
 	}

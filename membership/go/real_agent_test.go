@@ -195,7 +195,7 @@ func TestRealAgentGetsNewTagsAndRefusedOnesChangeNothing(t *testing.T) {
 	await("map[] 1")
 	tags := map[string]string{"load": "2"}
 	must(0, me.SetTags(ctx, tags))
-	for _, tags["load"] = range []string{"a\n", strings.Repeat("a", 70_000)} {
+	for _, tags["load"] = range []string{"a\n", "a\xff", strings.Repeat("a", 70_000)} {
 		if err := me.SetTags(ctx, tags); !errors.Is(err, ErrRefused) {
 			t.Fatal(err)
 		}

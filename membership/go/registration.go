@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 )
 
 const (
@@ -192,6 +193,11 @@ func (r *Registration) SetWeight(ctx context.Context, weight float64) error {
 // Clients get the latest tags, but may skip earlier ones. If the agent refuses them, the instance
 // keeps its former tags, and the error wraps [ErrRefused].
 func (r *Registration) SetTags(ctx context.Context, tags map[string]string) error {
+	for name, value := range tags {
+		if !utf8.ValidString(name) || !utf8.ValidString(value) { // JSON would replace such bytes silently.
+			return fmt.Errorf("%w: tags must be plain text, but the tag %q isn't UTF-8", ErrRefused, name)
+		}
+	}
 	refusal := make(chan error, 1)
 	if err := r.change(ctx, func(o *offer) { o.Tags, o.tagsRefusal = maps.Clone(tags), refusal }); err != nil {
 		return err

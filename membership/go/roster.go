@@ -202,8 +202,8 @@ func (r *roster[T]) revisions(ctx context.Context) iter.Seq[revision[T]] {
 }
 
 // changesOf is like revisions, but yields what convert makes of each backlog.
-func changesOf[T, Change any](ctx context.Context, r *roster[T], convert func([]revision[T]) iter.Seq[Change]) iter.Seq[Change] {
-	return func(yield func(Change) bool) {
+func changesOf[T, Item any](ctx context.Context, r *roster[T], convert func([]revision[T]) iter.Seq[Item]) iter.Seq[Item] {
+	return func(yield func(Item) bool) {
 		l := &loop[T]{}
 		r.run(ctx, l, func() bool {
 			r.mutex.Lock()

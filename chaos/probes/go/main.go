@@ -55,7 +55,7 @@ func nameOrDash(member *memberd.Member) string {
 	return member.Name
 }
 
-func sayMoves(change memberd.MemberChange) {
+func sayMoves(change memberd.Change) {
 	var moves []string
 	for key := range keyCount {
 		if move, ok := change.MoveOf(fmt.Sprint("k", key)); ok {
@@ -76,7 +76,7 @@ func sayOwners(cluster *memberd.Cluster) {
 }
 
 func followMembers(cluster *memberd.Cluster) {
-	for change := range cluster.MemberChanges(ctx) {
+	for change := range cluster.Changes(ctx) {
 		if change.Kind == memberd.MemberForgotten {
 			say("member", change.Member.Name, "forgotten 0")
 		} else {

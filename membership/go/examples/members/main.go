@@ -14,7 +14,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	for change := range cluster.MemberChanges(context.Background()) {
+	for change := range cluster.Changes(context.Background()) {
 		if change.Transition() != "" {
 			fmt.Println(change.Member, "is", change.Transition())
 		}
