@@ -42,9 +42,9 @@ from .database.threaded import Database
 from .handoff.ranges import Keys
 from .handoff.state import DEFAULT_LIMIT_S
 from .keep.held import Elsewhere, Held
-from .keep.keeping import WEIGHT_MAX, Keeping, refuse_shared_port
+from .keep.keeping import Keeping, refuse_shared_port
 from .local_api.lease import Lease
-from .local_api.registrar import CLOSED, Registration
+from .local_api.registrar import CLOSED, WEIGHT_MAX, Registration
 from .process.hosts import watch_main_function
 from .process.joining import SharedAgent, join_options
 from .process.shutdown import hand_over_at_sigterm, precede_server, release_agents_at_sigterm, watch_exit
@@ -547,7 +547,7 @@ def join(
     advertise  where other members reach this one, if that differs, as behind NAT.
     zone       the failure domain, such as a data centre.
     http       "ADDRESS:PORT" for the web page, the metrics and /readyz. Any host that reaches it can read them.
-    profile    the timing profile: "lan" (the default), "local" or "wan". All members of a cluster need the same.
+    profile    the timing profile: "lan" (the default), "local", "wan" or "pair". All members need the same.
 
     Returns when a seed has let this member in, or after 3 s: then the agent keeps trying, and `problem.kind` is
     "alone". Raises Error for what an operator must correct: an option, or a port or name that is in use.

@@ -5,6 +5,7 @@ python_follow_test.py MEMBERD MEMBERCTL [TEST...]
 """
 
 import asyncio
+import concurrent.futures
 import os
 import pathlib
 import re
@@ -108,6 +109,7 @@ class Following(JoinCase):
             return [(sorted(one.tags), one.tags.get("load")) for one in cluster.service("rooms").instances()]
 
         self.until(lambda: shown() == [(["memberd.database", "version"], None)])
+        rooms.set_tags({"load": "1", "memberd.pins": "ab"})  # as copied from its Instance during a handoff
         rooms.set_tags({"load": "2"})
         for tags in None, {"load": 3}, {3: "load"}, {"load": "3\n"}:
             self.assertRaisesRegex(memberd.Error, "tags must", rooms.set_tags, tags)
@@ -117,12 +119,24 @@ class Following(JoinCase):
         ash.stop_agent(signal.SIGKILL)
         pathlib.Path(ash.runtime_dir, "services").unlink(missing_ok=True)
         rooms.set_tags({"load": "3\n"})  # No agent is there to refuse them.
+        self.assertRaisesRegex(memberd.Error, "weight must", rooms.set_weight, 101)
         ash.agent.stdout.close()
         with self.assertLogs("memberd") as logs:
             ash.start_agent()
             self.until(lambda: cluster.local_member().id != former_id)
             self.until(lambda: shown() == [(["load", "memberd.database"], "2")])
         self.assertIn("keeps its former tags", str(logs.output))
+
+    def test_refused_tags_fail_no_change_of_another_thread(self):
+        cluster = self.enterContext(memberd.connect(self.node("ash").runtime_dir, LIMIT_S))
+        me, pool = cluster.serve("web", 0), self.enterContext(concurrent.futures.ThreadPoolExecutor(3))
+        for number in range(1, 6):
+            changes = (me.set_tags, {"load": str(number)}), (me.set_tags, {"load": "\n"}), (me.set_weight, number)
+            calls = [pool.submit(*change) for change in changes]
+            self.assertEqual([bool(call.exception()) for call in calls], [False, True, False])
+        self.until(
+            lambda: [(one.tags, one.weight) for one in cluster.service("web").instances()] == [({"load": "5"}, 5)]
+        )
 
     def test_asyncio_follows_after_join_also_when_its_agent_is_killed(self):
         birch = self.node("birch")

@@ -21,7 +21,7 @@ from ..base.threads import start_own_thread, start_thread
 from ..handoff.ranges import Keys
 from ..handoff.state import LIMIT_MARGIN_S, STALL_MIN_S, has_room_for_pins
 from ..handoff.types import Config
-from ..local_api.registrar import Registration
+from ..local_api.registrar import WEIGHT_MAX, Registration
 from ..process.hosts import is_exit_orderly, is_importing_application, is_inside_supervisor
 from ..process.shutdown import call_at_end_of_worker, keepings, own_keepings, warn_if_port_closes_first
 from ..ring import key_hash
@@ -35,7 +35,6 @@ from .ports import has_closed, port_rivals, shared_port_text, unreachable_text
 TURN_S = 0.5
 STALL_S = STALL_MIN_S - TURN_S  # After a stall, the process first reads what its agent has said meanwhile.
 ALONE_S = 1  # An agent that has just started may not know the other members.
-WEIGHT_MAX = 100
 PORT_OVERLAP_S = 5  # A server may start its new worker before it stops the old one.
 PORT_CHECK_S = 0.1
 

@@ -11,10 +11,10 @@ import socket
 import threading
 import time
 import weakref
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
-from ..base.arguments import as_float, as_tags, check_arguments
+from ..base.arguments import as_float, as_number, as_tags, check_arguments
 from ..base.error import Error
 from ..base.problem import Problem
 from .interfaces import interface_addresses
@@ -22,6 +22,7 @@ from .stream import Stream
 
 ABSENCE_MAX_S = 10  # After this time without an agent, its absence is logged.
 
+WEIGHT_MAX = 100
 REASON_MAX = 1000  # The agent refuses lines that are too long, and cuts the rest itself.
 CLOSED = "the connection to the agent has been closed"
 LIBRARY_TAG_PREFIX = "memberd."  # shard() and Forward add such tags.
@@ -52,6 +53,7 @@ class Registration:
         self.asked: dict[str, Any] = {}  # the options of the latest `serve`
         self.told: dict[str, Any] | None = None  # those that the agent has confirmed on this connection
         self._accepted_tags: dict[str, str] = {}  # the latest that any agent has confirmed
+        self._changing_threads: list[int] = []  # those in change_options(), in the order of their calls
         self.retry_at = 0.0
 
     def __eq__(self, other: object) -> bool:
@@ -106,21 +108,23 @@ class Registration:
 
     def set_weight(self, weight: float) -> None:
         """Its share of keys and requests, relative to other instances."""
-        self._registrar.change_options(self, weight=as_float("weight", weight))
+        self._registrar.change_options(self, weight=as_number("weight", weight, WEIGHT_MAX))
 
     def set_tags(self, tags: Mapping[str, str]) -> None:
         """Replaces the tags, such as a version or a load: 512 bytes each and 4 KiB together at most.
 
         Clients get the latest tags, but may skip earlier ones. If the agent refuses them, this raises Error, and the
-        former tags stay. So do the library's own, whose names begin with "memberd.".
+        former tags stay. Names that begin with "memberd." belong to the library: this neither sets nor removes them.
         """
-        self._registrar.check_process(self)
-        with self._registrar.answered:  # Another thread may add a tag of the library.
-            self._registrar.change_options(self, tags=self._with_library_tags(as_tags(tags)))
+        self._registrar.change_options(self, tags=as_tags(tags))
 
     def _with_library_tags(self, tags: dict[str, str]) -> dict[str, str]:
+        """The program may have copied `tags` from its Instance, with the pins of a handoff. Those must not last."""
         present = self.options["tags"].items()
-        return {**tags, **{name: value for name, value in present if str(name).startswith(LIBRARY_TAG_PREFIX)}}
+        return {
+            **{name: value for name, value in tags.items() if not str(name).startswith(LIBRARY_TAG_PREFIX)},
+            **{name: value for name, value in present if str(name).startswith(LIBRARY_TAG_PREFIX)},
+        }
 
     def _withdraw_refused_tags(self) -> None:
         """set_tags() may have returned while no agent was there. Its tags must not keep the instance unregistered."""
@@ -217,15 +221,36 @@ class Registrar:
         """Waits until the agent knows. If no agent is there, it is told later."""
         check_arguments(**options)
         self.check_process(instance)
-        with self.answered:
+        with self.answered, self.after_earlier_changes(instance, patience) as time_left:
             if instance.has_ended:
                 return
             before, instance.refusal = {name: instance.options[name] for name in options}, ""
-            self.set_options(instance, **options)
-            self.answered.wait_for(lambda: instance.is_served or instance.refusal or instance.has_ended, patience)
+            self.set_program_options(instance, options)
+            self.answered.wait_for(lambda: instance.is_served or instance.refusal or instance.has_ended, time_left)
             if refusal := instance.refusal:
-                self.set_options(instance, **before)
+                self.set_program_options(instance, before)
                 raise Error(refusal)
+
+    @contextlib.contextmanager
+    def after_earlier_changes(self, instance: Registration, timeout: float) -> Iterator[float]:
+        """The agent refuses a request as a whole, so two threads' changes must not share one. Yields the time left.
+
+        A signal handler doesn't wait for the thread that it has interrupted.
+        """
+        threads, own, deadline = instance._changing_threads, threading.get_ident(), time.monotonic() + timeout
+        threads.append(own)
+        try:
+            self.answered.wait_for(lambda: threads[0] == own, timeout)
+            yield deadline - time.monotonic()
+        finally:
+            threads.remove(own)
+            self.answered.notify_all()
+
+    def set_program_options(self, instance: Registration, options: dict[str, Any]) -> None:
+        """Keeps the library's tags, which another thread may have changed while the caller was waiting."""
+        if "tags" in options:
+            options = {**options, "tags": instance._with_library_tags(options["tags"])}
+        self.set_options(instance, **options)
 
     def set_options(self, instance: Registration, **options: Any) -> None:
         """Never waits."""
