@@ -25,7 +25,7 @@ memberd_system_packages=(
     chromium prometheus bind9-dnsutils unbound haproxy etcd-server etcd-client patroni postgresql redis-server redis-sentinel
     nginx jq openssh-client python3-grpcio
     python3-uvicorn python3-hypercorn python3-gunicorn python3-httpx python3-yaml python3-psycopg libpq-dev
-    python3-aiohttp python3-websockets python3-django golang-go
+    python3-aiohttp python3-websockets python3-django golang-go mkdocs python3-markdown-it
 )
 # Only needed for the slow tests, which `tests/release` runs. 0.1.0 needs cpp-httplib.
 memberd_slow_packages=(

@@ -1,7 +1,7 @@
 # Makes the folder `pages` in the build folder: what the package has in /usr/share/doc/memberd. Included by cli/packaging/install.cmake.
 #
 # Every page in docs/ is installed. They lie side by side there, so links between them lose their folders. A link to a file that isn't
-# installed becomes its text.
+# installed becomes its path in the sources.
 file(GLOB_RECURSE pages CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/docs/*.md)
 list(APPEND pages cli/packaging/memberd.toml.example cli/packaging/image/kubernetes.yaml cli/packaging/image/kubernetes-join.yaml
                   cli/packaging/image/kubernetes-sidecar.yaml cli/packaging/image/kustomization.yaml)
@@ -11,11 +11,22 @@ foreach(page ${pages})
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${page})
   cmake_path(GET page FILENAME name)
   file(READ ${PROJECT_SOURCE_DIR}/${page} text)
-  foreach(other ${pages})
-    cmake_path(GET other FILENAME target)
-    string(REGEX REPLACE "\\]\\(([^):#]*/)?${target}([)#])" "](:${target}\\2" text "${text}")
-  endforeach()
-  string(REGEX REPLACE "\\[([^]]*)\\]\\([^):#][^):]*\\)" "\\1" text "${text}")
+  cmake_path(GET page PARENT_PATH parent)
+  # A colon marks the links that are done.
+  while(text MATCHES "\\[([^][]+)\\]\\(([A-Za-z0-9_./-]+)(#[^)]*)?\\)")
+    set(link "${CMAKE_MATCH_0}")
+    set(label "${CMAKE_MATCH_1}")
+    cmake_path(SET path NORMALIZE "${parent}/${CMAKE_MATCH_2}")
+    cmake_path(GET path FILENAME target)
+    string(FIND "/${path}:" "/${label}:" label_in_path)
+    if(path IN_LIST pages)
+      string(REPLACE "${link}" "[${label}](:${target}${CMAKE_MATCH_3})" text "${text}")
+    elseif(label_in_path EQUAL -1)
+      string(REPLACE "${link}" "${label} (`${path}`)" text "${text}")
+    else()
+      string(REPLACE "${link}" "`${path}`" text "${text}")
+    endif()
+  endwhile()
   string(REPLACE "](:" "](" text "${text}")
   file(WRITE ${folder}/${name} "${text}")
 endforeach()

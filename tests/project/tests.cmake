@@ -14,3 +14,5 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   memberd_add_background_test(unit headers-short ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DIR}/tests/headers.py detector/base)
   memberd_mark_long(unit:headers)
 endif()
+
+memberd_add_system_test(site 20 system/site_test.py)

@@ -138,11 +138,20 @@ class Pages(unittest.TestCase):
             [link for link in links if link.partition("#")[2] not in pages.get(link.partition("#")[0], ())], []
         )
 
-    def test_the_readme_leads_to_every_page(self):
-        readme = (SOURCES / "README.md").read_text()
-        self.assertEqual(
-            [page.name for page in files("docs/*.md") if f"({page.relative_to(SOURCES)}" not in readme], []
-        )
+    def test_the_index_leads_to_every_page(self):
+        index = (SOURCES / "docs/README.md").read_text()
+        unlisted = [page.name for page in files("docs/*.md") if f"({page.relative_to(SOURCES / 'docs')})" not in index]
+        self.assertEqual(unlisted, ["README.md"])
+
+    def test_a_link_to_another_readme_is_a_path_in_the_package(self):
+        self.assertIn("`chaos/README.md`", (INSTALLED / "FIGURES.md").read_text())
+        self.assertIn("One command (`chaos/README.md`)", (INSTALLED / "COMPARISON.md").read_text())
+
+    def test_the_package_has_the_code_of_each_page_unchanged(self):
+        """A lambda of C++ looks like a link."""
+        code = re.compile("(?ms)^```.*?^```")
+        for page in files("docs/*.md"):
+            self.assertEqual(code.findall((INSTALLED / page.name).read_text()), code.findall(page.read_text()))
 
     def test_rows_name_tests_that_ci_runs(self):
         sources = end_to_end_tests()
