@@ -1,7 +1,7 @@
 memberd_add_command(unit reference-pages ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DIR}/cli/packaging/man/reference.py ${PROJECT_BINARY_DIR} --check)
 add_dependencies(subject_cli memberctl)
 
-memberd_add_script(net quickstart net/quickstart_test.py ${PROJECT_SOURCE_DIR}/cli/quickstart ${memberd} ${memberctl})
+memberd_add_script(net quickstart net/quickstart_test.py ${PROJECT_SOURCE_DIR}/cli/quickstart ${memberd} ${memberctl} $<TARGET_FILE:subscriber_example>)
 memberd_add_script(net setup net/setup_test.py ${memberd} ${memberctl})
 memberd_add_script(net run-each net/run_each_test.py ${memberd} ${memberctl})
 set_tests_properties(net:quickstart PROPERTIES COST 65)  # It waits for a minute, so it begins early.

@@ -64,7 +64,7 @@ def try_it():
     begin = time.monotonic()
     said = in_debian(block("git clone").replace("URL", str(SOURCES)), *compiler_cache)
     print(f"the quickstart took {(time.monotonic() - begin) / 60:.0f} minutes", flush=True)
-    shown = block("$ memberctl why cedar\n").partition("\n")[2]
+    shown = block("$ memberctl why gum\n").partition("\n")[2].replace("gum", "cedar")
     answer = said.partition("memberctl why cedar\n")[2]
     expect(shape(answer) == shape(shown), f"the quickstart ends as the README shows:\n{answer}\ninstead of\n{shown}")
     expect(not (CLONES / "memberd/build/release").exists(), "the quickstart builds only the preset dev")
