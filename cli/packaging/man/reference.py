@@ -6,6 +6,9 @@
 Their text comes from the man pages, the table of settings, the metrics' help texts and the alert rules. BUILD_DIR must
 have a current memberctl, whose build makes its man page from `memberctl help`. With --check, it writes nothing, and
 fails if a page is out of date.
+
+A man page stands alone, so it repeats parts of the guides. Such a part lies between the comments `manual: TEXT` and
+`end`, and the generated page has only the TEXT, which links to the guide.
 """
 
 import argparse
@@ -58,6 +61,7 @@ def paragraph(lines: list[str], first: str = "", later: str = "") -> str:
 
 def markdown(roff: str) -> str:
     """Converts the text of a section of a man page."""
+    roff = re.sub(r'(?ms)^\.\\" manual: ([^\n]*\n).*?^\.\\" end\n', r"\1", roff)
     roff = re.sub(r'(?m)^\.(\\".*|RS|RE)\n', "", roff)
     blocks = []
     for request, text in re.findall(
@@ -142,18 +146,16 @@ def settings_page() -> list[str]:
     agent = sections(HERE / "memberd.8")
     source = (SOURCES / "membership/config/setting_table.cpp").read_text()
     rows = []
-    for name, applied, option, summary in re.findall(
-        rf'Setting{{"(\w+)",\s*[^,]+,\s*([^,]+),\s*"(.*?)",((?:\s*{STRING})+)', source
-    ):
+    for name, applied, option in re.findall(r'Setting{"(\w+)",\s*[^,]+,\s*([^,]+),\s*"(.*?)",', source):
         if option:
-            meaning = f"{prose(joined(summary))}. See [`{option}`](#options)"
+            meaning = f"[`{option}`](#options)"
         else:
             explains = (
                 title
                 for title, text in agent.items()
                 if title != "Options" and re.search(f"`{name}[` ]", markdown(text))
             )
-            meaning = f"See {link(next(explains))}"
+            meaning = link(next(explains))
         rows.append([f"`{name}`", meaning, "reload" if applied == "nullptr" else "restart"])
     if len(rows) != source.count("Setting{"):
         raise ValueError("reference.py can't read a row of setting_table.cpp")
@@ -162,7 +164,7 @@ def settings_page() -> list[str]:
         "The settings of [the agent](#the-agent) are in `/etc/memberd/memberd.toml`. Those of a service, its health\n"
         "checks and its failover are in its [service file](#service-files).",
         "## The agent",
-        table("setting | meaning | a change needs a", sorted(rows)),
+        table("setting | see | a change needs a", sorted(rows)),
         *converted(agent, "###"),
         "## Service files",
         *converted(sections(HERE / "memberd.services.5"), "###"),
