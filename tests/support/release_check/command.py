@@ -45,10 +45,11 @@ def install(part: Part) -> None:
     subprocess.run(bash(f"install_packages {lists}"), cwd=SOURCES, check=True)
 
 
-def build(configure_preset: str, build_preset: str) -> None:
+def build(part: Part) -> None:
+    configure_preset, build_preset = part.presets
     lock = f"mkdir -p build; exec 9>build/{configure_preset}.lock; flock 9"  # Parts may run in several terminals.
     command = bash(f"{lock}; configure_preset {configure_preset}; cmake --build --preset {build_preset}")
-    process = subprocess.Popen(command, cwd=SOURCES, stdin=subprocess.DEVNULL, start_new_session=True)
+    process = subprocess.Popen([*part.wrapper, *command], cwd=SOURCES, stdin=subprocess.DEVNULL, start_new_session=True)
     try:
         if process.wait() != 0:
             raise subprocess.CalledProcessError(process.returncode, f"cmake --build --preset {build_preset}")
@@ -68,7 +69,7 @@ def run_part(part: Part, ledger: Ledger, patterns: list[str], options: argparse.
         if not options.no_install:
             install(part)
         if part.presets:
-            build(*part.presets)
+            build(part)
         steps = {step.name: step for step in part.steps(ledger.folder)}
     except subprocess.CalledProcessError as error:
         print(f"tests/release: {ledger.folder.name} can't begin; see above. {error}", file=sys.stderr)

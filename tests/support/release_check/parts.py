@@ -22,6 +22,7 @@ SWEEP_SEEDS, SWEEP_SEEDS_PER_STEP = 2000, 250
 CONTRACT_SEEDS, CONTRACT_SEEDS_PER_STEP = 30, 6
 CORES = len(os.sched_getaffinity(0))
 SYSTEM = SOURCES / "build/system"
+WITH_TOOLCHAIN = str(SOURCES / "tests/support/with_toolchain.py")
 # For a step that only computes: it leaves the processor to a part that runs in another terminal. Where the kernel
 # schedules by session (sched(7), "autogroup"), the session needs the nice value too.
 YIELD = ["sh", "-c", '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 19 "$@"', "sh"]
@@ -34,6 +35,7 @@ class Part:
     presets: tuple[str, ...] = ()  # to configure, and to build
     packages: tuple[str, ...] = ()  # lists of cli/packaging/packages.sh, besides those that every test needs
     needs_root: bool = False
+    wrapper: tuple[str, ...] = ()  # the words before the command of the build
 
 
 def ctest_steps(preset: str, labels: str, wrapper: list[str]) -> Iterator[Step]:
@@ -63,6 +65,10 @@ def tsan(_: pathlib.Path) -> Iterator[Step]:
     # ThreadSanitizer of clang 14 can't work with the address randomisation of newer kernels.
     can_disable = subprocess.run(["setarch", "-R", "true"], capture_output=True, check=False).returncode == 0
     return ctest_steps("tsan", "unit|net", ["setarch", "-R"] if can_disable else [])  # The simulator has one thread.
+
+
+def toolchain(_: pathlib.Path) -> Iterator[Step]:
+    return ctest_steps("toolchain", "unit|net", [WITH_TOOLCHAIN])
 
 
 def slow(_: pathlib.Path) -> Iterator[Step]:
@@ -110,6 +116,7 @@ PARTS = {
     "contract": Part(contract, 1, ("system", "slow"), ("system",), needs_root=True),
     "fuzz": Part(fuzz, CORES, ("fuzz", "fuzz"), ("clang",)),
     "tsan": Part(tsan, min(2 * CORES, 8), ("tsan", "tsan"), ("clang",)),
+    "toolchain": Part(toolchain, min(2 * CORES, 8), ("toolchain", "toolchain"), wrapper=(WITH_TOOLCHAIN,)),
     "models": Part(models, 1, ("system", "slow")),  # Some need gigabytes.
     "mutants": Part(mutants, 1),  # The groups share one copy of the sources.
     "slow": Part(slow, min(2 * CORES, 8), ("system", "slow"), ("system", "slow"), needs_root=True),
