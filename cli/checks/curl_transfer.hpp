@@ -1,7 +1,9 @@
-// Creates libcurl's multi handles, from any thread.
+// Prepares libcurl's handles, from any thread.
 #pragma once
 
 #include <curl/curl.h>
+#include <initializer_list>
+#include <unistd.h>
 
 namespace memberd {
 
@@ -9,6 +11,24 @@ namespace memberd {
 inline CURLM* new_transfers() {
     static const CURLcode ready = curl_global_init(CURL_GLOBAL_DEFAULT);
     return ready == CURLE_OK ? curl_multi_init() : nullptr;
+}
+
+// Makes a transfer trust this system's certificate authorities. libcurl knows only the file of the
+// distribution that has built it, and the tar file brings Debian's libcurl to others.
+inline void trust_system_authorities(CURL* handle) {
+    const char* built_in = nullptr;
+    curl_easy_getinfo(handle, CURLINFO_CAINFO, &built_in);
+    if (built_in == nullptr || ::access(built_in, R_OK) == 0) {
+        return;
+    }
+    for (const char* const file : {"/etc/pki/tls/certs/ca-bundle.crt",  // RHEL, Amazon Linux
+                                   "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  // Fedora
+                                   "/etc/ssl/ca-bundle.pem"}) {                          // SUSE
+        if (::access(file, R_OK) == 0) {
+            curl_easy_setopt(handle, CURLOPT_CAINFO, file);
+            return;
+        }
+    }
 }
 
 }  // namespace memberd

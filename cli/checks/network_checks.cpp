@@ -132,6 +132,7 @@ struct NetworkChecks::Transfer {
                 curl_easy_setopt(handle, CURLOPT_FOLLOWLOCATION,
                                  check.follows_redirects && check.status == 0 ? 1L : 0L);
                 curl_easy_setopt(handle, CURLOPT_MAXREDIRS, kRedirectsMax);
+                trust_system_authorities(handle);
                 if (check.accepts_any_certificate) {
                     curl_easy_setopt(handle, CURLOPT_SSL_VERIFYPEER, 0L);
                     curl_easy_setopt(handle, CURLOPT_SSL_VERIFYHOST, 0L);

@@ -14,9 +14,11 @@
 #include "cli/commands/join_secret.hpp"
 #include "cli/commands/setup_address.hpp"
 #include "cli/commands/setup_keys.hpp"
+#include "cli/commands/setup_needs.hpp"
 #include "cli/commands/setup_start.hpp"
 #include "cli/failover/store_admin/certificates.hpp"
 #include "cli/failover/store_admin/commands.hpp"
+#include "cli/failover/store_admin/installation.hpp"
 #include "cli/terminal/ask_cluster.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/settings_file.hpp"
@@ -65,9 +67,9 @@ class Setup {
         const std::string keys_before = key_folder_state(folder_ / "keys");
         for (const auto step :
              {&Setup::find_seeds, &Setup::read, &Setup::stay_in_cluster, &Setup::check_ephemeral,
-              &Setup::make_keys, &Setup::choose_address, &Setup::use_invitation, &Setup::use_export,
-              &Setup::use_exported_store, &Setup::choose_cluster, &Setup::write,
-              &Setup::open_keys}) {
+              &Setup::check_needs, &Setup::make_keys, &Setup::choose_address,
+              &Setup::use_invitation, &Setup::use_export, &Setup::use_exported_store,
+              &Setup::choose_cluster, &Setup::write, &Setup::open_keys}) {
             if (const Status status = (this->*step)(); !status) {
                 discard();
                 return session_.fail(status.error());
@@ -218,7 +220,7 @@ class Setup {
                    (bind->is_wildcard() ? is_among(address, own) : address == *bind);
         };
         std::erase_if(seeds_, [&is_own](const std::string& seed) {
-            const std::vector<Endpoint> addresses = addresses_of({seed});
+            const std::vector<Endpoint> addresses = resolve_seeds({seed});
             return !addresses.empty() && std::all_of(addresses.begin(), addresses.end(), is_own);
         });
     }
@@ -231,6 +233,12 @@ class Setup {
                                    ignored))
                    ? wrong("a machine of the lease store can't be ephemeral")
                    : Status();
+    }
+
+    Status check_needs() {
+        Status met = invitation_ ? check_agent_program() : Status();
+        met = met && has_service() ? check_agent_unit() : met;
+        return met && wanted_.store == "" ? store::installation::check_etcd_available() : met;
     }
 
     // Refuses another cluster's name without --force: a typing error would take a working machine
@@ -308,7 +316,7 @@ class Setup {
                 if (Status may = may_replace_keys(); !may) {
                     return may;
                 }
-                if (Status works = try_keys(exported_->keys, addresses_of(seeds_), kAskLimit);
+                if (Status works = try_keys(exported_->keys, resolve_seeds(seeds_), kAskLimit);
                     !works) {
                     return works;
                 }
@@ -415,7 +423,7 @@ class Setup {
         std::string bind = with_default_port(wanted_.bind);
         if (wanted_.bind.empty()) {
             const std::vector<Endpoint> others =
-                addresses_of(seeds_.empty() ? present_.join : seeds_);
+                resolve_seeds(seeds_.empty() ? present_.join : seeds_);
             const std::vector<OwnAddress> own = own_addresses();
             // Keep the configured bind address, unless it is loopback (the package's default, as it
             // needs no keys) or the machine's address has changed since the last setup.
@@ -501,20 +509,9 @@ class Setup {
             return keys.error();
         }
         session_.console().progress("asking for the name of the cluster ...");
-        ClusterAnswer answer = ask_cluster(addresses_of(seeds_), keys->keys, kAskLimit);
+        ClusterAnswer answer = ask_cluster(resolve_seeds(seeds_), keys->keys, kAskLimit);
         session_.console().progress("");
         return answer;
-    }
-
-    static std::vector<Endpoint> addresses_of(const std::vector<std::string>& seeds) {
-        std::vector<Endpoint> addresses;
-        for (const std::string& seed : seeds) {
-            if (const Addresses found =
-                    resolve_by_system(split_host_port(seed).value_or(HostPort()))) {
-                addresses.insert(addresses.end(), found->begin(), found->end());
-            }
-        }
-        return addresses;
     }
 
     // Installs the new configuration file, and keeps the previous one with the suffix ".old".

@@ -8,6 +8,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "membership/os/resolver.hpp"
+
 namespace memberd::ctl {
 namespace {
 
@@ -133,6 +135,16 @@ std::string with_default_port(const std::string& address) {
         return fmt::format("[{}]:{}", address, kDefaultPort);
     }
     return colons == 1 ? address : fmt::format("{}:{}", address, kDefaultPort);
+}
+
+std::vector<Endpoint> resolve_seeds(const std::vector<std::string>& seeds) {
+    std::vector<Endpoint> addresses;
+    for (const std::string& seed : seeds) {
+        if (const Addresses found = resolve_by_system(split_host_port(seed).value_or(HostPort()))) {
+            addresses.insert(addresses.end(), found->begin(), found->end());
+        }
+    }
+    return addresses;
 }
 
 }  // namespace memberd::ctl

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "detector/base/result.hpp"
 #include "gossip/wire/endpoint.hpp"
@@ -35,5 +36,8 @@ bool is_private(const Endpoint& address);
 // The error text for an inviting member that answers at none of its `addresses`. If all are
 // private, the member may be behind address translation, and the text suggests --advertise.
 std::string silent_inviter_text(std::span<const Endpoint> addresses);
+
+// The addresses of those seeds whose names resolve.
+[[nodiscard]] std::vector<Endpoint> resolve_seeds(const std::vector<std::string>& seeds);
 
 }  // namespace memberd::ctl

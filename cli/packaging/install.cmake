@@ -6,14 +6,13 @@ set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME memberd)
 if(TARGET memberd)
   install(TARGETS memberd RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
   # The service files contain the full path of the program, which is known only now.
-  foreach(unit memberd.service ../failover/units/memberd-unit@.service)
+  foreach(unit memberd.service ../failover/units/memberd-unit@.service ../failover/store_admin/memberd-store.service)
     get_filename_component(name ${unit} NAME)
     install(CODE "set(bindir \"\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR}\")
                   configure_file(\"${CMAKE_CURRENT_LIST_DIR}/${unit}\"
                                  \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/lib/systemd/system/${name}\" @ONLY)")
   endforeach()
-  install(FILES ${CMAKE_CURRENT_LIST_DIR}/../failover/store_admin/memberd-store.service
-                ${CMAKE_CURRENT_LIST_DIR}/../failover/units/memberd-standby@.target DESTINATION lib/systemd/system)
+  install(FILES ${CMAKE_CURRENT_LIST_DIR}/../failover/units/memberd-standby@.target DESTINATION lib/systemd/system)
   include(${CMAKE_CURRENT_LIST_DIR}/pages.cmake)
   install(FILES ${CMAKE_CURRENT_LIST_DIR}/alerts.yml ${CMAKE_CURRENT_LIST_DIR}/dashboard.json DESTINATION ${CMAKE_INSTALL_DATADIR}/memberd)
   install(FILES ${CMAKE_CURRENT_LIST_DIR}/man/memberd.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)

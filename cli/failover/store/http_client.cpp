@@ -109,7 +109,9 @@ using std::chrono::steady_clock;
 
 HttpExchange::HttpExchange(const std::string& url, const std::string& authority) {
     set(CURLOPT_URL, url);
-    if (!authority.empty()) {
+    if (authority.empty()) {
+        trust_system_authorities(handle);
+    } else {
         set(CURLOPT_CAINFO, authority);
     }
     // Otherwise libcurl would look for these in the environment.

@@ -93,17 +93,36 @@ std::string own_host_name() {
     return is_plain ? result : "";
 }
 
+// A program of the etcd that memberd-store.service starts. /usr/bin comes first, so that a
+// downloaded version never takes over the data of the distribution's etcd.
+std::string etcd_program(const std::string& name) {
+    std::error_code ignored;
+    return (files::exists("/usr/bin/etcd", ignored) ? "/usr/bin/" : "/usr/local/bin/") + name;
+}
+
+bool has_etcd_programs() {
+    std::error_code ignored;
+    return files::exists(etcd_program("etcd"), ignored) &&
+           files::exists(etcd_program("etcdctl"), ignored);
+}
+
 }  // namespace
 
-Status install_etcd() {
+Status check_etcd_available() {
     std::error_code ignored;
-    if (files::exists("/usr/bin/etcd", ignored) && files::exists("/usr/bin/etcdctl", ignored)) {
+    if (has_etcd_programs() || files::exists("/usr/bin/apt-get", ignored)) {
         return {};
     }
-    if (!files::exists("/usr/bin/apt-get", ignored)) {
-        return Error{ErrorCode::NotFound,
-                     "install etcd 3.4 or later first: /usr/bin/etcd and /usr/bin/etcdctl"};
+    return Error{ErrorCode::NotFound,
+                 "install etcd 3.4 or later first: put all programs of its release (etcd, etcdctl, "
+                 "and from 3.5 on etcdutl) into /usr/local/bin or /usr/bin"};
+}
+
+Status install_etcd() {
+    if (Status available = check_etcd_available(); !available || has_etcd_programs()) {
+        return available;
     }
+    std::error_code ignored;
     // Mask etcd.service first, or Debian's package would run a second etcd, now and at each boot.
     const bool is_new = !files::exists("/lib/systemd/system/etcd.service", ignored);
     if (is_new) {
@@ -282,7 +301,7 @@ Status restore_data(const std::string& backup, const StoreMachine& machine, cons
     std::vector<std::string> command{
         "env",
         "ETCDCTL_API=3",
-        files::exists("/usr/bin/etcdutl", error) ? "etcdutl" : "etcdctl",
+        etcd_program(files::exists(etcd_program("etcdutl"), error) ? "etcdutl" : "etcdctl"),
         "snapshot",
         "restore",
         backup.empty() ? descriptor_path(*own) : backup,

@@ -11,6 +11,8 @@
 
 namespace memberd::store::installation {
 
+// Fails if etcd is neither in /usr/bin or /usr/local/bin, nor can be installed with apt.
+[[nodiscard]] Status check_etcd_available();
 // Installs Debian's etcd if it is missing. Starts no etcd, and leaves a running one alone.
 Status install_etcd();
 

@@ -21,6 +21,7 @@ import typing
 import unittest
 import unittest.mock
 import uuid
+from unittest import mock
 
 import pydantic
 
@@ -507,6 +508,11 @@ class Changes(unittest.TestCase):
             else:
                 self.assertEqual(codec_of(counts, True).copy_change({"a": "1"}).root, {"a": 1})
             self.assertEqual(codec_of(pydantic.RootModel[int], True).copy_change(pydantic.RootModel(1)).root, 1)
+
+    def test_the_advice_without_pydantic_names_apt_only_where_there_is_one(self):
+        for apt, end in (None, r"memberd\[pydantic\]'$"), ("/usr/bin/apt", "or apt install python3-pydantic$"):
+            with mock.patch.dict("sys.modules", pydantic=None), mock.patch("shutil.which", return_value=apt):
+                self.assertRaisesRegex(Exception, end, codec_of, Account, True)
 
     def test_a_stored_secret_stays_readable_beside_a_lock(self):
         class Locked(Account):

@@ -25,6 +25,7 @@ from typing import Any, NamedTuple
 from ..base.arguments import as_number
 from ..base.callbacks import check_callback, check_function
 from ..base.error import Error
+from ..base.extras import install_advice
 from ..base.threads import park_inherited_thread, start_own_thread
 from ..keep.held import Elsewhere
 from ..shard.alarm_schedule import as_datetime
@@ -279,9 +280,8 @@ def table_at(url: Any, service: str, timeout: float) -> Table:
     try:
         from .postgres import PostgresTable
     except ImportError as error:
-        raise Error(
-            f"PostgreSQL needs psycopg 3: pip install 'memberd[postgresql]', or apt install python3-psycopg ({error})"
-        ) from error
+        advice = install_advice("postgresql", "python3-psycopg")
+        raise Error(f"PostgreSQL needs psycopg 3: {advice} ({error})") from error
     return PostgresTable(trimmed(url), service, timeout)
 
 

@@ -10,6 +10,7 @@ from decimal import Decimal
 from typing import Any
 
 from ..base.error import Error
+from ..base.extras import install_advice
 from .round_trip import Part, RoundTrip
 from .value_parts import exact_copy, place_without_json
 
@@ -77,7 +78,7 @@ def codec_of(kind: Any, has_default: bool) -> Codec:
     try:
         import pydantic
     except ImportError as error:
-        raise Error("type needs pydantic: pip install 'memberd[pydantic]', or apt install python3-pydantic") from error
+        raise Error(f"type needs pydantic: {install_advice('pydantic', 'python3-pydantic')}") from error
     try:
         if isinstance(kind, str):
             raise TypeError("give the type itself, not its name")
