@@ -27,7 +27,7 @@ PACKAGE SOURCE VERSION
 """
 REMARKS = {
     "memberd": """
-memberd-driver-redis also contains parts of GCC's libstdc++ and libgcc, which are under the GNU General Public License,
+memberd-driver-redis also contains parts of GCC's libstdc++, which is under the GNU General Public License,
 version 3, with the GCC Runtime Library Exception.
 """,
     "memberd-dev": """

@@ -29,8 +29,17 @@ set(CPACK_DEBIAN_MEMBERD_PACKAGE_REPLACES "memberd-dev (<< ${MEMBERD_VERSION})")
 # systemd tells over D-Bus which process runs a unit. python3 runs memberd-chaos, and the example that connects HAProxy.
 set(CPACK_DEBIAN_MEMBERD_PACKAGE_RECOMMENDS "dbus, python3")
 set(CPACK_DEBIAN_MEMBERD_PACKAGE_SUGGESTS "nftables, openssh-client")  # for memberd-chaos
-set(CPACK_DEBIAN_MEMBERD_PACKAGE_CONTROL_EXTRA
-    ${debian}/memberd/postinst ${debian}/memberd/prerm ${debian}/memberd/postrm)
+# dpkg also runs the scripts while the package's files are missing, so they contain lifecycle.sh instead of loading it.
+file(READ ${CMAKE_CURRENT_LIST_DIR}/lifecycle.sh lifecycle)
+foreach(name preinst postinst prerm postrm)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${debian}/memberd/${name})
+  file(READ ${debian}/memberd/${name} script)
+  string(REPLACE [[. "$(dirname "$0")/../../lifecycle.sh"]] "${lifecycle}" script "${script}")
+  file(GENERATE OUTPUT ${PROJECT_BINARY_DIR}/maintainer-scripts/${name} CONTENT "${script}"
+       FILE_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
+  list(APPEND CPACK_DEBIAN_MEMBERD_PACKAGE_CONTROL_EXTRA ${PROJECT_BINARY_DIR}/maintainer-scripts/${name})
+endforeach()
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/lifecycle.sh)
 
 set(CPACK_COMPONENT_MEMBERD-DEV_DESCRIPTION "The client library for C++. With CMake: find_package(memberd), then link
 memberd::client.")

@@ -1,7 +1,7 @@
 """The third-party code that memberd's programs and static libraries contain, and its notices as Debian has them.
 
-The Debian packages (debian_documents.py) and the wheel take their notices from here. A shared library that a package
-only depends on needs none.
+The Debian packages (debian_documents.py), the wheel and the tar file take their notices from here. A shared library
+that a package only depends on needs none.
 """
 
 import pathlib

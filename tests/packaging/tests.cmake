@@ -2,7 +2,7 @@ add_executable(pod_server ${here}/programs/pod_server.cpp)
 target_link_libraries(pod_server PRIVATE memberd::client memberd_options)
 add_dependencies(system_test_programs pod_server)
 
-memberd_add_script(unit maintainer-scripts unit/maintainer_scripts_test.py ${PROJECT_SOURCE_DIR}/cli/packaging/debian/memberd)
+memberd_add_script(unit maintainer-scripts unit/maintainer_scripts_test.py ${PROJECT_BINARY_DIR}/maintainer-scripts)
 memberd_add_script(unit package-documents unit/package_documents_test.py ${PROJECT_VERSION})
 set_tests_properties(unit:maintainer-scripts PROPERTIES SKIP_RETURN_CODE 77)
 
@@ -19,9 +19,10 @@ endif()
 
 memberd_add_system_test(packages 250 system/package_test.py ${CMAKE_BINARY_DIR})
 memberd_add_system_test(first-cluster 250 system/first_cluster_test.py ${CMAKE_BINARY_DIR})
+memberd_add_system_test(tar-file 150 system/tar_file_test.py ${CMAKE_BINARY_DIR})
 memberd_add_system_test(hardening 30 system/hardening_test.py ${CMAKE_BINARY_DIR})
 memberd_add_system_test(wheel 70 system/wheel_test.py ${programs})
-memberd_add_system_test(old-glibc 130 system/old_glibc_test.py ${programs})  # with conda-forge and PyPI
+memberd_add_system_test(old-glibc 130 system/old_glibc_test.py ${CMAKE_BINARY_DIR})  # with conda-forge and PyPI
 
 memberd_add_slow_script(wheel-debians 1800 system/wheel_test.py ${programs} --debians ${CMAKE_BINARY_DIR}/system/wheel)
 memberd_add_slow_script(cmake-project 900 slow/cmake_project_test.py ${CMAKE_COMMAND} ${CMAKE_CXX_COMPILER})

@@ -13,10 +13,10 @@ DAY_S = 24 * 3600
 APART = ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
 
-def pack(build, folder, names=()):
+def pack(build, folder, names=(), options=()):
     """These packages of the build, or all. Two runs of cpack would share files in the build folder, so it is locked."""
     only = ["-D", f"CPACK_COMPONENTS_ALL={';'.join(names)}"] if names else []
-    must("flock", build, "cpack", "--config", build / "CPackConfig.cmake", *only, "-B", folder, cwd=folder)
+    must("flock", build, "cpack", "--config", build / "CPackConfig.cmake", *only, *options, "-B", folder, cwd=folder)
     return sorted(pathlib.Path(folder).glob("*.deb"))
 
 

@@ -492,8 +492,8 @@ class Restore(StoreWithSpare):
         for machine in (self.ash, self.birch, self.dogwood):
             # Versions before 0.3 wrote no such lines. Their upgrade adds them.
             machine.must("sed", "-i", "/^max-learners:/d; /^pre-vote:/d", "/etc/memberd/store/etcd.yml")
-            shutil.copy(SOURCES / "cli/packaging/debian/memberd/postinst", machine.root / "root/postinst")
-            machine.must("/root/postinst", "configure", "0.2.0")
+            shutil.copytree(SOURCES / "cli/packaging", machine.root / "root/packaging")
+            machine.must("/root/packaging/debian/memberd/postinst", "configure", "0.2.0")
             settings = (machine.root / "etc/memberd/store/etcd.yml").read_text()
             self.assertCountEqual(
                 re.findall("(?m)^(?:max-learners|pre-vote):.*", settings), ["max-learners: 5", "pre-vote: true"]

@@ -427,17 +427,17 @@ class Turns(unittest.TestCase):
 
     def step_removing_the_package_moves_the_unit_and_keeps_it_stopped(self):
         active, other = self.active_and_other()
-        for scripts in ("prerm", "postinst"):
-            shutil.copy(SOURCES / "cli/packaging/debian/memberd" / scripts, active.root / "root")
+        shutil.copytree(SOURCES / "cli/packaging", active.root / "root/packaging")
+        scripts = "/root/packaging/debian/memberd"
         for words in (["remove"], ["upgrade", "0.2.0"]):
-            said = active.must("sh", "/root/prerm", *words)
+            said = active.must("sh", f"{scripts}/prerm", *words)
             self.assertIn(f"systemctl enable --now {UNIT}", said)
             self.expect_on(other)
             self.assertFalse((active.root / f"etc/systemd/system/{UNIT}.d/memberd.conf").exists())
             active.run("systemctl", "start", UNIT)
             self.assertEqual(active.run("systemctl", "is-active", UNIT)[1].strip(), "inactive")
 
-            active.must("sh", "/root/postinst", "configure", "0.3.0")  # The package is back.
+            active.must("sh", f"{scripts}/postinst", "configure", "0.3.0")  # The package is back.
             active.must("systemctl", "start", "memberd")
             self.expect_standby(active, other)
             other.must("memberctl", "move", "cache", "--to", active.name)

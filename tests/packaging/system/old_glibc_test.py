@@ -1,7 +1,7 @@
-"""The wheel in a root that has only what RHEL 9 and Amazon Linux 2023 have: glibc 2.34, the libraries of GCC 11, and
-Python 3.9.
+"""The wheel and the tar file in a root that has only what RHEL 9 and Amazon Linux 2023 have: glibc 2.34, the libraries
+of GCC 11, and Python 3.9.
 
-    old_glibc_test.py PROGRAMS
+    old_glibc_test.py BUILD_DIR
 
 The root is from conda-forge, and the wheel's dependencies are from PyPI. Needs root and micromamba.
 """
@@ -59,7 +59,7 @@ def make_root(folder):
     shutil.copytree(parts / "x86_64-conda-linux-gnu/sysroot/lib64", root / "lib64")
     for library in "libstdc++.so.6", "libgcc_s.so.1":
         shutil.copy(parts / "lib" / library, root / "lib64")
-    for name in "proc", "dev", "tmp":
+    for name in "proc", "dev", "opt", "tmp":
         (root / name).mkdir()
     return root
 
@@ -70,6 +70,9 @@ def run_inside(root):
 
     must("mount", "-t", "proc", "proc", root / "proc")
     must("mount", "--rbind", "/dev", root / "dev")
+    for program in "memberd", "memberctl", "memberd-driver-redis":
+        said = run("env", "LD_BIND_NOW=1", "chroot", root, f"/opt/memberd/bin/{program}", "--help")[1]
+        expect(f"usage: {program}" in said.lower(), f"the tar file's {program} finds all its symbols: {said}")
     python("-m", "pip", "install", "--no-index", "--find-links", "/wheels", "memberd[postgresql]")
     python("-m", "memberd", "keys", "keys")
     with Postgres(5432) as server:
@@ -83,7 +86,10 @@ def main():
     with tempfile.TemporaryDirectory(prefix="memberd-glibc-") as temporary:
         check_that_newer_symbols_are_refused(pathlib.Path(temporary))
         root = make_root(pathlib.Path(temporary))
-        wheel = must(MAKE_WHEEL, sys.argv[1], root / "wheels").strip()
+        build = pathlib.Path(sys.argv[1])
+        archive = must("flock", build, SOURCES / "cli/packaging/tar_file", build, temporary, "--level=0").strip()
+        must("tar", "-xf", archive, "-C", root / "opt")
+        wheel = must(MAKE_WHEEL, build / "bin", root / "wheels").strip()
         expect(wheel.endswith("manylinux_2_34_x86_64.whl"), f"the wheel's tag is manylinux_2_34: {wheel}")
         must(
             root / "python/bin/python",

@@ -31,7 +31,7 @@ case "$*" in *is-enabled*) echo enabled ;; *show*) echo active ;; esac
 END
 printf '#!/bin/sh\\n' >/tmp/bin/memberctl
 chmod +x /tmp/bin/*
-rm -rf /usr/sbin/policy-rc.d /etc/memberd /var/lib/memberd
+rm -rf /usr/sbin/policy-rc.d /usr/local/bin/memberd /etc/memberd /var/lib/memberd
 mkdir -p /usr/share/memberd /var/lib/memberd; touch /usr/share/memberd/memberd.toml
 cd /tmp/scripts
 """
@@ -105,6 +105,11 @@ class MaintainerScripts(unittest.TestCase):
             ! getent passwd memberd; ! getent group memberd
             useradd --uid 4321 memberd; ./postinst configure; ./postrm purge; id -u memberd""")
         self.assertTrue(said.endswith("\n4321\n"), said)
+
+    def test_a_purge_spares_the_keys_and_the_user_that_the_tar_file_has_taken_over(self):
+        said = self.run_scripts("""./postinst configure; mkdir /etc/memberd/keys; ./prerm remove; ./postrm remove
+            ln -s /opt/memberd/bin/memberd /usr/local/bin; ./postrm purge; ls -d /etc/memberd/keys; id -un memberd""")
+        self.assertTrue(said.endswith("/etc/memberd/keys\nmemberd\n"), said)
 
     def test_an_older_version_can_take_over_without_the_settings(self):
         self.run_scripts("mkdir /etc/memberd; touch /etc/memberd/memberd.toml.dpkg-new; ./postrm upgrade 0.1.0")
