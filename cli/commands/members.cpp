@@ -174,6 +174,8 @@ std::string members_text(const MemberList& members,
                          const Versions& versions) {
     const std::vector<const MemberEntry*> shown = sorted(members, options);
     Table table = empty_table(shown, options.wide);
+    // For the agent's own member, `restarts` counts returns, which would look like crashes here.
+    const std::string agent = text_at(at(members.rest(), "info"), "name");
     for (const MemberEntry* const member : shown) {
         const Document details =
             options.wide ? member_details(*member, options, versions) : Document();
@@ -187,7 +189,7 @@ std::string members_text(const MemberList& members,
                    {member->zone},
                    {ephemeral_tag_text(member->tags.text(kEphemeralTag).value_or(""))},
                    {member->health, style_of_health(member->health)},
-                   {std::to_string(member->restarts)},
+                   {std::to_string(member->name == agent ? 0 : member->restarts)},
                    {member->cause},
                    {weight_of(details)},
                    {text_or_dash(number_at(details, "phi"), phi_text)},

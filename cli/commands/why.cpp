@@ -497,7 +497,9 @@ std::string why_text(const Case& about, bool is_verbose, WallTime now, const Loo
     const std::string state = last_state(about.why);
     std::string text = present_text(about, member, now, look);
     const Evidence evidence = evidence_in(about.why);
-    const bool is_new_run = count_at(member, "restarts").value_or(0) > 0 && state == "alive";
+    // For the agent's own member, `restarts` counts returns.
+    const bool is_new_run = count_at(member, "restarts").value_or(0) > 0 && state == "alive" &&
+                            name != text_at(about.why, "agent");
     const bool has_left = state == "left";
     const std::vector<Incident> incidents = incidents_of(evidence.pieces);
     // An orderly leave produces no evidence, so all that is recorded belongs to earlier incidents.

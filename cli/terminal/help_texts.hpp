@@ -19,8 +19,7 @@ Columns
   FOR          how long the member has been in this state
   SERVICES     what runs there, with its port
   EPHEMERAL    how long after its death the cluster forgets the member. Empty if it is permanent
-  RESTARTS     how often this agent saw the member restart. In the agent's own row: how often it
-               came back after being declared dead
+  RESTARTS     how often this agent saw the member restart
   CAUSE        why it failed. "process ended": its connections closed or were refused. "no answer":
                none closed, so it is frozen, overloaded or partitioned. Empty if unknown
   VERSION      of its memberd; unknown for 0.8.0 and older

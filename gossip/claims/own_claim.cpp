@@ -75,8 +75,7 @@ void OwnClaim::refute(const Claim& claim) {
     }
     if (is_gone(claim.state)) {
         returned_from_ = {claim.generation, claim.incarnation};
-        // Tell applications that this member was considered gone: peers may have owned its keys.
-        core_.view.note_change(ChangeKind::Updated, core_.self, MemberState::Dead);
+        report_return();
     }
     removal_.on_refuted();
     refuted_at_ = core_.now;
@@ -92,16 +91,27 @@ void OwnClaim::note_return(const Claim& death) {
         return;
     }
     returned_from_ = numbers;
-    if (core_.now >= starts_until_) {
-        core_.view.note_change(ChangeKind::Updated, core_.self, MemberState::Dead);
+    if (core_.now >= covered_until_) {
+        report_return();
     }
+}
+
+void OwnClaim::return_from_absence() {
+    covered_until_ = core_.now + core_.timing.silence_min;
+    report_return();
+}
+
+// Tells applications that peers may have owned this member's keys.
+void OwnClaim::report_return() {
+    ++return_count_;
+    core_.view.note_change(ChangeKind::Updated, core_.self, MemberState::Dead);
 }
 
 void OwnClaim::succeed(std::uint64_t generation, DeathNumbers returned_from) {
     returned_from_ = returned_from;
     // Without a data directory, two starts within a second have the same generation.
     raise_generation_above(generation);
-    starts_until_ = core_.now;
+    covered_until_ = core_.now;
 }
 
 // True while this member's latest refutation is still spreading by gossip. Meanwhile it doesn't

@@ -40,7 +40,7 @@ class OwnClaim {
           removal_(removal),
           partition_(partition),
           stale_(stale),
-          starts_until_(core.now + core.timing.silence_min) {}
+          covered_until_(core.now + core.timing.silence_min) {}
 
     // Handles a peer's update that has this member's name.
     void on_update(const Update& update);
@@ -59,12 +59,19 @@ class OwnClaim {
     // The latest death from which this member has returned.
     [[nodiscard]] DeathNumbers returned_from() const { return returned_from_; }
 
+    // Tells applications that peers may have owned their keys, though none has reported a death.
+    void return_from_absence();
+
+    // How often this run has told them that, for any reason.
+    [[nodiscard]] std::uint64_t return_count() const { return return_count_; }
+
     // Refutes the death that has kept this member out.
     void refute_death() { refute(removal_.death()); }
 
   private:
     void refute(const Claim& claim);
     void note_return(const Claim& death);
+    void report_return();
     [[nodiscard]] bool refuted_lately() const;
 
     Core& core_;
@@ -74,9 +81,10 @@ class OwnClaim {
     std::optional<ContestedName> contested_;
     Instant refuted_at_ = Instant::min();
     DeathNumbers returned_from_;
-    // Applications take a start for a return anyway, so a death that is heard before this time is
-    // no news to them.
-    Instant starts_until_;
+    std::uint64_t return_count_ = 0;
+    // Applications have just had a return, or a start, which they take for one. So an outbid death
+    // that is heard before this time is no news to them.
+    Instant covered_until_;
 };
 
 }  // namespace memberd

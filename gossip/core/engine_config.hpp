@@ -19,6 +19,7 @@ struct EngineConfig {
     std::string cluster = "default";
     std::size_t flight_recorder_entries = 4096;  // if 0, `memberctl why` has nothing to show
     bool is_in_program = false;  // an embedded member; only texts for the operator differ
+    bool had_peers = false;      // in its last run, so they may own its keys while it finds none
 
     // How texts for the operator refer to this member.
     [[nodiscard]] std::string self_text() const {

@@ -86,7 +86,7 @@ enum class ChangeKind : std::uint8_t {
 struct Change : MemberView {
     ChangeKind kind = ChangeKind::State;
     bool is_new = false;  // the member was not shown before
-    // In an `Updated` about this member itself, Dead means that the cluster had removed it.
+    // In an `Updated` about this member itself, Dead means that its keys may have been away.
     MemberState previous = MemberState::Left;
     // All that the member offers. For `Services`, only the instances that are new or different; one
     // that has ended without a hold is gone.

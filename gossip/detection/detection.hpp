@@ -91,6 +91,8 @@ class Detection {
 
     [[nodiscard]] const Load& load() const { return detector_.peers().load(); }
 
+    [[nodiscard]] const LocalHealth& health() const { return detector_.health(); }
+
     [[nodiscard]] int local_health() const {
         return detector_.doubt() == DoubtReason::None ? 0 : 1;
     }

@@ -80,6 +80,7 @@ void Detection::show_missing_if_due() {
     }
     roll_call_.cancel();
     isolation_.begin(missing);
+    claims_.outbid_deaths().add_missing(missing);
     core_.outbox.notice(NoticeKind::Alone, 0, {}, core_.table.in_rings() - 1);
     links_.drop_unwatched();
     for (Row row = 0; row < core_.table.row_count(); ++row) {

@@ -109,6 +109,10 @@ void ViewUpdater::on_change(Change change) {
         change.claim.state = MemberState::Dead;
         change.services = held_while_removed(core_);
     }
+    if (is_self && change.kind == ChangeKind::Updated && change.previous == MemberState::Dead) {
+        core_.log->info("{} is back in contact; other members may have owned its keys meanwhile",
+                        core_.config.wording.self);
+    }
     forget_ended_link(change, name);
     const bool has_failed = !is_forgotten && (change.claim.state == MemberState::Suspect ||
                                               change.claim.state == MemberState::Dead);

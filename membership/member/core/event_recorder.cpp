@@ -140,7 +140,7 @@ void EventRecorder::record(const Change& change,
     add_history(member, known, cause);
     if (change.kind == ChangeKind::Updated && change.previous == MemberState::Dead &&
         member.name == view_.agent()) {
-        // The cluster had declared this member dead and moved its keys, which counts as a restart.
+        // Peers may have owned this member's keys. The libraries of all releases watch this count.
         ++member.restarts;
     }
     if (change.kind == ChangeKind::Services && !entered) {
