@@ -102,6 +102,8 @@ class Line(NamedTuple):
     def __str__(self) -> str:
         words = sorted(set(self.words)) if self.kind == "ring" else self.words
         text = f"{len(words)} keys" if self.kind in ("came", "left") else " ".join(words)
+        if self.kind == "moved":
+            text = f"{len(words) - 1} keys for {words[0]}"
         return f"  the probe of {self.service} on {self.machine} receives: {self.kind} {text}"
 
 

@@ -25,7 +25,7 @@ class Judge:
         self.problems: dict[str, str] = {}
         self.libraries = Libraries(self.truth, self.findings, self.views, self.problems)
         self.addresses: dict[str, str] = {}  # before the first fault
-        self.forgotten: set[str] = set()
+        self.forgotten: dict[str, set[str]] = {}  # with the members that know of it
         self.stall: Note | None = None
         self.replay(records)
 
@@ -54,8 +54,16 @@ class Judge:
     def on_step(self, step: Step) -> None:
         self.truth.apply(step)
         self.libraries.on_step()
+        self.follow_removals()
         if step.action == "forget" and self.truth.age("well", step.machine) >= TRUSTED_S:
-            self.forgotten.add(step.value)
+            self.forgotten[step.value] = {step.machine}
+
+    def follow_removals(self) -> None:
+        """Agents keep a removal only in memory. If all that knew of it have stopped, a straggler can undo it."""
+        trusted = set(self.truth.members("well", TRUSTED_S))
+        for informed in self.forgotten.values():
+            informed.difference_update(self.truth.members("stopped"))
+            informed.update(trusted if informed & trusted else ())
 
     def on_sight(self, sight: Sight) -> None:
         observer, member = sight.machine, sight.member
@@ -71,6 +79,7 @@ class Judge:
 
     def look(self) -> None:
         self.findings.begin_look()
+        self.follow_removals()
         well = self.truth.members("well")
         self.findings.applied["rule 1"] += len(self.truth.members("well", TRUSTED_S)) > 1
         for observer in self.truth.machines:
@@ -93,9 +102,6 @@ class Judge:
         if all(self.truth.age("well", observer) >= 1 for observer in observers):
             self.findings.tolerate(limit, check, observers, subject, text)
 
-    def is_awaited(self, member: str) -> bool:
-        return self.truth.now < self.truth.machines[member].awaited_until
-
     def check_well(self, observer: str, member: str, shown: Shown) -> None:
         truth, one = self.truth, self.truth.machines[member]
         well = min(truth.age("well", observer), truth.age("well", member))
@@ -115,14 +121,14 @@ class Judge:
                 self.findings.report("stale", (observer,), member, text)
 
     def check_gone(self, observer: str, member: str, shown: Shown) -> None:
-        if self.is_awaited(member):
+        if self.truth.is_awaited(member, observer):
             return
         limit, gone = self.truth.detection_limit(), self.truth.age("gone", member)
         self.findings.applied["rule 3"] += min(self.truth.age("well", observer), gone) > limit
         if shown.is_live and gone >= 1:
             text = f"{observer} shows {member} as alive, though it is stopped or cut off"
             self.tolerate("rule 3", (observer,), member, text, limit)
-        elif shown != UNLISTED and member in self.forgotten:
+        elif shown != UNLISTED and self.forgotten.get(member):
             self.tolerate("stale", (observer,), member, f"{observer} lists {member}, which was forgotten")
 
     def check_owners(self, observer: str) -> None:
@@ -145,7 +151,7 @@ class Judge:
         if age < 1:
             return
         for member, shown in self.views[observer].items():
-            if member not in side and not self.is_awaited(member):
+            if member not in side and not self.truth.is_awaited(member, observer):
                 self.findings.applied["rule 5"] += age > limit
                 if shown.is_live:
                     text = f"{observer} shows {member} as alive, though its side is {' '.join(sorted(side))}"
@@ -158,7 +164,7 @@ class Judge:
         for one, other in itertools.permutations(well, 2):
             weights = dict(owners[other]) if owners[one] != owners[other] else {}
             for name, weight in sorted(owners[one] - owners[other]):
-                if member_of(name) not in well and self.is_awaited(member_of(name)):
+                if member_of(name) not in well and self.truth.is_awaited(member_of(name), one):
                     continue
                 is_settled = self.truth.age("well", member_of(name)) >= SETTLED_S
                 claim = f"has the weight {weight:g}" if name in weights else "owns keys"

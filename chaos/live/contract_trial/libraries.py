@@ -12,11 +12,12 @@ from memberd.view.members import Placed
 
 from .findings import Findings
 from .history import NO_AGENT, PROBED_SERVICE, UNLISTED, Line, Shown, Sight, member_of, service_of
-from .truth import SETTLED_S, Truth
+from .truth import RESTART_GRACE_S, SETTLED_S, Truth
 
 KEYS = [f"k{number}" for number in range(200)]
 CATCH_UP_S = 15  # A library keeps its view for a while if a restarted agent lacks members.
 AHEAD_S = 4  # A probe may receive a change before the subscriber does.
+OUT_OF_TOUCH_S = 15  # A member that loses its majority for a shorter time need not notice that.
 
 
 @functools.cache
@@ -78,6 +79,8 @@ class Libraries:
     def on_sight(self, sight: Sight, before: Shown) -> None:
         if sight.shown.state == "dead":
             self.shown_dead.add(sight.member)
+            if before.is_live:
+                self.note_death(sight.member)
         machines = [sight.machine]
         if self.truth.age("well", sight.machine) >= 0:
             # After a start, a probe may connect before the subscriber does, and see a change that is undone by then.
@@ -108,6 +111,8 @@ class Libraries:
             ring = line.machine, "" if line.kind == "member" else line.service
             if line.kind == "came" and line.machine in self.shown_dead and self.truth.may_hear_old_claims():
                 continue  # The other side of a partition may have owned these keys, so the loop begins again.
+            if line.kind == "came" and self.may_seem_partitioned(line):
+                continue
             if self.changed_at[ring] < line.at - CATCH_UP_S:
                 text = f"{str(line).strip()}, though its agent shows no change of owners"
                 self.findings.report(line.library, (line.machine,), "", text)
@@ -118,15 +123,23 @@ class Libraries:
                 text = f"the probe of {service} on {machine} {fault}"
                 self.findings.tolerate(CATCH_UP_S, program.begin.library, (machine,), "", text)
 
+    def may_seem_partitioned(self, line: Line) -> bool:
+        """True if the probe's member has just lacked half of the cluster, or all peers for a whole grace."""
+        begun, ended = self.truth.ended.get(("gone", line.machine), (0, 0))
+        overdue_at = ended if ended - begun > RESTART_GRACE_S - AHEAD_S else -math.inf
+        return max(self.truth.half_lost_at, overdue_at) > line.at - SETTLED_S
+
     def note_replacement(self, machine: str, program: Program) -> None:
         views = [self.views[name] for name in self.truth.members("well", SETTLED_S)]
         if views and all(view.get(machine, UNLISTED).state in ("dead", "left") for view in views):
             if any(weights_of(shown, PROBED_SERVICE) for shown in views[0].values()):
                 program.replaced_at = self.truth.ended.get(("well", machine), (0, -math.inf))[1]
-        # Only a member that remembers the death can tell of it (SUBSCRIBERS.md).
-        states = {self.views[name].get(machine, UNLISTED).state for name in self.truth.members("well")}
-        if states == {UNLISTED.state}:
-            program.replaced_at = -math.inf
+
+    def note_death(self, member: str) -> None:
+        """Any peer's word counts against a member that is in no majority, as in a pair or without the switch."""
+        program, away_s = self.programs.get((member, PROBED_SERVICE)), self.truth.time_without("steady", member)
+        if program and away_s > (0 if len(self.truth.machines) == 2 else OUT_OF_TOUCH_S):
+            program.replaced_at = max(program.replaced_at, self.truth.now - away_s)
 
     def faults_of(self, machine: str, service: str, program: Program) -> Iterator[str]:
         condition, view = self.truth.machines[machine], self.views[machine].values()

@@ -10,7 +10,7 @@ from typing import Any
 
 from .history import HELD_SERVICE, LIBRARIES, PROBED_SERVICE, SERVICES, Step
 
-SIZES = (5, 5, 6, 7, 9, 12, 17, 20)
+SIZES = (2, 2, 3, 3, 4), (5, 5, 6, 7, 9, 12, 17, 20)  # for even and for odd seeds
 FAULTS = tuple(
     "kill restart restarts leave reboot power rack freeze flap partition loss link switch remove tag weight instance "
     "cordon".split()
@@ -18,6 +18,9 @@ FAULTS = tuple(
 IN_EVERY_PLAN = ("partition", "restart", "restarts", "instance")
 # After the last repair, all members are well for longer than the rules' 30 s. Then all agents restart at once.
 SETTLE_S, LAST_RESTART_S = 40, 15
+# The first death outlasts rule 3's time. A pair's survivor isn't well, so rule 5 applies to it instead.
+DEATH_S, DEATH_IN_PAIR_S = 35, 45
+RETURN_IN_PAIR_S = 25  # without a further fault, which would hit the same member and hide how its return went
 
 Fault = Iterator[float]  # adds steps to the plan, and yields the seconds until its next ones
 
@@ -27,37 +30,40 @@ class Plan:
 
     def __init__(self, seed: int, seconds: float, faults: Sequence[str] = ()) -> None:
         self.dice = random.Random(seed)
-        self.names = [f"a{number + 1:02d}" for number in range(self.dice.choice(SIZES))]
+        self.names = [f"a{number + 1:02d}" for number in range(self.dice.choice(SIZES[seed % 2]))]
         self.libraries = dict(zip(self.names, random.Random(seed).sample(LIBRARIES, len(LIBRARIES))))
         self.steps: list[Step] = []
         self.now = 0.0
         self.busy: set[str] = set()  # the machines and the parts of the network that a fault is using
         self.services: dict[str, set[str]] = {}  # of each machine that has power
-        self.end = seconds + SETTLE_S + LAST_RESTART_S
+        self.death_s = DEATH_IN_PAIR_S if len(self.names) == 2 else DEATH_S
+        repaired_at = self.death_s + seconds
+        self.end = repaired_at + SETTLE_S + LAST_RESTART_S
 
         self.add(self.names, "start")
         for service, count in zip(SERVICES, (len(self.names), len(self.names) // 2 + 1, 1)):
             self.serve(self.dice.sample(self.names, count), service)
         self.serve(list(self.libraries), PROBED_SERVICE)
-        self.overlap(faults or [*self.dice.sample(FAULTS, self.dice.randint(4, 9)), *IN_EVERY_PLAN], seconds)
-        self.now = seconds + SETTLE_S
+        self.overlap(faults or [*self.dice.sample(FAULTS, self.dice.randint(4, 9)), *IN_EVERY_PLAN], repaired_at)
+        self.now = repaired_at + SETTLE_S
         self.add(self.idle(), "announce_restart")
         self.add(self.idle(), "start")
 
-    def overlap(self, kinds: Sequence[str], seconds: float) -> None:
+    def overlap(self, kinds: Sequence[str], until: float) -> None:
         order, gap = itertools.count(), self.dice.choice([3, 6, 9])
-        agenda: list[tuple[float, int, Fault]] = []
-        at = 2.0
-        while at < seconds:
+        agenda: list[tuple[float, int, Fault]] = [(1, next(order), self.lasting_death())]
+        begin = min(until, self.death_s + 1 + (RETURN_IN_PAIR_S if len(self.names) == 2 else 0))
+        at = begin + 1.0
+        while at < until:
             agenda.append((at, next(order), self.any_of(kinds)))
             at += self.dice.expovariate(1 / gap)
         if "partition" in kinds and self.dice.random() < 0.25:
-            heapq.heappush(agenda, (1, next(order), self.island()))
+            heapq.heappush(agenda, (begin, next(order), self.island()))
         while agenda:
             self.now, _, fault = heapq.heappop(agenda)
             pause = next(fault, None)
             if pause is not None:
-                heapq.heappush(agenda, (min(self.now + pause, seconds), next(order), fault))
+                heapq.heappush(agenda, (min(self.now + pause, until), next(order), fault))
 
     def any_of(self, kinds: Sequence[str]) -> Fault:
         if self.idle():
@@ -87,9 +93,14 @@ class Plan:
         self.add(machines, "start")
         yield from self.occupy(machines, 3)
 
-    def kill(self, machine: str) -> Fault:
+    def lasting_death(self) -> Fault:
+        """Comes before all other faults, which seldom leave an observer well for long enough."""
+        fault = getattr(self, self.dice.choice(["kill", "power", "freeze"]))
+        yield from fault(self.dice.choice(self.names), durations=[self.death_s])
+
+    def kill(self, machine: str, durations: Sequence[float] = (0, 0, 1, 3, 10, 45)) -> Fault:
         self.add([machine], "kill")
-        yield from self.occupy([machine], 0, 0, 1, 3, 10, 45)
+        yield from self.occupy([machine], *durations)
         yield from self.start([machine])
 
     def restart(self, machine: str) -> Fault:
@@ -117,10 +128,10 @@ class Plan:
         self.add([machine], "leave")
         yield from self.power(machine)
 
-    def power(self, *machines: str) -> Fault:
+    def power(self, *machines: str, durations: Sequence[float] = (2, 10, 40, 90)) -> Fault:
         self.add(machines, "power_off")
         holders = [machine for machine in machines if HELD_SERVICE in self.services.pop(machine)]
-        yield from self.occupy(machines, 2, 10, 40, 90)
+        yield from self.occupy(machines, *durations)
         self.add(machines, "power_on")
         self.serve(machines, SERVICES[0])
         self.serve([machine for machine in machines if machine in self.libraries], PROBED_SERVICE)
@@ -128,12 +139,12 @@ class Plan:
         yield from self.start(machines)
 
     def rack(self, _: str) -> Fault:
-        if len(self.names) - len(self.idle()) < 3:
+        if len(self.names) - len(self.idle()) < 3 and len(self.idle()) > 1:
             yield from self.power(*self.some(len(self.idle()) - 1))
 
-    def freeze(self, machine: str) -> Fault:
+    def freeze(self, machine: str, durations: Sequence[float] = (1, 3, 5, 15, 45)) -> Fault:
         self.add([machine], "freeze")
-        yield from self.occupy([machine], 1, 3, 5, 15, 45)
+        yield from self.occupy([machine], *durations)
         self.add([machine], "thaw")
 
     def flap(self, _: str) -> Fault:
@@ -148,6 +159,7 @@ class Plan:
     def partition(self, _: str) -> Fault:
         if "partition" not in self.busy:
             sizes = self.dice.choices([1, 2, 2, 3, len(self.names) // 2], k=self.dice.choice([1, 1, 1, 2]))
+            sizes = [min(size, len(self.names) - 1) for size in sizes]
             sides = {name: side for side, size in enumerate(sizes, 1) for name in self.dice.sample(self.names, size)}
             self.add([""], "partition", {"sides": sides, "by": self.dice.choice(["drop", "drop", "reject", "reset"])})
             yield from self.occupy(["partition"], 2, 4, 8, 20, 45, 90, 90)
@@ -156,7 +168,7 @@ class Plan:
 
     def island(self) -> Fault:
         """A small side whose agents no other fault hits. Few random partitions last until rule 5's time is over."""
-        machines = self.some((len(self.names) - 1) // 2)
+        machines = self.some(max(1, (len(self.names) - 1) // 2))
         self.add([""], "partition", {"sides": dict.fromkeys(machines, 1), "by": "drop"})
         yield from self.occupy(["partition", *machines], 90)
         self.add([""], "heal")
@@ -179,7 +191,7 @@ class Plan:
         yield from self.link(*self.names)
 
     def remove(self, machine: str) -> Fault:
-        if machine in self.names[-(len(self.names) // 3) :]:
+        if machine in self.names[len(self.names) - len(self.names) // 3 :]:
             self.add([machine], self.dice.choice(["leave", "kill"]))
             self.busy.add(machine)
             yield 12

@@ -12,7 +12,7 @@ from cluster import ROOT
 
 from .history import HELD_SERVICE, PROBED_SERVICE, Line
 
-CONNECT_S = 120
+CONNECT_S = 3600  # A plan may remove an agent for good before its probes have connected.
 MOMENT_S = 0.2
 
 

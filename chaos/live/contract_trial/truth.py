@@ -13,6 +13,7 @@ SETTLED_S = 30
 RESTART_GRACE_S = 30
 START_S = 5  # An agent that is started with less of its grace left may be back too late.
 PRESUMED_S = 5  # A stop this close to another member's restart may pass for a restart too (DETECTION_RULES.md).
+OBSERVERS = 8  # of each member
 
 Fact = tuple[Hashable, ...]
 
@@ -30,7 +31,9 @@ class Condition:
     cordoned_until: float = -math.inf  # at the latest: a member that lifts a cordon may not know of it
     back_by: float = -math.inf  # while the agent is away for an announced restart
     stopped_at: float = -math.inf
-    awaited_until: float = -math.inf  # Until then, its peers may take its silence for a restart.
+    started_at: float = -math.inf
+    awaited_until: float = -math.inf  # the end of the grace of its announced restart
+    presumed_until: float = -math.inf  # Until then, peers that have restarted may take its stop for a restart.
 
 
 class Truth:
@@ -55,6 +58,7 @@ class Truth:
         self.done: dict[tuple[str, str], float] = {}  # when each action last hit each member, and any ("")
         self.restarted_at = -math.inf  # when an agent was last back from an announced restart
         self.most_gone_at = -math.inf
+        self.half_lost_at = -math.inf  # when at most half of all members were last steady
 
     def age(self, *fact: Hashable) -> float:
         """For how long the fact has held. Negative if it doesn't."""
@@ -83,6 +87,17 @@ class Truth:
         ages = [self.age("steady", name) for name in self.members("steady")]
         return min([self.time_since("reconnecting"), *ages]) < SETTLED_S
 
+    def is_awaited(self, member: str, by: str) -> bool:
+        """Whether `by` may take the member's silence for a restart. An observer that has stayed up knows better."""
+        one = self.machines[member]
+        if self.now < one.awaited_until:
+            return True
+        if self.now >= one.presumed_until:
+            return False
+        stayed_up = [name for name in self.side_of(by) if self.machines[name].started_at < one.stopped_at - PRESUMED_S]
+        # The judge doesn't know which members are the observers, so it asks whether the rest could be all of them.
+        return not stayed_up or len(self.machines) - 1 - len(stayed_up) >= OBSERVERS
+
     def side_of(self, name: str) -> frozenset[str]:
         return self._group(name, [other for other, one in self.machines.items() if one.runs])
 
@@ -105,6 +120,8 @@ class Truth:
         self.since = since
         if now > 0 and 2 * len(self.members("gone")) > len(self.machines):
             self.most_gone_at = now
+        if now > 0 and 2 * len(self.members("steady")) <= len(self.machines):
+            self.half_lost_at = now
 
     def _change(self, one: Condition, step: Step) -> None:
         action = step.action
@@ -114,6 +131,7 @@ class Truth:
             is_announced = action == "announce_restart" and self.age("uncordoned", step.machine) > START_S
             one.back_by = step.at + RESTART_GRACE_S - START_S if is_announced else -math.inf
             one.runs = action == "start"
+            one.started_at = step.at if one.runs else one.started_at
             one.services = frozenset() if action == "power_off" else one.services
         elif action in ("freeze", "thaw"):
             one.is_frozen = action == "freeze"
@@ -135,13 +153,15 @@ class Truth:
         away_s = self.time_since("announce_restart", step.machine)
         if step.action != "start":
             one.stopped_at = step.at
-            if step.action == "announce_restart" or step.at < self.restarted_at + PRESUMED_S:
+            if step.action == "announce_restart":
                 one.awaited_until = step.at + RESTART_GRACE_S
+            elif step.at < self.restarted_at + PRESUMED_S:
+                one.presumed_until = step.at + RESTART_GRACE_S
         elif away_s < RESTART_GRACE_S:
             self.restarted_at = step.at
             for other in self.machines.values():
                 if other is not one and other.stopped_at > step.at - away_s - PRESUMED_S:
-                    other.awaited_until = step.at + RESTART_GRACE_S
+                    other.presumed_until = step.at + RESTART_GRACE_S
 
     def _group(self, name: str, running: list[str]) -> frozenset[str]:
         """The members at full speed that this one reaches, with itself. Empty unless it runs at full speed."""

@@ -1,5 +1,6 @@
 """Plays made-up histories to the judge of chaos/live/contract, on both sides of each limit."""
 
+import itertools
 import pathlib
 import sys
 import tempfile
@@ -90,11 +91,12 @@ class Rules(Story):
             self.do(10, "e", action)
             self.expect_broken_at(at, "rule 3")
 
-    def test_rule_3_grants_the_grace_to_a_member_that_stops_near_a_restart(self):
-        for restart_at, at in {2: 40, 7: 70, 13: 74, 17: 40}.items():
+    def test_rule_3_grants_the_grace_to_a_stop_near_a_restart_only_if_no_observer_stayed_up(self):
+        for begin, members, at in ((0.5, "abcd", 40), (6, "abcd", 70), (11, "abcd", 75), (6, "abc", 40), (11, "a", 40)):
             self.setUp()
             self.do(10, "e", "kill")
-            self.restart(restart_at, "a")
+            for turn, member in enumerate(members):
+                self.restart(begin + turn, member)
             self.expect_broken_at(at, "rule 3")
 
     def test_rules_3_and_6_wait_longer_if_most_members_vanish(self):
@@ -125,6 +127,17 @@ class Rules(Story):
         self.see(6, ALL, "e", db=HELD)
         self.see(80, "a", "e")
         self.expect_broken_at(110, "rule 6")
+
+    def test_a_forgotten_member_is_stale_while_an_agent_remembers_the_removal(self):
+        for crashed, is_broken in (("ab", True), ("abc", False)):
+            self.setUp()
+            self.pause(1, 30, "d")
+            self.do(2, "e", "kill")
+            self.see(4, "abc", "e", "dead")
+            self.do(10, "a", "forget", "e")
+            self.do(20, crashed, "kill")
+            self.do(21, crashed, "start")
+            self.assertEqual("stale" in self.broken(70), is_broken)
 
     def test_a_wrong_address_is_stale(self):
         self.do(5, "e", "link_down")
@@ -233,6 +246,26 @@ class Probes(Story):
                 self.receive(at, lines[at])
             self.assertEqual(self.broken(70), {"Go"} if missed else set())
 
+    def test_a_probe_hears_that_its_keys_were_away_though_no_peer_remembers_or_none_was_well(self):
+        for unplugged, observers in (("a", "bcde"), (ALL, "b")):
+            self.setUp()
+            self.do(10, unplugged, "link_down")
+            self.see(14 if unplugged == "a" else 30, observers, "a", "dead")
+            self.see(35, observers, "a", "unlisted")
+            self.do(40, unplugged, "link_up")
+            self.see(41, observers, "a", cache=READY)
+            self.assertIn("Go", self.broken(70))
+            self.receive(42, f"came {self.keys}")
+            self.assertNotIn("Go", self.broken(70))
+
+    def test_the_return_of_stopped_members_makes_keys_new_only_if_half_had_stopped(self):
+        for stopped, is_broken in (("de", True), ("cde", False)):
+            self.setUp()
+            self.do(40, stopped, "kill")
+            self.do(50, stopped, "start")
+            self.receive(51, f"came {self.keys}")
+            self.assertEqual("Go" in self.broken(60), is_broken)
+
 
 class Verdicts(Story):
     def test_a_stall_never_passes_and_excuses_only_what_follows(self):
@@ -263,6 +296,20 @@ class Plans(unittest.TestCase):
     def test_a_seed_always_gives_the_same_steps(self):
         self.assertEqual(Plan(1, 120).steps, Plan(1, 120).steps)
         self.assertNotEqual(Plan(1, 120).steps, Plan(2, 120).steps)
+
+    def test_half_of_the_seeds_have_two_to_four_agents(self):
+        small = [size for seed in range(30) if (size := len(Plan(seed, 120).names)) < 5]
+        self.assertEqual((len(small), set(small)), (15, {2, 3, 4}))
+
+    def test_each_plan_catches_agents_that_overlook_a_death(self):
+        for seed in range(12):
+            plan, alive = Plan(seed, 120), Shown("alive", "run", "", "", {})
+            records = [step for step in plan.steps if step.at == 0]
+            for observer, member in itertools.product(plan.names, repeat=2):
+                records.append(Sight(0, observer, member, alive._replace(shares={member: READY}), "event"))
+            records += [step for step in plan.steps if 0 < step.at <= plan.death_s]
+            broken = {check for check, _ in Judge([*records, Note(plan.death_s, "", "end")]).findings.violations}
+            self.assertIn("rule 5" if len(plan.names) == 2 else "rule 3", broken, seed)
 
     def test_a_plan_signals_only_running_agents_and_repairs_all_but_removals(self):
         for seed in range(30):
