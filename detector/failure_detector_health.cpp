@@ -30,10 +30,13 @@ void FailureDetector::await_restarts() {
 }
 
 // Call this when a peer turns out to be restarting. Earlier pings to it must start no doubt either,
-// or this member couldn't announce its own restart while all its peers are restarting.
+// or this member couldn't announce its own restart while all its peers are restarting. While
+// all its subjects are, the same holds for other peers that refuse connections: no member may have
+// been left to pass on their announcements.
 void FailureDetector::excuse_requests() {
     if (std::none_of(peers_.begin(), peers_.end(), [this](const Peer& peer) {
-            return !peer.pings.empty() && peer.pinged_at >= last_answer_;
+            const bool may_restart = health_.awaits_restarts(now_) && peer.refused_since != kNever;
+            return !peer.pings.empty() && peer.pinged_at >= last_answer_ && !may_restart;
         })) {
         health_.excuse_requests();
     }

@@ -103,7 +103,9 @@ TEST_P(Firewall, ThatRejectsEverythingLetsItsMachineDeclareNobodyDead) {
     EXPECT_TRUE(sees_all(cluster, kHealLimit)) << cluster.explain();
     for (Member other = 0; other < cluster.size(); ++other) {
         const auto view = cluster.engine(other).find(cluster.name(other));
-        EXPECT_TRUE(other == 1 || view->claim.incarnation == 0) << "it had to say that it lives";
+        // Only in a pair does a member tell its peer that it has shown it as dead.
+        EXPECT_TRUE(other == 1 || view->claim.incarnation <= (cluster.size() == 2 ? 1U : 0U))
+            << "it had to say that it lives";
     }
 }
 

@@ -370,7 +370,10 @@ TEST_F(Deaths, AreForgottenLaterThanLeaves) {
     EXPECT_NE(digest(), before);
     pass(rig, 2min);
     EXPECT_FALSE(rig.knows("p01"));
-    EXPECT_EQ(rig.changes.back().kind, ChangeKind::Forgotten);
+    const auto is_forgotten = [](const auto& change) {
+        return change.kind == ChangeKind::Forgotten;
+    };
+    EXPECT_EQ(std::ranges::count_if(rig.changes, is_forgotten), 2);
 }
 
 TEST_F(Deaths, TooOldToBeRememberedAreNotLearned) {

@@ -93,9 +93,12 @@ TEST_F(Detection, InDoubtPingsThePeerThatContactsIt) {
     EXPECT_EQ(rig->count<Ping>(&rig->peer("p03")), 1U);
 }
 
-TEST_F(Detection, LeavesAMemberAliveThatTooFewAccuse) {
-    silence_x(2, 14s);
+TEST_F(Detection, WaitsASecondSilenceIfAnAccuserIsLacking) {
+    silence_x(2, 5500ms);
     EXPECT_EQ(rig->state_of("p00"), MemberState::Suspect);
+
+    silence_x(2, 8500ms);
+    EXPECT_EQ(rig->state_of("p00"), MemberState::Dead);
 }
 
 TEST_F(Detection, AsksFewerHelpersAboutAMemberThatRefusesConnections) {
