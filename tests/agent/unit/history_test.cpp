@@ -9,6 +9,7 @@
 
 #include <gtest/gtest.h>
 
+#include "membership/agent/events/tag_changes.hpp"
 #include "tests/support/unit/quiet_log.hpp"
 
 namespace memberd {
@@ -53,6 +54,45 @@ class HistoryTest : public ::testing::Test {
 
     std::string folder_;
 };
+
+TEST(InstanceTagChanges, AreOnlyEventsThatChangeNothingElse) {
+    MemberInfo member;
+    member.name = "ash";
+    member.services.resize(2);
+    ServiceInstance& first = member.services[0];
+    ServiceInstance& second = member.services[1];
+    second.number = 2;
+    const SharedMembers before(Members{{"ash", member}});
+    std::vector<Event> events;
+    const auto add = [&](const std::optional<ServiceInstance>& instance) {
+        Event& event = events.emplace_back();
+        event.seq = events.size();
+        event.type = instance ? EventType::Service : EventType::Updated;
+        event.member = member;
+        event.instance = instance;
+        return event.seq;
+    };
+
+    first.tags = second.tags = {{"load", "1"}};
+    std::set<std::uint64_t> expected{add(first), add(second)};
+    add(first);  // an ejection
+    first.tags = {{"load", "2"}};
+    first.state = ServiceState::Draining;
+    add(first);
+    first.tags.clear();
+    expected.insert(add(first));
+    member.tags = {{"rack", "7"}};
+    second.state = ServiceState::Draining;
+    add(std::nullopt);
+    second.tags.clear();
+    second.state = ServiceState::Ready;
+    add(second);
+    second.tags = {{"load", "3"}};
+    add(second);
+    events.back().service_change = ServiceChange::Started;
+
+    EXPECT_EQ(instance_tag_changes(before, events), expected);
+}
 
 TEST_F(HistoryTest, FindsTheLatestEventsAndThoseSinceATime) {
     History history("", 100, tests::quiet_log());

@@ -1,9 +1,9 @@
 """The example subscribers of the manual print a death and exactly the keys that it moves, also after a restart of
-their agent. The example follow.py keeps a complete copy.
+their agent. The example follow.py keeps a complete copy, also of tags, which the agent's history leaves out.
 
 subscribers_test.py MEMBERD MEMBERCTL PROGRAM [--alone]
 
-PROGRAM is the page's program in C++ or Go, compiled. With --alone, the programs in Python don't run.
+PROGRAM is the page's program in C++ or Go, compiled. With --alone, it is only compared with Python's.
 """
 
 import contextlib
@@ -19,6 +19,7 @@ from tests.support import LIBRARY, SOURCES
 from tests.support.agents import Node, agent_command, free_ports
 from tests.support.commands import expect
 from tests.support.instances import serve, start
+from tests.support.service_events import request_change
 from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL, PROGRAM = sys.argv[1:4]
@@ -49,6 +50,10 @@ class Subscriber:
     def lines(self):
         """The complete lines since the last skip()."""
         return pathlib.Path(self.output.name).read_text().split("\n")[self.read_count : -1]
+
+    def lasting_lines(self):
+        """Without those that depend on when the program has started: updates, and suspicions with their ends."""
+        return list(dict.fromkeys(line for line in self.lines() if not line.endswith((" updated", " suspect"))))
 
     def skip(self):
         self.read_count += len(self.lines())
@@ -88,6 +93,8 @@ def check_subscribers(stack, nodes, commands):
     for subscriber in subscribers:
         subscriber.expect("the members", lambda lines: {f"{name} is alive" for name in NAMES} <= set(lines))
     moves = check_death(ash, cedar, subscribers)
+    outputs = [subscriber.lasting_lines() for subscriber in subscribers]
+    expect(outputs[0] == outputs[1], f"the programs have the same output: {outputs}")
     for subscriber in subscribers:
         subscriber.expect("no other move", lambda lines: {line for line in lines if " moves " in line} == moves)
         subscriber.skip()
@@ -103,6 +110,11 @@ def check_subscribers(stack, nodes, commands):
     check_death(ash, elm, subscribers)
 
 
+def history_of_app(node):
+    events = map(json.loads, node.ctl("events", "--since", "1h", "--type", "service", "--json").stdout.splitlines())
+    return [event["change"] for event in events if event["instance"]["service"] == "app"]
+
+
 def check_follow_example(stack, ash, birch):
     command = [sys.executable, "-c", FOLLOW, SOURCES / "membership/examples/follow.py", ash.runtime_dir]
     follower = Subscriber(stack, ash, command)
@@ -116,6 +128,15 @@ def check_follow_example(stack, ash, birch):
     instance.kill()
     expect_instances("its end", lambda instances: not instances)
 
+    for load in "123":
+        request_change(birch.runtime_dir, op="serve", service="app", number=1, tags={"load": load})
+        expect_instances("each tag", lambda instances: [one["tags"] for one in instances] == [{"load": load}])
+    request_change(birch.runtime_dir, op="stop", service="app", number=1)
+    expect_instances("its end", lambda instances: not instances)
+    for node in ash, birch:
+        wait_until(lambda: "ended" in history_of_app(node), "the history has the end", LIMIT_S)
+        expect(history_of_app(node) == ["started", "ended"], f"it has no change of tags: {history_of_app(node)}")
+
     keeper = "import memberd, time; keeping = memberd.connect().keep('kv', 0); time.sleep(600)"
     Subscriber(stack, birch, [sys.executable, "-B", "-c", keeper])
     expect_instances("the handoff's last step", lambda instances: instances and instances[0]["keys"]["step"] % 4 == 3)
@@ -126,7 +147,7 @@ def main():
     example = (SOURCES / "membership/examples/subscribe.py").read_text()
     expect(example.endswith(python), "the README shows subscribe.py as it is")
     with tempfile.TemporaryDirectory(prefix="memberd-test-") as root, contextlib.ExitStack() as stack:
-        commands = [[PROGRAM]] if IS_ALONE else [[PROGRAM], [sys.executable, "-Bu", "-c", python]]
+        commands = [[PROGRAM], [sys.executable, "-Bu", "-c", python]]
         ports = free_ports(len(NAMES))
         nodes = [
             stack.enter_context(
