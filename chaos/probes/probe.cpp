@@ -4,7 +4,6 @@
 #include <cstdio>
 #include <iostream>
 #include <optional>
-#include <set>
 #include <string>
 #include <thread>
 
@@ -26,9 +25,40 @@ std::string key(int number) {
     return 'k' + std::to_string(number);
 }
 
+std::string name_or_dash(const memberd::Member& member) {
+    return member ? member.name() : "-";
+}
+
+void on_events(const memberd::Batch& batch) {
+    for (const memberd::Event& event : batch.events) {
+        if (event.type == memberd::EventType::Problem) {
+            say("problem " + std::string(event.problem ? to_string(event.problem.kind) : "none"));
+        }
+    }
+}
+
+void on_member(const memberd::MemberChange& change) {
+    const std::string state(change.after ? to_string(change.after.state()) : "forgotten");
+    say("member " + change.name + ' ' + state + ' ' + std::to_string(change.after.weight()));
+    std::string moves;
+    for (int number = 0; number < kKeyCount; ++number) {
+        if (const auto move = change.move_of(key(number))) {
+            moves.append(" ").append(key(number));
+            moves.append(":").append(name_or_dash(move->from));
+            moves.append(":").append(name_or_dash(move->to));
+        }
+    }
+    if (!moves.empty()) {
+        say("moved " + change.name + moves);
+    }
+}
+
 void on_instance(const memberd::InstanceChange& change) {
     const char* const kind = !change.before ? " started" : change.after ? " updated" : " ended";
     say("instance " + (change.after ? change.after : change.before).name() + kind);
+    if (change.after && change.after.tags().contains("load")) {
+        say("load " + change.after.name() + ' ' + change.after.tags().at("load"));
+    }
 }
 
 void on_ring(const memberd::Service& before, const memberd::Service& after) {
@@ -46,7 +76,8 @@ class Probe {
         : service_(service),
           cluster_(memberd::connect("", timeout)) {
         say("connected");
-        cluster_.on_events([this](const memberd::Batch& batch) { on_events(batch); });
+        cluster_.on_events(on_events);
+        cluster_.on_member_changed(on_member);
         cluster_.service(service).on_changed(on_instance);
         cluster_.service(service).on_ring_changed(on_ring);
     }
@@ -62,6 +93,10 @@ class Probe {
             me_.value().stop();
         } else if (command == "block" || command == "resume") {
             is_blocked_ = command == "block";
+        } else if (command.starts_with("load=")) {
+            publish_load(command.substr(command.find('=') + 1));
+        } else if (command == "owners") {
+            say_owners();
         } else if (command == "lookup") {
             for (int i = 0; i < kLookupCount; ++i) {
                 const std::string name = "preview-" + std::to_string(++name_count_);
@@ -88,6 +123,14 @@ class Probe {
         }
     }
 
+    void publish_load(const std::string& load) {
+        try {
+            me_.value().set_tags({{"load", load}});
+        } catch (const memberd::ClusterError& error) {
+            say(std::string("refused ") + error.what());
+        }
+    }
+
     void on_move(const memberd::Move& move) const {
         if (is_blocked_) {
             say("busy");
@@ -102,47 +145,16 @@ class Probe {
         }
     }
 
-    void on_member(const memberd::MemberInfo& member) {
-        listed_.insert(member.name);
-        say("member " + member.name + ' ' + std::string(to_string(member.state)) + ' ' +
-            std::to_string(member.weight_milli / 1000.0));
-    }
-
-    void on_resync(const memberd::View& view) {
-        for (const std::string& name : std::exchange(listed_, {})) {
-            if (view.find(name) == nullptr) {
-                say("member " + name + " forgotten 0");
-            }
+    void say_owners() const {
+        std::string line = "owners " + name_or_dash(cluster_.local_member());
+        for (int number = 0; number < kKeyCount; ++number) {
+            line.append(" ").append(name_or_dash(cluster_.owner(key(number))));
         }
-        for (const auto& [name, member] : view.members()) {
-            on_member(member);
-        }
-        resynced_seq_ = view.seq();
-    }
-
-    void on_events(const memberd::Batch& batch) {
-        if (batch.resynced) {
-            on_resync(cluster_.view());
-        }
-        for (const memberd::Event& event : batch.events) {
-            if (event.type == memberd::EventType::Problem) {
-                say("problem " +
-                    std::string(event.problem ? to_string(event.problem.kind) : "none"));
-            } else if (!event.member || event.seq <= resynced_seq_) {
-                continue;
-            } else if (event.type == memberd::EventType::Forgotten) {
-                listed_.erase(event.member->name);
-                say("member " + event.member->name + " forgotten 0");
-            } else {
-                on_member(*event.member);
-            }
-        }
+        say(line);
     }
 
     const std::string service_;
     std::atomic<bool> is_blocked_ = false;
-    std::set<std::string> listed_;
-    std::uint64_t resynced_seq_ = 0;
     int name_count_ = 0;
     std::optional<memberd::Registration> me_;
     memberd::Cluster cluster_;  // last, because its callbacks use the other fields
