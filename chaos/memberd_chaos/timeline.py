@@ -92,6 +92,20 @@ class Timeline:
             if new:
                 self._report.event("lease", f"{listed(new)} holds the lease {lease}", lease=lease, holders=sorted(new))
 
+    def _scaled_in(self, unserved: set[str]) -> set[str]:
+        """Those of these services that ran on no victim, and have stopped in order. A crash, a failing health check
+        or a lost lease on another member may be an effect of the fault, so each of them remains an outage."""
+        before = self._before.ready() if unserved else {}
+        services = {
+            service
+            for service in unserved - self.holders.first.keys()
+            if not any(name in self._plan.victims or self.view.state_of(name) == "dead" for name in before[service])
+        }
+        if not services or not (status := self.view.status()):
+            return set()
+        services -= {one["service"] for one in status["services"] if one["unhealthy"] or one.get("starts")}
+        return services - {fault.get("service") for fault in status["faults"] + status.get("own_view", [])}
+
     def _report_services(self, cut_off: Collection[str]) -> None:
         ready, elapsed_s, self._updated_at = self.view.ready(without=cut_off), now() - self._updated_at, now()
         for services, times_s in (self.down, self.down_s), (self._unlisted, self.unlisted_s):
@@ -100,6 +114,7 @@ class Timeline:
         for service in self.unlisted_s.keys() - self.kept_leases:  # The holder has stopped, at an unknown time.
             self.down_s[service] = self.down_s.get(service, 0) + self.unlisted_s.pop(service)
         down = self._before.ready().keys() - ready.keys()
+        down -= self._scaled_in(down - self.down)
         self._unlisted = down & self.kept_leases
         down -= self._unlisted
         if self._plan.options.fault != "cut" and STORE_SERVICE not in self._before.ready(without=self._plan.victims):

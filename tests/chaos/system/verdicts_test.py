@@ -205,6 +205,24 @@ def trial_only_the_victims_own_missing_instance_makes_a_service_short():
         assert process.wait() == 0 and ("web has fewer ready instances" in said) == is_short, said
 
 
+def trial_a_service_of_another_member_is_down_if_it_fails_but_not_if_it_is_scaled_to_zero():
+    ash, birch, _ = start_three()
+    check = "--check", f"test ! -e {ROOT}/broken"
+    birch.run_under_agent("--service", "shop", *check, "--", "sleep", "600")
+    birch.run_under_agent("--service", "api", "--", "sh", "-c", f"until test -e {ROOT}/crash; do sleep 1; done; exit 1")
+    until(lambda: ash.states("shop") == ash.states("api") == {"birch": "ready"}, "both are ready", PATIENCE_S)
+    serve(ash, "batch")
+    ends = ("batch", ash.end_programs, 0), ("shop", (ROOT / "broken").touch, 3), ("api", (ROOT / "crash").touch, 3)
+    for service, end, code in ends:
+        process = begin("freeze --member cedar --for 100ms --max-outage 0s", "cedar is frozen")
+        process.send_signal(signal.SIGSTOP)  # so that the trial outlasts the change
+        end()
+        until(lambda: "ready" not in ash.states(service).values(), f"{service} has no ready instance", PATIENCE_S)
+        process.send_signal(signal.SIGCONT)
+        said = process.stdout.read()
+        assert process.wait() == code and (f"{service} is down" in said) == bool(code), said
+
+
 def trial_after_a_cut_the_lease_stays_with_the_standby():
     start_failover()
     result = trial("cut --member birch --for 20s")
