@@ -26,8 +26,10 @@ bool belongs_to_other_user(const std::string& path) {
 }
 
 // Names the whole folder, because the run that has left one such file has usually left several.
+// Without the slash, chown would skip a folder that is a symbolic link.
 std::string chown_sentence(const std::string& user, const std::string& path) {
-    return fmt::format("; run: chown -R {} {}", shell_word(user), shell_word(folder_of_path(path)));
+    return fmt::format("; run: chown -R {} {}/", shell_word(user),
+                       shell_word(folder_of_path(path)));
 }
 
 std::string unreadable_sentence(const SavedFileProblem& problem) {
@@ -35,6 +37,15 @@ std::string unreadable_sentence(const SavedFileProblem& problem) {
            (problem.kind == SavedFileProblem::Kind::Foreign
                 ? "Permission denied" + chown_sentence(problem.detail, problem.path)
                 : problem.detail);
+}
+
+std::string first_free_numbered_path(const std::string& path) {
+    for (std::size_t number = 1;; ++number) {
+        std::string numbered = fmt::format("{}.{}", path, number);
+        if (std::error_code error; !std::filesystem::exists(numbered, error)) {
+            return numbered;
+        }
+    }
 }
 
 }  // namespace
@@ -80,7 +91,9 @@ void SavedFiles::load_lines(const SavedFile& file, const Decode& decode) {
         written = draft.write(index < is_good.size() && is_good[index] ? line : "");
         ++index;
     };
-    if (read_lines(file.path, copy_if_good) == 0 && written && set_aside_if_damaged(file.path)) {
+    // The good lines must be on the disk before the damaged file gives up its name.
+    if (read_lines(file.path, copy_if_good) == 0 && written && calls_.fsync(draft.fd()) == 0 &&
+        set_aside_if_damaged(file.path)) {
         if (const Status committed = draft.commit(); !committed) {
             log_->error("{}", committed.error().text);
         }
@@ -226,15 +239,23 @@ void SavedFiles::note_damage(const SavedFile& file, const std::string& loss) {
 }
 
 Status SavedFiles::set_aside_if_damaged(const std::string& path) {
-    if (const std::lock_guard lock(mutex_); !to_set_aside_.contains(path)) {
+    std::unique_lock lock(mutex_);
+    if (!to_set_aside_.contains(path)) {
         return Status();
     }
+    const bool has_settings = problems_.contains(path);
+    lock.unlock();
+    const auto vacate = [this](const std::string& from, const std::string& to) {
+        return calls_.rename(from.c_str(), to.c_str()) == 0 || errno == ENOENT;
+    };
     const std::string kept = path + kDamagedSuffix;
-    if (calls_.rename(path.c_str(), kept.c_str()) != 0 && errno != ENOENT) {
+    // An earlier damaged file may have the only copy of the operator's settings.
+    const bool keeps_earlier = has_settings && !is_missing(kept);
+    if ((keeps_earlier && !vacate(kept, first_free_numbered_path(kept))) || !vacate(path, kept)) {
         const std::string reason = std::generic_category().message(errno);
         return Error{ErrorCode::System, kept + " can't be written: " + reason};
     }
-    const std::lock_guard lock(mutex_);
+    lock.lock();
     to_set_aside_.erase(path);
     return Status();
 }

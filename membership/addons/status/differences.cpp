@@ -63,7 +63,7 @@ constexpr std::array kFindingWords{
                  "df {0}"},
     FindingWords{finding::kForeignSave,
                  "{0} runs without a saved file: {1} belongs to another user.",
-                 "chown -R {1} {2} && systemctl restart memberd"},
+                 "chown -R {1} {2}/ && systemctl restart memberd"},
     FindingWords{
         finding::kUnreadableSave,
         "{0} runs without a saved file: {1} can't be read ({2}). Repair that, and restart memberd.",

@@ -80,6 +80,9 @@ class SavedFiles(unittest.TestCase):
         wait_until(lambda: set(faults()) == set(names), lambda: f"the status names {names}: {faults()}", pause_s=0.3)
         return faults()
 
+    def move_data_behind_a_link(self):
+        self.data.symlink_to(self.data.rename(self.data.with_name("disk")))
+
     def give_to_root(self, name):
         os.chown(self.ash.folder / name, 0, 0)
         (self.ash.folder / name).chmod(0o700)
@@ -102,12 +105,13 @@ class SavedFiles(unittest.TestCase):
         self.assertEqual([(self.root / name).stat().st_uid for name in ("events.jsonl", "lock")], [0, 0])
 
     def test_the_agent_waits_for_an_unreadable_state(self):
+        self.move_data_behind_a_link()
         self.save_everything()
         self.give_to_root("data/state")
 
         self.ash.agent = spawn_agent(self.ash.command, self.ash.log, subprocess.PIPE)
 
-        advice = f"{self.data}/state can't be read: Permission denied; run: chown -R {USER} {self.data}"
+        advice = f"{self.data}/state can't be read: Permission denied; run: chown -R {USER} {self.data}/"
         wait_until(lambda: advice in self.ash.log.read_text(), self.ash.log.read_text)
         wait_until(lambda: advice in " ".join(self.ash.ctl().stdout.split()), lambda: str(self.ash.ctl()))
         subprocess.run(advice.split("run: ")[1].split(), check=True)
@@ -115,6 +119,7 @@ class SavedFiles(unittest.TestCase):
         self.expect_everything()
 
     def test_an_unreadable_file_is_named_and_never_replaced(self):
+        self.move_data_behind_a_link()
         self.save_everything()
         names = ["data/maintenance", "data/id", "data/declarations", "data/events.jsonl", REGISTRATION]
         before = [(self.ash.folder / name).read_bytes() for name in names]
@@ -124,7 +129,7 @@ class SavedFiles(unittest.TestCase):
         self.ash.start_agent()
 
         advice = self.expect_named(self.ash, names)["data/id"]["next"]
-        self.assertEqual(advice, f"on ash: chown -R {USER} {self.data} && systemctl restart memberd")
+        self.assertEqual(advice, f"on ash: chown -R {USER} {self.data}/ && systemctl restart memberd")
         for name in names:
             self.assertIn(f"{name} can't be read: Permission denied; run: chown", self.ash.log.read_text())
         subprocess.run(advice.split()[2:6], check=True)
@@ -161,6 +166,22 @@ class SavedFiles(unittest.TestCase):
         for name in settings:
             (self.ash.folder / f"{name}.damaged").unlink()
         self.expect_named(birch, [])
+
+    def test_a_file_that_is_damaged_again_replaces_no_earlier_one(self):
+        names, texts = ["data/state", REGISTRATION], ["first", "\0\0\0", ""]
+        self.save_everything()
+        for text in texts:
+            for name in names:
+                (self.ash.folder / name).write_text(text)
+            self.ash.start_agent()
+            wait_until(lambda: not (self.ash.folder / REGISTRATION).exists(), "the registration is set aside")
+            self.expect_named(self.ash, names)
+            self.stop()
+
+        for name in names:
+            self.assertEqual(
+                [(self.ash.folder / f"{name}.damaged{end}").read_text() for end in (".1", ".2", "")], texts
+            )
 
 
 if __name__ == "__main__":

@@ -246,5 +246,18 @@ TEST_F(SavedFilesProperty, HoldsForTheHistoryWhichKeepsItsOtherLines) {
     check("events.jsonl", json_variants(whole + '\n' + whole + '\n'));
 }
 
+TEST_F(SavedFilesProperty, GoodLinesOutlastADiskThatCannotSyncTheirCopy) {
+    std::ofstream(folder + "/lines") << "good\nbad\n";
+    FileCalls failing = system_file_calls();
+    failing.fsync = [](int) { return -1; };
+    const auto is_good = [](std::string_view line) { return line == "good\n"; };
+
+    SavedFiles(log, failing).load_lines({folder + "/lines"}, is_good);
+    SavedFiles(log).load_lines({folder + "/lines"}, is_good);
+
+    EXPECT_EQ(text_of_file(folder + "/lines"), "good\n");
+    EXPECT_EQ(text_of_file(folder + "/lines.damaged"), "good\nbad\n");
+}
+
 }  // namespace
 }  // namespace memberd
