@@ -49,6 +49,7 @@ void be_child(memberd::Cluster& cluster, memberd::Registration& parents, int num
     }
     require(cluster.service("fork").owner("x") == parents, "the child knows its parent's instance");
     require_soon([&] { return cluster.is_current(); }, "the child has a connection of its own");
+    require(cluster.owner("x") && cluster.local_member(), "the child knows the members");
     auto mine = cluster.serve("worker", static_cast<std::uint16_t>(7100 + number));
     require_soon(
         [&] {
@@ -84,6 +85,7 @@ void fork_often() {
             // Takes a lock, which a child then has too.
             static_cast<void>(cluster.is_current());
             static_cast<void>(cluster.service("fork").pick());
+            static_cast<void>(cluster.owner("x"));
             has_asked = true;
         }
     });
