@@ -28,7 +28,7 @@ SERVICES = {
     "fir": ("web", 8080),
 }
 PAGE = "127.0.0.1:7780"
-HEIGHT = 1180  # with the list of members
+HEIGHT = 1240  # with the list of members
 LIVED_S, DEAD_S = 60, 30  # The page shows these times.
 
 
