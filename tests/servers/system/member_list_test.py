@@ -38,8 +38,9 @@ class MemberList(unittest.TestCase):
         problems, self.page.problems = self.page.problems, []
         self.assertEqual(problems, [])
 
-    def open(self, state, query=""):
+    def open(self, state, query="", **status):
         server = page_mock.serve(0, state)
+        server.documents["status"].update(status)
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
@@ -138,6 +139,18 @@ class MemberList(unittest.TestCase):
         self.assertEqual(self.texts("#services tr")[1:], ["cache\t3 of 3", "web\t2 of 3\t1"])
         self.assertEqual(self.texts("#ring .suspect, #ring .suspect + text"), ["cedar", "unhealthy"])
         self.assertNotIn("Keys", self.texts("th"))
+
+    def test_a_declared_service_that_has_never_been_ready_is_unhealthy_except_on_a_standby(self):
+        names = ["ash", "cedar"]
+        fault = {"level": 2, "title": "db fails", "text": "db fails.", "next": "", "service": "db", "members": names}
+        service = {"service": "db", "declared": names, "waits": ["cedar"], "starts": [], "unreachable": []}
+
+        self.open("three", "?service=db&member=ash", faults=[fault], services=[service])
+
+        self.assertIn("db\t0 of 1\t1", self.texts("#services tr"))
+        self.assertEqual(self.texts("#rows button"), ["ash"])
+        self.assertRegex(self.texts(".details")[0], r"db/1\s+unhealthy: it is declared")
+        self.assertIn("ash", self.texts("#ring .suspect"))
 
     def test_no_line_breaks_inside_a_name_or_before_a_unit(self):
         self.open("checks", "?member=ip-10-20-0-86")
