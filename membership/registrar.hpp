@@ -75,6 +75,9 @@ struct RegisteredInstance : OfferedInstance {
     std::chrono::steady_clock::time_point retry_at{};
     std::string problem;       // why it isn't registered, or why the last change was refused
     bool lacks_order = false;  // the agent is too old for Cluster::keep()
+
+    decltype(tags) sent_tags;      // the program's tags at the latest request
+    decltype(tags) accepted_tags;  // the latest that any agent has confirmed
 };
 
 using Place = RegisteredInstance;  // its earlier name

@@ -170,13 +170,13 @@ void Registration::set_tags(const std::map<std::string, std::string>& tags) {
 }
 
 void Registration::set_weight(double weight) {
+    const std::uint32_t milli = checked_weight_milli(weight);  // The agent may be away.
     if (const auto driver = driver_of(*core_, *registered_);
-        driver != nullptr && driver->defer_weight(checked_weight_milli(weight))) {
+        driver != nullptr && driver->defer_weight(milli)) {
         return;
     }
     throw_if_failed(core_->registrar->change_offer(
-        *registered_, [&](Offer& offer) { offer.weight_milli = to_milli(weight); },
-        kChangeTimeout));
+        *registered_, [&](Offer& offer) { offer.weight_milli = milli; }, kChangeTimeout));
 }
 
 void Registration::stop(std::chrono::milliseconds hold) {

@@ -418,12 +418,18 @@ void Registrar::take_reply(const std::string& line) {
             if (is_news) {
                 report(*place, "is not registered: " + place->problem);
             }
+            // set_tags() may have returned while no agent was there to refuse its tags.
+            if (place->tags == place->sent_tags && place->tags != place->accepted_tags) {
+                place->tags = place->accepted_tags;
+                report(*place, "keeps its former tags: " + place->problem);
+            }
         }
     } else if (!place->is_wanted && place->is_settled()) {
         place->has_ended = true;
         has_new_names_ = true;
     } else {
         place->problem.clear();
+        place->accepted_tags = place->sent_tags;
         take_names(*place, *reply);
     }
     answered_.notify_all();
@@ -455,6 +461,7 @@ void Registrar::send_next() {
         if (const auto line = place->next_line(Clock::now())) {
             requests_->send(*line);
             sent_ = place;
+            place->sent_tags = place->tags;
             return;
         }
     }

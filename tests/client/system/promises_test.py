@@ -310,6 +310,7 @@ def test_the_latest_tags_reach_all_members_and_outlast_the_agent(cluster):
     ash.stop_agent(SIGKILL)
     cluster.await_state(birch, "ash", "dead")
     pathlib.Path(ash.runtime_dir, "services").unlink(missing_ok=True)  # Only the libraries know the tags now.
+    cluster.tell("load=" + "9" * 600)  # No agent is there to refuse it.
     ash.start_agent()
     expect_load("1")
 
