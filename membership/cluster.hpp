@@ -349,16 +349,16 @@ class Cluster {
                               const LeaseOptions& options = {});
 
     // The listed members, sorted by name; also those that are dead or have left.
-    [[nodiscard]] MEMBERD_ABI std::vector<Member> members() const;
+    [[nodiscard]] MEMBERD_ABI std::vector<ListedMember> members() const;
     // The member of this machine's agent, or the one of join(). Empty until the agent has answered,
     // as is each owner() then.
-    [[nodiscard]] MEMBERD_ABI Member local_member() const;
+    [[nodiscard]] MEMBERD_ABI ListedMember local_member() const;
     // The members' ring at this moment, for several lookups that must fit together. O(1).
     [[nodiscard]] MEMBERD_ABI MemberRing ring() const;
     // As the functions of ring(). After a program's first lookup, they take no lock.
-    [[nodiscard]] MEMBERD_ABI Member owner(std::string_view key) const;
-    [[nodiscard]] MEMBERD_ABI std::vector<Member> owners(std::string_view key,
-                                                         std::size_t count) const;
+    [[nodiscard]] MEMBERD_ABI ListedMember owner(std::string_view key) const;
+    [[nodiscard]] MEMBERD_ABI std::vector<ListedMember> owners(std::string_view key,
+                                                               std::size_t count) const;
     // Calls the function for each listed member, and then for each change of a member, in order. In
     // the first calls, all keys move from no member to their owners.
     //

@@ -26,13 +26,14 @@ struct MemberRecord;
 class MemberRingStep;
 class MemberSet;
 
-// A member, or none. Cheap to copy. A Member is a snapshot, and never updates. The strings that it
-// returns are valid as long as any copy of the Member exists. `<<` writes its name.
-class Member {
+// A member, or none. Cheap to copy. A ListedMember is a snapshot, and never updates. The strings
+// that it returns are valid as long as any copy of the ListedMember exists. `<<` writes its name.
+class ListedMember {
   public:
-    Member() = default;  // no member
+    ListedMember() = default;  // no member
 
-    explicit Member(std::shared_ptr<const MemberRecord> record) : record_(std::move(record)) {}
+    explicit ListedMember(std::shared_ptr<const MemberRecord> record)
+        : record_(std::move(record)) {}
 
     // False for no member, whose texts are empty, whose weight is 0, and whose state is Left.
     explicit operator bool() const { return record_ != nullptr; }
@@ -55,9 +56,9 @@ class Member {
     [[nodiscard]] bool is_on_ring() const;
 
     // Compares only the names, so two snapshots of one member are equal.
-    bool operator==(const Member& other) const { return name() == other.name(); }
+    bool operator==(const ListedMember& other) const { return name() == other.name(); }
 
-    friend std::ostream& operator<<(std::ostream& out, const Member& member) {
+    friend std::ostream& operator<<(std::ostream& out, const ListedMember& member) {
         return member.write_name(out);
     }
 
@@ -77,13 +78,13 @@ class MemberRing {
     explicit MemberRing(std::shared_ptr<const MemberSet> set) : set_(std::move(set)) {}
 
     // The members that are alive or suspect, sorted by name.
-    [[nodiscard]] MEMBERD_ABI std::vector<Member> members() const;
-    // The owner of a key; an empty Member if no member has a weight.
-    [[nodiscard]] MEMBERD_ABI Member owner(std::string_view key) const;
+    [[nodiscard]] MEMBERD_ABI std::vector<ListedMember> members() const;
+    // The owner of a key; an empty ListedMember if no member has a weight.
+    [[nodiscard]] MEMBERD_ABI ListedMember owner(std::string_view key) const;
     // The key's replica set, the owner first, in as many zones as possible. Fewer than `count` if
     // there aren't more.
-    [[nodiscard]] MEMBERD_ABI std::vector<Member> owners(std::string_view key,
-                                                         std::size_t count) const;
+    [[nodiscard]] MEMBERD_ABI std::vector<ListedMember> owners(std::string_view key,
+                                                               std::size_t count) const;
 
   private:
     std::shared_ptr<const MemberSet> set_;
@@ -92,8 +93,8 @@ class MemberRing {
 // A range of keys with a new owner on the members' ring.
 class MemberMove {
   public:
-    Member from;  // empty: the keys had no owner, as in a callback's first changes
-    Member to;    // empty: no member has a weight any more
+    ListedMember from;  // empty: the keys had no owner, as in a callback's first changes
+    ListedMember to;    // empty: no member has a weight any more
 
     [[nodiscard]] MEMBERD_ABI bool contains(std::string_view key) const;
 
@@ -124,8 +125,8 @@ class MemberChange {
 
     std::string name;  // of the member
     Kind kind = Kind::Updated;
-    Member before;  // empty: the callback didn't know the member
-    Member after;   // empty: it is forgotten
+    ListedMember before;  // empty: the callback didn't know the member
+    ListedMember after;   // empty: it is forgotten
 
     // The ranges of keys that the member has gained or lost by this change. A program that applies
     // all moves in order has the owners of Cluster::owner(). Moves only report: to hand off state

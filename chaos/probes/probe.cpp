@@ -25,7 +25,7 @@ std::string key(int number) {
     return 'k' + std::to_string(number);
 }
 
-std::string name_or_dash(const memberd::Member& member) {
+std::string name_or_dash(const memberd::ListedMember& member) {
     return member ? member.name() : "-";
 }
 

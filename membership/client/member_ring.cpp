@@ -22,7 +22,7 @@ FollowedMembers& followed_members_of(ClusterCore& core) {
 
 }  // namespace
 
-const MemberRecord& Member::record() const {
+const MemberRecord& ListedMember::record() const {
     if (record_ != nullptr) {
         return *record_;
     }
@@ -31,66 +31,66 @@ const MemberRecord& Member::record() const {
     return *none;
 }
 
-const std::string& Member::name() const {
+const std::string& ListedMember::name() const {
     return record().name;
 }
 
-const std::string& Member::id() const {
+const std::string& ListedMember::id() const {
     return record().id;
 }
 
-const std::string& Member::address() const {
+const std::string& ListedMember::address() const {
     return record().address;
 }
 
-const std::string& Member::host() const {
+const std::string& ListedMember::host() const {
     return record().host;
 }
 
-const std::string& Member::zone() const {
+const std::string& ListedMember::zone() const {
     return record().zone;
 }
 
-const std::map<std::string, std::string>& Member::tags() const {
+const std::map<std::string, std::string>& ListedMember::tags() const {
     return record().tags;
 }
 
-MemberState Member::state() const {
+MemberState ListedMember::state() const {
     return record().state;
 }
 
-const std::string& Member::cause() const {
+const std::string& ListedMember::cause() const {
     return record().cause;
 }
 
-Health Member::health() const {
+Health ListedMember::health() const {
     return record().health;
 }
 
-double Member::weight() const {
+double ListedMember::weight() const {
     return static_cast<double>(record().weight_milli) / kRingWeightMilliOne;
 }
 
-bool Member::is_on_ring() const {
+bool ListedMember::is_on_ring() const {
     return !is_gone(state());
 }
 
-std::ostream& Member::write_name(std::ostream& out) const {
+std::ostream& ListedMember::write_name(std::ostream& out) const {
     return out << name();
 }
 
-std::vector<Member> MemberRing::members() const {
-    std::vector<Member> on_ring = set_ ? set_->members() : std::vector<Member>();
-    std::erase_if(on_ring, [](const Member& member) { return !member.is_on_ring(); });
+std::vector<ListedMember> MemberRing::members() const {
+    std::vector<ListedMember> on_ring = set_ ? set_->members() : std::vector<ListedMember>();
+    std::erase_if(on_ring, [](const ListedMember& member) { return !member.is_on_ring(); });
     return on_ring;
 }
 
-Member MemberRing::owner(std::string_view key) const {
-    return set_ ? set_->owner(ring_key_hash(key)) : Member();
+ListedMember MemberRing::owner(std::string_view key) const {
+    return set_ ? set_->owner(ring_key_hash(key)) : ListedMember();
 }
 
-std::vector<Member> MemberRing::owners(std::string_view key, std::size_t count) const {
-    return set_ ? set_->owners(ring_key_hash(key), count) : std::vector<Member>();
+std::vector<ListedMember> MemberRing::owners(std::string_view key, std::size_t count) const {
+    return set_ ? set_->owners(ring_key_hash(key), count) : std::vector<ListedMember>();
 }
 
 bool MemberMove::contains(std::string_view key) const {
@@ -123,20 +123,20 @@ std::string_view to_string(MemberChange::Kind kind) {
     return "";
 }
 
-std::vector<Member> Cluster::members() const {
+std::vector<ListedMember> Cluster::members() const {
     return followed_members_of(*core_).read([](const auto& now) { return now.set->members(); });
 }
 
-Member Cluster::local_member() const {
+ListedMember Cluster::local_member() const {
     return followed_members_of(*core_).read([](const auto& now) { return now.local; });
 }
 
-Member Cluster::owner(std::string_view key) const {
+ListedMember Cluster::owner(std::string_view key) const {
     return followed_members_of(*core_).read(
         [key](const auto& now) { return now.set->owner(ring_key_hash(key)); });
 }
 
-std::vector<Member> Cluster::owners(std::string_view key, std::size_t count) const {
+std::vector<ListedMember> Cluster::owners(std::string_view key, std::size_t count) const {
     return followed_members_of(*core_).read(
         [key, count](const auto& now) { return now.set->owners(ring_key_hash(key), count); });
 }

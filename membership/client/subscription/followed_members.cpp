@@ -90,7 +90,7 @@ void FollowedMembers::resync(const ClusterSource& source) {
 void FollowedMembers::publish(const std::string& local_name) {
     set_ = set_->changed(std::exchange(edits_, {}));
     present_.publish(
-        std::make_unique<const Present>(Present{set_, Member(set_->find(local_name))}));
+        std::make_unique<const Present>(Present{set_, ListedMember(set_->find(local_name))}));
     for (const auto& backlog : backlogs_) {
         backlog->result = set_;
     }

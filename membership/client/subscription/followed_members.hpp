@@ -34,7 +34,7 @@ class FollowedMembers {
   public:
     struct Present {
         std::shared_ptr<const MemberSet> set = std::make_shared<const MemberSet>();
-        Member local;
+        ListedMember local;
     };
 
     [[nodiscard]] bool is_followed() const { return is_followed_.load(std::memory_order_acquire); }

@@ -7,7 +7,7 @@
 namespace memberd {
 namespace {
 
-MemberChange::Kind kind_of_member_change(const Member& before, const Member& after) {
+MemberChange::Kind kind_of_member_change(const ListedMember& before, const ListedMember& after) {
     using Kind = MemberChange::Kind;
     if (!after) {
         return Kind::Forgotten;
@@ -72,8 +72,8 @@ std::vector<MemberMove> MemberRingStep::moves(const std::string& cause) const {
 // This doesn't search moves(), because a callback's first step has a range for each point.
 std::optional<MemberMove> MemberRingStep::move_of(std::uint64_t key_hash,
                                                   const std::string& cause) const {
-    const Member from = before_->owner(key_hash);
-    const Member to = after_->owner(key_hash);
+    const ListedMember from = before_->owner(key_hash);
+    const ListedMember to = after_->owner(key_hash);
     if (from == to || (from.name() != cause && to.name() != cause)) {
         return std::nullopt;
     }
@@ -97,8 +97,8 @@ const std::string& MemberRingStep::cause_of(const MovedRange& range) const {
 MemberMove MemberRingStep::move_for(const MovedRange& range) const {
     const MemberSet::Record from = after_->find(range.from);
     MemberMove move;
-    move.from = Member(from != nullptr ? from : before_->find(range.from));
-    move.to = Member(after_->find(range.to));
+    move.from = ListedMember(from != nullptr ? from : before_->find(range.from));
+    move.to = ListedMember(after_->find(range.to));
     if (range.start != range.end) {  // The whole circle has one form.
         move.start_ = range.start;
         move.end_ = range.end;
@@ -132,7 +132,7 @@ std::optional<MemberChange> MemberChangeReader::next() {
 void MemberChangeReader::catch_up() {
     MemberSet::Edits edits;
     for (const auto& set : {known_, unread_.result}) {
-        for (const Member& member : set->members()) {
+        for (const ListedMember& member : set->members()) {
             const MemberSet::Record record = unread_.result->find(member.name());
             if (!MemberSet::is_same(known_->find(member.name()), record)) {
                 edits.emplace(member.name(), record);
@@ -156,8 +156,8 @@ void MemberChangeReader::read_step() {
         edits[name] = after;
         MemberChange& change = ready_.emplace_back();
         change.name = name;
-        change.before = Member(before);
-        change.after = Member(after);
+        change.before = ListedMember(before);
+        change.after = ListedMember(after);
         change.kind = kind_of_member_change(change.before, change.after);
     }
     // The last step ends at the set that lookups use, so both share one ring.

@@ -67,8 +67,8 @@ MemberSet::Record MemberSet::find_after(const Edits& edits, const std::string& n
     return edit == edits.end() ? find(name) : edit->second;
 }
 
-std::vector<Member> MemberSet::members() const {
-    std::vector<Member> all;
+std::vector<ListedMember> MemberSet::members() const {
+    std::vector<ListedMember> all;
     all.reserve(records_.size());
     for (const std::uint32_t slot : records_.slots()) {
         all.emplace_back(records_.in_slot(slot));
@@ -87,15 +87,16 @@ const Ring& MemberSet::ring() const {
     });
 }
 
-Member MemberSet::owner(std::uint64_t key_hash) const {
+ListedMember MemberSet::owner(std::uint64_t key_hash) const {
     const RingTable& table = table_of(ring());
     const std::uint32_t slot = table.owner(key_hash);
-    return slot == kNoRecord ? Member() : Member(records_.at(table.members.index_of(slot)));
+    return slot == kNoRecord ? ListedMember()
+                             : ListedMember(records_.at(table.members.index_of(slot)));
 }
 
-std::vector<Member> MemberSet::owners(std::uint64_t key_hash, std::size_t count) const {
+std::vector<ListedMember> MemberSet::owners(std::uint64_t key_hash, std::size_t count) const {
     const RingTable& table = table_of(ring());
-    std::vector<Member> found;
+    std::vector<ListedMember> found;
     for (const std::uint32_t slot : table.preference(key_hash, count)) {
         found.emplace_back(records_.at(table.members.index_of(slot)));
     }

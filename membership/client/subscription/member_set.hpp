@@ -21,7 +21,7 @@
 
 namespace memberd {
 
-// What a Member shows. It lacks services and measurements, so these cause no MemberChange.
+// What a ListedMember shows. It lacks services and measurements, so these cause no MemberChange.
 struct MemberRecord {
     std::string name;
     std::string id;
@@ -56,13 +56,13 @@ class MemberSet {
     [[nodiscard]] Record find_after(const Edits& edits, const std::string& name) const;
 
     // Sorted by name.
-    [[nodiscard]] std::vector<Member> members() const;
+    [[nodiscard]] std::vector<ListedMember> members() const;
 
     // The first call computes the ring. From then on, changed() derives each ring at once, so no
     // later lookup waits. The ring has all of records(), so a member has one index in both.
     [[nodiscard]] const Ring& ring() const;
-    [[nodiscard]] Member owner(std::uint64_t key_hash) const;
-    [[nodiscard]] std::vector<Member> owners(std::uint64_t key_hash, std::size_t count) const;
+    [[nodiscard]] ListedMember owner(std::uint64_t key_hash) const;
+    [[nodiscard]] std::vector<ListedMember> owners(std::uint64_t key_hash, std::size_t count) const;
 
   private:
     NamedRecords<MemberRecord> records_;

@@ -126,7 +126,7 @@ TEST_F(FollowMembers, ACallbackThatThrowsGetsTheOtherChangesInTheNextTurn) {
 
 TEST_F(FollowMembers, ARingAndItsMembersNeverChange) {
     const MemberRing before = cluster.ring();
-    const Member owner = cluster.owner("key");
+    const ListedMember owner = cluster.owner("key");
 
     for (std::size_t i = 0; i < 3; ++i) {
         source.announce(member(i, MemberState::Left));
@@ -153,7 +153,7 @@ TEST_F(FollowMembers, AMemberHasTheFieldsOfItsDocument) {
     source.announce(info);
     turn();
 
-    const Member me = cluster.local_member();
+    const ListedMember me = cluster.local_member();
     std::ostringstream text;
     text << me << ' ' << me.id() << ' ' << me.address() << ' ' << me.host() << ' ' << me.zone()
          << ' ' << me.weight() << ' ' << me.tags().at("rack") << ' ' << to_string(me.state()) << ' '
