@@ -1,6 +1,7 @@
 """What an instance knows in one session: its ring, its moving keys, its peers, and its progress in the current round.
 
-As SessionState in membership/client/handoff/session_state.hpp. An instance that discards its state begins a new session.
+As SessionState in membership/client/handoff/session_state.hpp. An instance that discards its state begins a new
+session.
 """
 
 from __future__ import annotations

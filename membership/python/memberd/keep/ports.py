@@ -1,4 +1,7 @@
-"""What can be wrong with the port of an instance of keep(). membership/client/subscription/port_checks.hpp has the same in C++."""
+"""What can be wrong with the port of an instance of keep().
+
+membership/client/subscription/port_checks.hpp has the same in C++.
+"""
 
 from __future__ import annotations
 

@@ -17,8 +17,8 @@ G4  No result depends on an unsaved value. A block that raises waits for the gro
 G5  A handoff waits for every group, up to its limit: a group pins its key before the leader releases the key's lock.
 G6  Every group ends, also if its leader is cancelled. No request waits for a timer.
 
-tests/sharding/unit/group_commit_test.py checks them in all orders of events. membership/client/sharding/shard_entries.hpp has
-the same rules.
+tests/sharding/unit/group_commit_test.py checks them in all orders of events.
+membership/client/sharding/shard_entries.hpp has the same rules.
 """
 
 from __future__ import annotations
