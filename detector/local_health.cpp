@@ -88,8 +88,14 @@ Instant LocalHealth::waiting_since() const {
 // When a member that gets no answers gives up and shows all peers as dead. Requires
 // unanswered_since_ != kNever.
 Instant LocalHealth::survivor_wait_ends_at() const {
-    const Duration wait = waiting_since() == kNever ? Duration::zero() : wait_;
-    return std::max(std::max(unanswered_since_, heard_at_) + doubt_after_ + wait, restarts_due_at_);
+    const Instant since = std::max(unanswered_since_, heard_at_);
+    Duration wait = waiting_since() == kNever ? Duration::zero() : wait_;
+    // A restart grace without any message starts no doubt, but counts towards the wait. The keys of
+    // a peer that stays away would otherwise have no live owner for the sum of both.
+    if (heard_at_ != Instant::min() && heard_at_ < restarts_due_at_) {
+        wait -= std::min(wait, std::min(since, restarts_due_at_) - heard_at_);
+    }
+    return std::max(since + doubt_after_ + wait, restarts_due_at_);
 }
 
 }  // namespace memberd
