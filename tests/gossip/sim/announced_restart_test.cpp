@@ -154,17 +154,17 @@ TEST_P(AnnouncedRestart, ThatFollowsAnotherAtOnceIsNoDeath) {
 
 TEST(SoleSurvivorOfRestarts, TakesOverSoonAfterTheGraceIfItsPeersLosePower) {
     for (const std::size_t size : {2U, 3U}) {
-        // The partition only silences the refusals of stopped agents, and so drops no message.
-        CheckedCluster cluster(options_of(size), TestFaults::MayBeIdle);
+        CheckedCluster cluster(options_of(size));
         cluster.run_for(15s);
         for (Member peer = 1; peer < size; ++peer) {
+            cluster.cut_ingress(peer);  // It waits for an ack, and so runs until its power fails.
             cluster.announce_restart(peer);
+            cluster.run_for(100ms);
+            cluster.power_off(peer);
         }
-        cluster.run_for(3s);
-        cluster.partition({{0}});
 
         const auto has_taken_over = [&] { return cluster.state(0, 1) == MemberState::Dead; };
-        EXPECT_FALSE(cluster.run_until(has_taken_over, 27s)) << size;
+        EXPECT_FALSE(cluster.run_until(has_taken_over, 30s)) << size;
         EXPECT_TRUE(cluster.run_until(has_taken_over, 5s)) << size;
     }
 }
