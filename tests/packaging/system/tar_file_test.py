@@ -163,7 +163,9 @@ class TarFile(unittest.TestCase):
         # birch unpacks it in place, as the image of CONTAINERS.md does.
         target, path = re.match(r"ADD \S+ (\S+)\nENV (\S+)", blocks("CONTAINERS.md", "dockerfile")[0]).groups()
         must("tar", "-xf", self.archive, "-C", f"{self.birch.root}{target}")
-        self.do(f"{path} memberd --version; /opt/memberd/install", self.birch)
+        self.do(f"{path} memberd --version", self.birch)
+        self.do("chown -R nobody /opt/memberd; chmod -R go= /opt/memberd; /opt/memberd/install", self.birch)
+        self.assertEqual(self.do("find /opt/memberd ! -user root -o ! -perm -o+r", self.birch), "")
         self.expect_refusal("dpkg --install /srv/memberd.deb", "/opt/memberd/uninstall", self.birch)
         self.do("/opt/memberd/uninstall", self.birch)
         for machine in self.ash, self.birch:
@@ -175,6 +177,15 @@ class TarFile(unittest.TestCase):
         self.expect_refusal(f"echo other >/usr/local/bin/memberctl; {INSTALL}", "belongs to another installation")
         self.assertEqual(self.do("cat /usr/local/bin/memberctl; rm /usr/local/bin/memberctl"), "other\n")
         self.assertEqual(self.installed_files(), [])
+
+    def step_it_refuses_folders_from_which_the_agent_could_not_start(self):
+        for change, words in (
+            ("mount --bind -o noexec /srv /srv", "mounted with noexec"),
+            ("chmod 700 /opt", "the user memberd can't enter /opt/memberd"),
+            ("mkdir /home/big; ln -s /home/big /opt/memberd", "use a bind mount"),
+        ):
+            empty_folders = "mount -t tmpfs none /opt; mount -t tmpfs none /home"
+            self.expect_refusal(f"unshare --mount sh -ec '{empty_folders}; {change}; sh {INSTALL}'", words)
 
     def step_setup_uses_the_invitation_only_when_the_machine_has_all_it_needs(self):
         def invite():
