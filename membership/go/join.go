@@ -176,7 +176,7 @@ func findAgent(chosen string) (string, error) {
 		}
 	}
 	return "", fmt.Errorf("memberd: Join needs the program memberd, but %s (%w). cli/package in memberd's source tree builds it: "+
-		"install the Debian package memberd, or copy memberd/bin/memberd out of the wheel", problem, exec.ErrNotFound)
+		"install the Debian package memberd, or unpack the tar file and add its memberd/bin to PATH", problem, exec.ErrNotFound)
 }
 
 func isSameFile(path, other string) bool {
