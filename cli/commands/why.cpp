@@ -487,6 +487,16 @@ Error unknown_member(const Case& about, const std::string& name, Error error) {
     return error;
 }
 
+bool has_held_back_since(const Incident& incident,
+                         const Evidence& evidence,
+                         const std::string& name) {
+    return std::any_of(evidence.pieces.begin() + static_cast<std::ptrdiff_t>(incident.first),
+                       evidence.pieces.end(), [&name](const SourcedEvidence& piece) {
+                           return piece.entry.kind == EvidenceKind::HeldBack &&
+                                  piece.source == name;
+                       });
+}
+
 }  // namespace
 
 std::string why_text(const Case& about, bool is_verbose, WallTime now, const Look& full) {
@@ -536,11 +546,7 @@ std::string why_text(const Case& about, bool is_verbose, WallTime now, const Loo
             add_fact(text, "Impact", impact, look);
         }
     }
-    const bool is_holding_back =
-        std::any_of(evidence.pieces.begin() + static_cast<std::ptrdiff_t>(latest.first),
-                    evidence.pieces.end(), [&name](const SourcedEvidence& piece) {
-                        return piece.entry.kind == EvidenceKind::HeldBack && piece.source == name;
-                    });
+    const bool is_holding_back = has_held_back_since(latest, evidence, name);
     add_fact(text, "Next", next_text(cause, is_holding_back, state, member), look);
     const std::string timeline =
         is_verbose ? all_evidence(evidence, latest, full) : timeline_of(evidence, latest, full);

@@ -35,6 +35,32 @@ constexpr Duration kSentAgainAfter = 200ms;
 // A member closes a connection that hasn't answered for this long, with all that is on its way.
 constexpr Duration kConnectionTimeout = 3s;
 
+AgentConfig simulated_config(const std::string& profile,
+                             const JoinOptions& options,
+                             std::size_t index) {
+    AgentConfig config;
+    config.name = options.name.empty() ? "member-" + std::to_string(index) : options.name;
+    config.cluster = options.cluster;
+    config.attributes.zone = options.zone;
+    const Result<TimingProfile> timing_profile = parse_timing_profile(profile);
+    if (!timing_profile) {
+        throw ClusterError(timing_profile.error().text);
+    }
+    config.profile = *timing_profile;
+    config.restart_grace = timing_of(config.profile).membership.restart_grace;
+    for (const std::string& seed : options.seeds) {
+        const auto parts = split_host_port(seed);
+        if (!parts) {
+            throw ClusterError("seeds must be HOST:PORT, not \"" + seed + "\"");
+        }
+        config.seeds.push_back(*parts);
+    }
+    if (!options.keys.empty()) {
+        config.keys = options.keys;
+    }
+    return config;
+}
+
 }  // namespace
 
 struct World::Network {
@@ -415,26 +441,7 @@ World::~World() = default;
 Cluster World::add(const std::string& profile, const JoinOptions& options) {
     Network& network = *network_;
     const std::size_t index = network.nodes.size();
-    AgentConfig config;
-    config.name = options.name.empty() ? "member-" + std::to_string(index) : options.name;
-    config.cluster = options.cluster;
-    config.attributes.zone = options.zone;
-    const Result<TimingProfile> timing_profile = parse_timing_profile(profile);
-    if (!timing_profile) {
-        throw ClusterError(timing_profile.error().text);
-    }
-    config.profile = *timing_profile;
-    config.restart_grace = timing_of(config.profile).membership.restart_grace;
-    for (const std::string& seed : options.seeds) {
-        const auto parts = split_host_port(seed);
-        if (!parts) {
-            throw ClusterError("seeds must be HOST:PORT, not \"" + seed + "\"");
-        }
-        config.seeds.push_back(*parts);
-    }
-    if (!options.keys.empty()) {
-        config.keys = options.keys;
-    }
+    AgentConfig config = simulated_config(profile, options, index);
     const auto advertised = parse_endpoint(options.advertise);
     if (!options.advertise.empty() && !split_host_port(options.advertise)) {
         throw ClusterError("advertise must be HOST:PORT, not \"" + options.advertise + "\"");

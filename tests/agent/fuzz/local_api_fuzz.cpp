@@ -73,7 +73,7 @@ class FuzzedAgent : FuzzedMember {
         iterate();
     }
 
-    ~FuzzedAgent() { close(program_); }
+    ~FuzzedAgent() override { close(program_); }
 
     void step(std::string_view line) {
         if (line.empty()) {

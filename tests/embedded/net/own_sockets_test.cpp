@@ -18,7 +18,7 @@ class OwnSocketsTest : public ::testing::Test {
   protected:
     using Frames = std::vector<std::string>;
 
-    ~OwnSocketsTest() override {
+    void TearDown() override {
         zmq_close(router);
         zmq_close(dealer);
         zmq_ctx_term(context);
