@@ -1,0 +1,541 @@
+// The explanation that `why NAME` prints.
+#include <algorithm>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "cli/commands/former_member.hpp"
+#include "cli/commands/impact.hpp"
+#include "cli/commands/info.hpp"
+#include "cli/commands/members.hpp"
+#include "cli/commands/setup_start.hpp"
+#include "cli/commands/why.hpp"
+#include "cli/terminal/format.hpp"
+#include "cli/terminal/text.hpp"
+#include "gossip/detection/incidents.hpp"
+#include "gossip/wire/endpoint.hpp"
+#include "membership/member_info.hpp"
+
+namespace memberd::ctl {
+namespace {
+
+using namespace std::chrono_literals;
+using NameSet = std::set<std::string>;
+
+// Longer lists of names end in "and 5 others".
+constexpr std::size_t kNamesShown = 3;
+constexpr std::size_t kEarlierShown = 5;
+constexpr std::size_t kComplaintsShown = 10;
+constexpr std::size_t kIndent = 10;         // of the facts, behind their titles
+constexpr std::size_t kProseColumns = 100;  // longer lines are hard to read
+
+std::string names_text(const NameSet& names) {
+    std::vector<std::string> shown(names.begin(), names.end());
+    if (shown.size() > kNamesShown + 1) {
+        shown.resize(kNamesShown);
+        shown.push_back(count_text(names.size() - kNamesShown, "other"));
+    }
+    return enumeration(shown);
+}
+
+// What members have recorded about a suspect, and the agent's description of each piece.
+struct Evidence {
+    std::vector<SourcedEvidence> pieces;
+    std::vector<std::string> words;
+};
+
+// Reads "declared-dead" as well as "declared dead".
+EvidenceKind kind_in(std::string text) {
+    std::replace(text.begin(), text.end(), ' ', '-');
+    for (std::uint32_t i = 0; i < kEvidenceKindCount; ++i) {
+        if (const auto kind = static_cast<EvidenceKind>(i); text == to_string(kind)) {
+            return kind;
+        }
+    }
+    return kUnknownEvidence;
+}
+
+// Describes a piece of evidence: by the agent's text, or else by its kind, peer and age.
+std::string words_in(const Document& entry) {
+    std::string text = text_at(entry, "text");
+    if (text.empty()) {
+        text = text_at(entry, "kind");
+        std::replace(text.begin(), text.end(), '_', ' ');
+        std::replace(text.begin(), text.end(), '-', ' ');
+        const std::string other = text_at(entry, "other");
+        text += other.empty() ? "" : ": " + other;
+        const auto age = number_at(entry, "age_ms");
+        text += age && *age > 0 ? ", " + round_trip_text(*age) : "";
+    }
+    return printable(text);
+}
+
+// A time outside the range of Instant counts as unknown.
+Instant instant_in(const Document& entry) {
+    constexpr std::chrono::hours kLongest{24 * 365 * 290};
+    const auto time = time_at(entry, "time");
+    const bool is_usable =
+        time && time->time_since_epoch() < kLongest && time->time_since_epoch() > -kLongest;
+    return is_usable ? Instant(time->time_since_epoch()) : kUnknownTime;
+}
+
+// Evidence without a source comes from the agent that answers. Outlier reports are left out: they
+// are about the member's services, not about the member.
+Evidence evidence_in(const Document& why) {
+    const std::string agent = printable(text_at(why, "agent"));
+    Evidence evidence;
+    for (const Document& entry : array_at(why, "evidence")) {
+        if (kind_in(text_at(entry, "kind")) == EvidenceKind::RequestsFail) {
+            continue;
+        }
+        const std::string source = printable(text_at(entry, "source"));
+        const double age_ms = std::clamp(number_at(entry, "age_ms").value_or(0.0), 0.0, 1e12);
+        evidence.pieces.push_back(
+            {source.empty() ? agent : source,
+             {instant_in(entry), kind_in(text_at(entry, "kind")), "",
+              printable(text_at(entry, "other")), from_seconds(age_ms / 1000), 0.0}});
+        evidence.words.push_back(words_in(entry));
+    }
+    return evidence;
+}
+
+std::optional<WallTime> time_of(const SourcedEvidence& piece) {
+    return piece.entry.at == kUnknownTime
+               ? std::nullopt
+               : std::optional(WallTime(std::chrono::duration_cast<WallTime::duration>(
+                     piece.entry.at.time_since_epoch())));
+}
+
+// "all 4 members", "both members", "2 of 4 members" or "ash".
+std::string part_text(const NameSet& part, std::size_t all) {
+    return part.size() == 1 && all == 1 ? *part.begin()
+           : part.size() == all ? (all == 2 ? "both members" : fmt::format("all {} members", all))
+                                : fmt::format("{} of {} members", part.size(), all);
+}
+
+std::string cause_text(Cause cause, const Findings& found, bool is_new_run = false) {
+    switch (cause) {
+        case Cause::Unknown:
+            return is_new_run ? "it was restarted" : "";
+        case Cause::StartedAgain:
+            return "it was stopped and started again";
+        case Cause::StoodStill:
+            return fmt::format(
+                "it stood still for {:.1f} s, by its own account: suspended, or short of CPU time",
+                seconds(found.stood_still));
+        case Cause::Restarting:
+            return "it announced a restart, and is not back yet";
+        case Cause::Restarted:
+            return "it announced a restart, as an upgrade or `systemctl restart` does";
+        case Cause::ProcessEnded:
+            return fmt::format("{}the process ended{}",
+                               found.lost.empty()
+                                   ? ""
+                                   : fmt::format("its connections to {} closed at once: ",
+                                                 part_text(found.lost, found.observers.size())),
+                               is_new_run ? ", and was started again" : "");
+        case Cause::LinkBroken:
+            return fmt::format(
+                "{} had no answer, but others had: only the link between them failed, or one of "
+                "them is overloaded",
+                names_text(found.unlinked));
+        case Cause::OtherKey:
+            return "it uses an encryption key that isn't accepted here, or the other way round";
+        case Cause::Unreached:
+            return "it reaches others, but none of them reaches it, as it says itself";
+        case Cause::AccuserCutOff:
+            return fmt::format(
+                "nothing was wrong with it: {} had no answer from any member, and so {} "
+                "partitioned or overloaded",
+                names_text(found.cut_off), found.cut_off.size() == 1 ? "was itself" : "were");
+        case Cause::NoAnswer:
+            if (found.observers.empty()) {
+                return "it didn't answer: frozen, overloaded or partitioned";
+            }
+            if (found.observers.size() == 1) {
+                return fmt::format(
+                    "{} had no answer from it, but no connection closed: one of the two was "
+                    "frozen, overloaded or partitioned",
+                    *found.observers.begin());
+            }
+            return fmt::format(
+                "it answered {}, but no connection closed: frozen, overloaded or partitioned",
+                found.observers.size() == 2
+                    ? "neither member"
+                    : fmt::format("none of {} members", found.observers.size()));
+    }
+    return "";
+}
+
+// Explains a broken link by packet loss, if a member at either end reports that of itself.
+std::string link_text(const Findings& found, const std::string& name, const Document& overview) {
+    NameSet lossy;
+    for (const Document& member : array_at(overview, "members")) {
+        const std::string each = printable(text_at(member, "name"));
+        if (text_at(member, "cause") == kCauseLosesPackets &&
+            (each == name || found.unlinked.contains(each))) {
+            lossy.insert(each);
+        }
+    }
+    return lossy.empty() ? cause_text(Cause::LinkBroken, found)
+                         : fmt::format("{} had no answer, but others had: {} {} many packets",
+                                       names_text(found.unlinked), names_text(lossy),
+                                       lossy.size() == 1 ? "loses" : "lose");
+}
+
+// A member also counts as left when another member takes its address, even after a crash.
+std::string departure_text(const Document& member, const Document& overview) {
+    for (const Document& other : array_at(overview, "members")) {
+        if (text_at(other, "state") == "alive" && !text_at(other, "address").empty() &&
+            text_at(other, "address") == text_at(member, "address")) {
+            return "its agent has ended, and " + printable(text_at(other, "name")) +
+                   " has its address now";
+        }
+    }
+    return "it left on purpose: its agent was stopped";
+}
+
+std::string agreed_text(const Findings& found) {
+    NameSet doubters;
+    std::set_difference(found.defenders.begin(), found.defenders.end(), found.accusers.begin(),
+                        found.accusers.end(), std::inserter(doubters, doubters.end()));
+    const std::size_t all = found.accusers.size() + doubters.size();
+    if (found.accusers.empty() || all == 1) {
+        return "";  // No accuser, or no other member to compare it with.
+    }
+    return fmt::format("{} of {}{}", found.accusers.size(), count_text(all, "member"),
+                       doubters.empty() ? "" : "; it answered " + names_text(doubters));
+}
+
+std::string stretch_text(const Findings& found) {
+    return found.stretched_by == Duration::zero()
+               ? ""
+               : fmt::format(
+                     "the accusers waited up to {:.1f} s longer, because of late acks or timers",
+                     seconds(found.stretched_by));
+}
+
+// What to do or to look at, and where.
+std::string next_text(Cause cause,
+                      bool is_holding_back,
+                      const std::string& state,
+                      const Document& member) {
+    const auto parts = split_host_port(text_at(member, "address"));
+    if (parts && text_at(member, "cause") == kCauseLosesPackets) {
+        return fmt::format("on {}: ip -s link; look at its network card, its cable and its switch",
+                           parts->host);
+    }
+    if (parts && cause == Cause::Unreached) {
+        return fmt::format("on {}: {}", parts->host, way_in_text(parts->port));
+    }
+    if (!parts || (state != "dead" && state != "suspect" && cause != Cause::Restarting)) {
+        return "";
+    }
+    if (is_holding_back) {
+        return "it runs, and will return by itself; to return at once, there: systemctl restart "
+               "memberd";
+    }
+    if (cause == Cause::OtherKey) {
+        return "memberctl keys list";
+    }
+    return cause == Cause::NoAnswer
+               ? fmt::format(
+                     "ping {}; if it answers, there: uptime; systemctl status memberd; see "
+                     "whether a firewall keeps out TCP port {}",
+                     parts->host, parts->port)
+               : fmt::format("on {}: systemctl status memberd; journalctl -u memberd", parts->host);
+}
+
+// The timeline's label for a kind of evidence. The caller appends names after a trailing space.
+std::string_view words_of(EvidenceKind kind) {
+    using Kind = EvidenceKind;
+    return kind == Kind::LinkLost           ? "connections closed, seen by "
+           : kind == Kind::PingUnanswered   ? "no answer to "
+           : kind == Kind::Suspected        ? "suspected by "
+           : kind == Kind::Answered         ? "answered "
+           : kind == Kind::DeclaredDead     ? "declared dead by "
+           : kind == Kind::RestartAnnounced ? "announced a restart"
+           : kind == Kind::HeldBack         ? "learned that it was removed"
+           : kind == Kind::StoodStill       ? "began to run again"
+           : kind == Kind::Returned         ? "alive again"
+           : kind == Kind::LinkMended       ? "answers again, seen by "
+                                            : "";
+}
+
+struct Step {
+    EvidenceKind kind;
+    std::optional<WallTime> time;  // of the first piece
+    NameSet names;
+};
+
+// Merges evidence of one kind into one step of the timeline. A new step begins if a member repeats
+// its evidence after a step of another kind.
+std::vector<Step> steps_of(const Evidence& evidence, const Incident& incident) {
+    const Findings found = findings_of(evidence.pieces, incident);
+    std::vector<Step> steps;
+    for (std::size_t i = incident.first; i < incident.end; ++i) {
+        const SourcedEvidence& piece = evidence.pieces[i];
+        const EvidenceKind kind = piece.entry.kind;
+        // Omit evidence that only repeats a lost connection or a restart that is shown.
+        const bool is_told = (kind == EvidenceKind::PingUnanswered && !found.lost.empty()) ||
+                             (kind == EvidenceKind::LinkLost && found.is_restart);
+        if (words_of(kind).empty() || is_told) {
+            continue;
+        }
+        const auto step = std::find_if(steps.rbegin(), steps.rend(),
+                                       [kind](const Step& each) { return each.kind == kind; });
+        const bool is_again = step != steps.rend() && step != steps.rbegin() &&
+                              step->names.contains(piece.source) && ends_incident(kind);
+        if (step == steps.rend() || is_again) {
+            steps.push_back({kind, time_of(piece), {piece.source}});
+        } else {
+            step->names.insert(piece.source);
+        }
+    }
+    return steps;
+}
+
+std::string time_text(std::optional<WallTime> time) {
+    return time ? clock_text(*time) : std::string(12, '-');
+}
+
+std::string timeline_of(const Evidence& evidence, const Incident& incident, const Look& look) {
+    std::string text;
+    for (const Step& step : steps_of(evidence, incident)) {
+        const std::string_view words = words_of(step.kind);
+        const Style style = step.kind == EvidenceKind::DeclaredDead ? Style::Bad
+                            : step.kind == EvidenceKind::Returned   ? Style::Good
+                                                                    : Style::Plain;
+        const std::string line =
+            std::string(words) + (words.ends_with(' ') ? names_text(step.names) : "");
+        text += time_text(step.time) + "  " +
+                styled(shortened(line, look.columns - 14), style, look) + '\n';
+    }
+    return text;
+}
+
+std::string all_evidence(const Evidence& evidence, const Incident& incident, const Look& look) {
+    std::string text;
+    for (std::size_t i = incident.first; i < incident.end; ++i) {
+        text += time_text(time_of(evidence.pieces[i])) + "  " +
+                wrapped(evidence.words[i], 14, look.columns) + '\n';
+    }
+    return text;
+}
+
+// One line for each incident before the latest one, the newest first.
+std::string earlier_text(const Evidence& evidence,
+                         const std::vector<Incident>& incidents,
+                         const Incident& latest,
+                         const Look& look) {
+    std::string text;
+    std::size_t count = 0;
+    for (auto each = incidents.rbegin(); each != incidents.rend(); ++each) {
+        const auto begin = time_of(evidence.pieces[each->first]);
+        if (each->first >= latest.first || !each->is_notable || !begin || ++count > kEarlierShown) {
+            continue;
+        }
+        const Findings found = findings_of(evidence.pieces, *each);
+        const std::string cause = cause_text(cause_of(found), found);
+        text += date_text(*begin) + "  " +
+                wrapped(cause.empty() ? "cause unknown" : cause, 21, look.columns) + '\n';
+    }
+    return count > kEarlierShown ? fmt::format("{}and {} older\n", text, count - kEarlierShown)
+                                 : text;
+}
+
+// The latest outlier reports about the member's services.
+std::string complaints_text(const Document& why, const Look& look) {
+    std::vector<std::string> lines;
+    for (const Document& entry : array_at(why, "evidence")) {
+        if (kind_in(text_at(entry, "kind")) == EvidenceKind::RequestsFail) {
+            lines.push_back(time_text(time_at(entry, "time")) + "  " +
+                            wrapped(words_in(entry), 14, look.columns) + '\n');
+        }
+    }
+    const std::size_t left_out = lines.size() - std::min(lines.size(), kComplaintsShown);
+    std::string text = lines.empty() ? "" : "\nComplaints\n";
+    for (std::size_t i = left_out; i < lines.size(); ++i) {
+        text += lines[i];
+    }
+    return left_out > 0 ? fmt::format("{}and {} older\n", text, left_out) : text;
+}
+
+std::string headline(const std::string& name,
+                     const std::string& state,
+                     std::optional<WallTime> since,
+                     WallTime now,
+                     const Look& look) {
+    if (state.empty()) {
+        return name + " is no longer listed.";
+    }
+    const std::string word = state == "suspect" ? "suspected" : shortened(printable(state), 16);
+    const std::string shown = styled(word, style_of(state), look);
+    if (!since) {
+        return fmt::format("{} is {}.", name, shown);
+    }
+    const std::string when =
+        now - *since < 12h ? clock_text(*since).substr(0, 8) : date_text(*since);
+    const std::string age = duration_text(now - *since);
+    return state == "left" ? fmt::format("{} {} at {} ({} ago).", name, shown, when, age)
+                           : fmt::format("{} has been {} since {} ({}).", name, shown, when, age);
+}
+
+// What has happened to a member that is alive.
+std::string incident_text(Cause cause, const Findings& found, WallTime begin) {
+    const std::string when = date_text(begin);
+    return cause == Cause::Restarting ? "It went down on " + when + ".\n"
+           : cause == Cause::Restarted || cause == Cause::StartedAgain
+               ? "It was restarted on " + when + ".\n"
+           : cause == Cause::LinkBroken ? "Some others didn't reach it on " + when + ".\n"
+           : found.has_died || found.accusers.empty()
+               ? "It was in trouble on " + when + ".\n"
+               : "It was suspected on " + when + ", but not declared dead.\n";
+}
+
+void add_fact(std::string& text,
+              std::string_view title,
+              const std::string& fact,
+              const Look& look) {
+    if (!fact.empty()) {
+        text += fmt::format("  {:<8}{}\n", title, wrapped(fact, kIndent, look.columns));
+    }
+}
+
+const Document& member_in(const Document& snapshot, const std::string& name) {
+    static const Document nothing;
+    for (const Document& member : array_at(snapshot, "members")) {
+        if (text_at(member, "name") == name) {
+            return member;
+        }
+    }
+    return nothing;
+}
+
+// The members that were asked for evidence, but did not answer. The one in question is expected to
+// be silent.
+std::string silent_text(const Document& why) {
+    NameSet silent;
+    for (const std::string& name : texts_of(array_at(why, "asked"))) {
+        silent.insert(printable(name));
+    }
+    for (const std::string& name : texts_of(array_at(why, "answered"))) {
+        silent.erase(printable(name));
+    }
+    silent.erase(printable(text_at(why, "name")));
+    return silent.empty() ? "" : "No evidence came from " + names_text(silent) + ".\n";
+}
+
+std::string present_text(const Case& about,
+                         const Document& member,
+                         WallTime now,
+                         const Look& look) {
+    const std::string name = text_at(about.why, "name");
+    const std::string state = last_state(about.why);
+    std::string text = headline(shortened_name(printable(name), look.columns / 2), state,
+                                time_at(member, "since"), now, look) +
+                       '\n' + listing_text(about.why, member);
+    if (text_at(member, "link") == "broken") {
+        text +=
+            wrapped(fmt::format("It answers other members, but not {}, so programs there send it "
+                                "no requests.",
+                                printable(text_at(about.why, "agent"))),
+                    0, look.columns) +
+            '\n';
+    }
+    if (const std::string reason = text_at(at(member, "tags"), "maintenance");
+        !reason.empty() && text_at(member, "health") == "draining") {
+        text +=
+            wrapped("It is in maintenance" + (reason == "on" ? "" : ": " + printable(reason)) + '.',
+                    0, look.columns) +
+            '\n';
+    }
+    if (state == "alive" && text_at(member, "health") == "unhealthy") {
+        text += "It says that it is unhealthy: `memberctl info` there says why.\n";
+    }
+    // The cause of an alive member is its own report.
+    const std::string trouble = state == "alive" ? text_at(member, "cause") : "";
+    if (!trouble.empty() && trouble != kCauseRestarting) {
+        text += "It " + printable(trouble) + ".\n";
+    }
+    if (const std::string evened = evened_text(name, about.history);
+        state == "alive" && !evened.empty()) {
+        text += wrapped(evened, 0, look.columns) + '\n';
+    }
+    return text;
+}
+
+bool has_held_back_since(const Incident& incident,
+                         const Evidence& evidence,
+                         const std::string& name) {
+    return std::any_of(evidence.pieces.begin() + static_cast<std::ptrdiff_t>(incident.first),
+                       evidence.pieces.end(), [&name](const SourcedEvidence& piece) {
+                           return piece.entry.kind == EvidenceKind::HeldBack &&
+                                  piece.source == name;
+                       });
+}
+
+}  // namespace
+
+std::string why_text(const Case& about, bool is_verbose, WallTime now, const Look& full) {
+    const Look look{full.colour, std::min(full.columns, kProseColumns)};
+    const std::string name = text_at(about.why, "name");
+    const Document member = about.why.contains("last_listed") ? about.why["last_listed"]
+                                                              : member_in(about.overview, name);
+    const std::string state = last_state(about.why);
+    std::string text = present_text(about, member, now, look);
+    const Evidence evidence = evidence_in(about.why);
+    // For the agent's own member, `restarts` counts returns.
+    const bool is_new_run = count_at(member, "restarts").value_or(0) > 0 && state == "alive" &&
+                            name != text_at(about.why, "agent");
+    const bool has_left = state == "left";
+    const std::vector<Incident> incidents = incidents_of(evidence.pieces);
+    // An orderly leave produces no evidence, so all that is recorded belongs to earlier incidents.
+    // The same may be true if it is unknown how the member ended.
+    const std::size_t count = evidence.pieces.size();
+    const Incident latest =
+        has_left || state.empty() ? Incident{count, count} : latest_of(incidents);
+    const Findings found = findings_of(evidence.pieces, latest);
+    const Cause cause = cause_of(found, text_at(member, "cause"));
+    if (state == "alive" && count > 0 && time_of(evidence.pieces[latest.first])) {
+        text += incident_text(cause, found, *time_of(evidence.pieces[latest.first]));
+    }
+    // Closed connections suggest a crash, but a member that is back without a restart had none.
+    const bool may_have_run = state == "alive" && !is_new_run && cause == Cause::ProcessEnded;
+    add_fact(text, "Cause",
+             has_left ? departure_text(member, about.overview)
+             : cause == Cause::LinkBroken
+                 ? link_text(found, printable(name), about.overview)
+                 : cause_text(cause, found, is_new_run) +
+                       (may_have_run ? ", or a firewall rejected them" : ""),
+             look);
+    if (count == 0) {
+        add_fact(text, "Next", next_text(cause, false, state, member), look);
+        return text + "No member has suspected it lately.\n" + complaints_text(about.why, look) +
+               silent_text(about.why);
+    }
+    add_fact(text, "Agreed", agreed_text(found), look);
+    add_fact(text, "Load", stretch_text(found), look);
+    if (state == "dead" || has_left) {
+        const auto trouble =
+            has_left ? time_at(member, "since") : time_of(evidence.pieces[latest.first]);
+        for (const std::string& impact :
+             impact_of(name, about.overview, about.history, trouble.value_or(WallTime::max()))) {
+            add_fact(text, "Impact", impact, look);
+        }
+    }
+    const bool is_holding_back = has_held_back_since(latest, evidence, name);
+    add_fact(text, "Next", next_text(cause, is_holding_back, state, member), look);
+    const std::string timeline =
+        is_verbose ? all_evidence(evidence, latest, full) : timeline_of(evidence, latest, full);
+    text += timeline.empty() ? "" : '\n' + timeline;
+    const std::string earlier = earlier_text(evidence, incidents, latest, look);
+    text += earlier.empty() ? "" : "\nEarlier\n" + earlier;
+    text += complaints_text(about.why, look);
+    const std::string silent = silent_text(about.why);
+    return text + (silent.empty() ? "" : '\n' + silent);
+}
+
+}  // namespace memberd::ctl
