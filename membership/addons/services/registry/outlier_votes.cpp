@@ -11,7 +11,7 @@ constexpr Duration kClusterEjectionFirst = std::chrono::seconds(30);
 constexpr Duration kClusterEjectionMax = std::chrono::seconds(120);
 constexpr Duration kRememberedFor = std::chrono::minutes(1);
 constexpr Duration kComplaintMax = std::chrono::minutes(2);
-constexpr std::size_t kMembersMax = 64;
+constexpr std::size_t kVotersMax = 64;
 constexpr std::size_t kPlacesMax = 256;
 constexpr std::size_t kNamesMax = 3;
 
@@ -43,7 +43,7 @@ void OutlierVotes::on_vote(Instant now,
     }
     if (lasts <= Duration::zero()) {
         known.until.erase(member);
-    } else if (known.until.size() < kMembersMax || known.until.contains(member)) {
+    } else if (known.until.size() < kVotersMax || known.until.contains(member)) {
         known.until[member] = now + std::min(lasts, kComplaintMax);
     }
 }
