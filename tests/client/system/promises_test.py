@@ -18,7 +18,7 @@ from tests.client.system.probe_cluster import LIMIT_S, ProbeCluster
 from tests.support import SOURCES
 from tests.support.go_toolchain import Go
 from tests.support.instances import start
-from tests.support.ports import free_ports
+from tests.support.ports import free_port
 from tests.support.service_events import overflow_event_queues
 from tests.support.waits import wait_until
 
@@ -358,10 +358,10 @@ def passes(scenario, cluster):
 
 def run(programs, commands, names):
     names = names or [name for name in globals() if name.startswith("test_")]
-    ports, results = free_ports(PORTS_PER_SCENARIO * len(names)), []
+    results = []
     with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
         for number, name in enumerate(names):
-            cluster = ProbeCluster(programs, commands, ports[number :: len(names)])
+            cluster = ProbeCluster(programs, commands, [free_port() for _ in range(PORTS_PER_SCENARIO)])
             results.append(pool.submit(passes, globals()[name], cluster))
             # The first scenario has short timeouts, so it runs alone. The others don't all start their probes at once.
             concurrent.futures.wait(results[-1:], 1 if number else LIMIT_S)
