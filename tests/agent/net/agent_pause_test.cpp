@@ -53,7 +53,7 @@ TEST(AgentPause, AMemberThatDiesOfItReturnsAndAccusesNobody) {
     EXPECT_GE(cluster[3].ask("info")["counters"]["pauses"], 1);
 }
 
-// Two of five agents run only a twentieth of the time.
+// Three of five agents run only a twentieth of the time, so the death needs one of them as accuser.
 TEST(AgentPause, AnAgentThatKeepsStallingDetectsAFrozenMemberAndSaysWhyItTakesLonger) {
     TestCluster cluster(5);
     ASSERT_TRUE(cluster.start_all());
@@ -63,6 +63,7 @@ TEST(AgentPause, AnAgentThatKeepsStallingDetectsAFrozenMemberAndSaysWhyItTakesLo
             for (const auto& [number, length] : {std::pair{SIGSTOP, 950ms}, {SIGCONT, 50ms}}) {
                 cluster[0].process().signal(number);
                 cluster[1].process().signal(number);
+                cluster[3].process().signal(number);
                 std::this_thread::sleep_for(length);
             }
         }
