@@ -32,6 +32,9 @@ endif()
 function(memberd_compile_for_speed target)
   if(NOT (ARGN STREQUAL "UNLESS_DEBUG" AND CMAKE_BUILD_TYPE STREQUAL "Debug"))
     target_compile_options(${target} PRIVATE ${MEMBERD_SPEED})
+    if(CMAKE_UNITY_BUILD_BATCH_SIZE EQUAL 4)  # The preset edit: one optimised source takes as long as a batch of others.
+      set_target_properties(${target} PROPERTIES UNITY_BUILD OFF)
+    endif()
   endif()
 endfunction()
 
