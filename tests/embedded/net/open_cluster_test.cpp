@@ -72,11 +72,15 @@ TEST_F(ClosedClusterTest, AProgramLogsAStrangerThatItRefuses) {
     };
     const Cluster joined = join(options);
 
-    refusal_of({.name = "stranger",
-                .seeds = {options.listen},
-                .listen = "127.0.0.1:" + std::to_string(free_port())});
+    const JoinOptions stranger{.name = "stranger",
+                               .seeds = {options.listen},
+                               .listen = "127.0.0.1:" + std::to_string(free_port())};
 
-    EXPECT_TRUE(eventually(15s, [&] { return is_logged.load(); }));
+    // The stranger may notice the mismatch first, and close before the program can refuse it.
+    EXPECT_TRUE(eventually(15s, [&] {
+        refusal_of(stranger);
+        return is_logged.load();
+    }));
 }
 
 TEST_F(ClosedClusterTest, WithBothTheProgramIsAMember) {
