@@ -3,7 +3,7 @@
     released_libraries_test.py MEMBERD COMPILER FOLDER [--short]      --short checks only the latest Python module
 
 Takes the Python module and the C++ client of each release from the git history, and builds the latter in FOLDER, unless
-it is there already. In a clone without that history, the test fails: a skipped test would let a break through.
+it is in the cache. In a clone without that history, the test fails: a skipped test would let a break through.
 `git fetch --unshallow` gets the history.
 """
 
@@ -15,12 +15,13 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import socket
 import subprocess
 import sys
 import tempfile
 
-from tests.support import LIBRARY, SOURCES
+from tests.support import CACHE, LIBRARY, SOURCES
 from tests.support.agents import free_ports, start_agent
 from tests.support.commands import expect
 from tests.support.releases import RELEASES, extract
@@ -76,7 +77,8 @@ def build(release, compiler, folder):
             PROGRAMS / "old_library.cpp",
         )
     below = re.search(r"set\(MEMBERD_CLIENT_BELOW ([^)]*)\)", lists)[1].split()
-    program = folder / f"program-{hashlib.sha256(main.read_bytes()).hexdigest()[:12]}"
+    cache = CACHE / "released-libraries" / f"{RELEASES[release]}-{pathlib.Path(compiler).name}"
+    program = cache / f"program-{hashlib.sha256(main.read_bytes()).hexdigest()[:12]}"
     if not program.exists():
         (folder / "all.cpp").write_text(
             "".join(f'#include "{source}"\n' for source in [*(membership / name for name in below), *own, main])
@@ -85,7 +87,8 @@ def build(release, compiler, folder):
         subprocess.run(
             [*BEFORE_COMPILER, compiler, folder / "all.cpp", *flags, "-o", folder / "unfinished"], check=True
         )
-        (folder / "unfinished").rename(program)
+        cache.mkdir(parents=True, exist_ok=True)
+        os.rename(shutil.move(folder / "unfinished", f"{program}.{os.getpid()}"), program)
     return program
 
 
