@@ -2,12 +2,16 @@
 memberd_add_script(unit wire-vectors unit/wire_vectors_check.py ${here}/data/wire_vectors.txt ${PROJECT_SOURCE_DIR}/docs/reference/PROTOCOL.md)
 
 memberd_add_background_test(sim lifeguard $<TARGET_FILE:memsim> lifeguard threshold --n 32 --c 2 --d-ms 16384)
-# About five CPU-minutes with sanitizers, in two parts.
-memberd_add_background_test(sim sweep-from-1 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 48)
-memberd_add_background_test(sim sweep-from-151 $<TARGET_FILE:memsim> sweep --first-seed 151 --seeds 75)
-set_tests_properties(sim:sweep-from-1 sim:sweep-from-151 PROPERTIES COST 300)  # They take longest, so they begin first.
 memberd_add_background_test(sim sweep-short $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 4)
-memberd_mark_long(sim:sweep-from-1 sim:sweep-from-151)
+# Sanitizers make a sweep over five times as slow, so the CI runs these seeds on the release build, with the system tests.
+if(NOT MEMBERD_SANITIZE)
+  memberd_add_command(sim sweep-from-1 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 48)
+  memberd_add_command(sim sweep-from-151 $<TARGET_FILE:memsim> sweep --first-seed 151 --seeds 75)
+  set_tests_properties(sim:sweep-from-1 sim:sweep-from-151 PROPERTIES TIMEOUT 1800 COST 300)  # They take longest, so they begin first.
+  memberd_mark_long(sim:sweep-from-1 sim:sweep-from-151)
+  set_property(TEST sim:sweep-from-1 sim:sweep-from-151 APPEND PROPERTY LABELS system)
+  add_dependencies(system_test_programs memsim)
+endif()
 
 memberd_add_script(net silent-peer net/silent_peer_test.py ${memberd})
 
