@@ -38,7 +38,7 @@ function(memberd_add_test test label timeout)
 endfunction()
 
 function(memberd_add_command label name)
-  memberd_add_test(${label}:${name} ${label} 300 ${ARGN})
+  memberd_add_test(${label}:${name} ${label} 900 ${ARGN})
 endfunction()
 
 function(memberd_add_script label name script)

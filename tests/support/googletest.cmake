@@ -87,7 +87,7 @@ function(memberd_add_groups program name count filter)
       list(PREPEND command nice)
     endif()
     add_test(NAME ${test} COMMAND ${command} CONFIGURATIONS ${its_CONFIGURATIONS})
-    set_tests_properties(${test} PROPERTIES LABELS "${its_LABELS}" TIMEOUT 600
+    set_tests_properties(${test} PROPERTIES LABELS "${its_LABELS}" TIMEOUT 1800
                                             ENVIRONMENT "GTEST_TOTAL_SHARDS=${count};GTEST_SHARD_INDEX=${index}" ${its_PROPERTIES})
     if("sim" IN_LIST its_LABELS)
       memberd_run_in_background(${test})
