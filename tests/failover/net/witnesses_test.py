@@ -145,6 +145,8 @@ def main():
         check_restart(ash, elm, own_id)
         check_new_machine(ash, elm, own_id)
         check_stands_still(ash, elm, oak)
+        for witness in ash, elm, oak:
+            witness.stop_agent(signal.SIGKILL)  # An agent would make its removed folder again.
     print("ok")
 
 

@@ -197,6 +197,7 @@ def main():
         finally:
             for machine in machines:
                 if machine.agent:
+                    machine.agent.send_signal(signal.SIGCONT)  # A failed check may have left it frozen.
                     machine.stop()
             store.close()
 

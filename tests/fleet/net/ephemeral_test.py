@@ -250,7 +250,10 @@ def test_a_clone_inherits_nothing_that_describes_its_original(town):
     (copy / "declarations").write_text(json.dumps({**saved, "address": "192.0.2.7:7747"}))
     (copy / "consul").mkdir()
     for service, address in (("its", "192.0.2.7"), ("other", "192.0.2.70")):
-        (copy / f"consul/service={service}.toml").write_text(f'# {{"Address":"{address}"}}\n')
+        entry = {"ID": service, "Name": service, "Port": 80, "Address": address, "Tags": [], "Meta": {}, "Checks": []}
+        (copy / f"consul/service={service}.toml").write_text(
+            f"# Registered through Consul's API: {json.dumps(entry, separators=(',', ':'))}\n"
+        )
     with oak.config.open("a") as config:
         config.write(f'consul = "127.0.0.1:{town.ports.pop()}"\nconsul_register = true\n')
 
