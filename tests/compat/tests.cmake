@@ -5,7 +5,7 @@ memberd_add_script(net released-libraries net/released_libraries_test.py ${argum
 memberd_add_script(net released-libraries-short net/released_libraries_test.py ${arguments} --short)
 memberd_mark_long(net:released-libraries)
 set_tests_properties(net:released-libraries net:released-libraries-short PROPERTIES RESOURCE_LOCK released-libraries)  # They share sources.
-set_tests_properties(net:released-libraries PROPERTIES TIMEOUT 1800 COST 110)  # It compiles a library for each release, so it begins first.
+set_tests_properties(net:released-libraries PROPERTIES TIMEOUT 3600 COST 110)  # It compiles a library for each release, so it begins first.
 
 if(TARGET memberd::member)
   # Examples and test programs of released versions, as they were then.

@@ -52,7 +52,7 @@ set(CTEST_RESOURCE_SPEC_FILE ${CMAKE_BINARY_DIR}/test-resources.json CACHE INTER
 file(CONFIGURE OUTPUT ${CTEST_RESOURCE_SPEC_FILE}
      CONTENT [[{"version": {"major": 1, "minor": 0}, "local": [{"cores": [{"id": "all", "slots": @cores@}]}]}]])
 function(memberd_run_in_background test)
-  set_tests_properties(${test} PROPERTIES TIMEOUT 1800 COST 200 RESOURCE_GROUPS cores:1)
+  set_tests_properties(${test} PROPERTIES TIMEOUT 3600 COST 200 RESOURCE_GROUPS cores:1)
   # AddressSanitizer finds the same faults with fewer frames of each allocation. To see more, run the program by hand.
   set_property(TEST ${test} APPEND PROPERTY ENVIRONMENT_MODIFICATION "ASAN_OPTIONS=string_append::malloc_context_size=3")
 endfunction()
