@@ -36,6 +36,7 @@ class Program:
 
     begin: Line
     members: dict[str, float] = dataclasses.field(default_factory=dict)  # the weights on their ring
+    owners: dict[str, str] = dataclasses.field(default_factory=dict)  # on that ring, by key: the sum of the moves
     instances: set[str] = dataclasses.field(default_factory=set)
     ring: list[str] = dataclasses.field(default_factory=lambda: owners_of(frozenset()))
     is_warned: bool = False
@@ -50,6 +51,9 @@ class Program:
         if line.kind == "member":
             self.members[words[0]] = float(words[2]) if words[1] in ("alive", "suspect") else 0
             self.members = {name: weight for name, weight in self.members.items() if weight}
+        elif line.kind == "moved":
+            for key, former, owner in (move.split(":") for move in words[1:]):
+                self.owners[key] = owner if self.owners.get(key, "-") == former else "a move is missing"
         elif line.kind == "instance":
             (self.instances.discard if words[1] == "ended" else self.instances.add)(words[0])
         elif line.kind == "ring":
@@ -151,6 +155,8 @@ class Libraries:
             yield "isn't told that its view is current again"
         if differing := set(program.members.items()) ^ {one for shown in view for one in weights_of(shown, "")}:
             yield f"differs from its agent on the members {sorted(differing)}"
+        if [program.owners.get(key, "-") for key in KEYS] != owners_of(frozenset(program.members.items())):
+            yield "has received moves that don't add up to the members' ring"
         running = {name for shown in view for name, share in shown.shares.items() if share.state != "ended"}
         if names := program.instances ^ {name for name in running if service_of(name) == service}:
             yield f"differs from its agent on the instances {sorted(names)}"

@@ -189,6 +189,11 @@ class Restarts(Story):
         self.assertEqual(self.broken(), set())
 
 
+def moves_between(*member_lists):
+    before, after = (owners_of(frozenset((name, 1) for name in names)) for names in member_lists)
+    return "moved b " + " ".join(":".join(move) for move in zip(KEYS, before, after) if move[1] != move[2])
+
+
 class Probes(Story):
     def setUp(self):
         super().setUp()
@@ -196,7 +201,7 @@ class Probes(Story):
         owners = owners_of(frozenset({("a/cache/1", 1), ("b/cache/1", 1)}))
         self.keys = " ".join(key for key, owner in zip(KEYS, owners) if owner == "a/cache/1")
         self.receive(-5, "connected", "served a/cache/1", f"ring new {' '.join(owners)}", f"came {self.keys}")
-        self.receive(-5, *(f"member {name} alive 1" for name in ALL))
+        self.receive(-5, *(f"member {name} alive 1" for name in ALL), moves_between("", ALL))
         self.receive(-5, *(f"instance {name}/cache/1 started" for name in "ab"))
 
     def receive(self, at, *lines):
@@ -228,6 +233,7 @@ class Probes(Story):
     def test_a_probe_must_receive_each_part_of_a_death(self):
         came = " ".join(set(KEYS) - set(self.keys.split()))
         lines = {"member b dead 1", "instance b/cache/1 ended", "ring next" + 200 * " a/cache/1", f"came {came}"}
+        lines.add(moves_between(ALL, "acde"))
         for missed in (None, *lines):
             self.setUp()
             self.do(10, "b", "power_off")
