@@ -42,6 +42,7 @@ memberd_add_system_test(pair-return 70 system/pair_return_test.py ${memberd})
 # The first of these to begin builds the latest release for all.
 set_tests_properties(system:pair-return system:package-upgrade system:go-released PROPERTIES TIMEOUT 2400)
 
+memberd_add_slow_script(mixed-return 2400 slow/mixed_return_test.py ${memberd})
 memberd_add_slow_script(old-waiter 1800 slow/old_waiter_test.py ${CMAKE_BINARY_DIR}/released)
 memberd_add_slow_script(upgrade 1800 slow/upgrade_test.py ${memberd} ${memberctl} ${CMAKE_BINARY_DIR}/released)
 # These share builds of released versions, which take minutes.
