@@ -10,7 +10,12 @@ namespace memberd {
 // curl_global_init() must run once, and isn't thread-safe before libcurl 7.84.
 inline CURLM* new_transfers() {
     static const CURLcode ready = curl_global_init(CURL_GLOBAL_DEFAULT);
-    return ready == CURLE_OK ? curl_multi_init() : nullptr;
+    CURLM* const transfers = ready == CURLE_OK ? curl_multi_init() : nullptr;
+#if CURL_AT_LEAST_VERSION(8, 20, 0)
+    // Otherwise the cleanup waits for the resolver's threads, and so for a silent name server.
+    curl_multi_setopt(transfers, CURLMOPT_QUICK_EXIT, 1L);
+#endif
+    return transfers;
 }
 
 // Makes a transfer trust this system's certificate authorities. libcurl knows only the file of the

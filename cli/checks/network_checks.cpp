@@ -166,8 +166,22 @@ struct NetworkChecks::Transfer {
         curl_easy_setopt(handle, CURLOPT_HEADERDATA, this);
     }
 
+    // An HTTP/1 response without a length ends with its connection. Simple servers such as Python's
+    // send no close_notify of TLS before that, which newer versions of libcurl take for an error.
+    [[nodiscard]] bool lacks_only_close_notify() const {
+        const auto has_header = [this](const char* name) {
+            curl_header* header = nullptr;
+            return curl_easy_header(handle, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK;
+        };
+        long version = 0;  // until a response has begun
+        curl_easy_getinfo(handle, CURLINFO_HTTP_VERSION, &version);
+        return (version == CURL_HTTP_VERSION_1_0 || version == CURL_HTTP_VERSION_1_1) &&
+               std::string_view(error.data()).find("unexpected eof") != std::string_view::npos &&
+               !has_header("Content-Length") && !has_header("Transfer-Encoding");
+    }
+
     [[nodiscard]] Finding finding(CURLcode result) const {
-        if (result != CURLE_OK) {
+        if (result != CURLE_OK && !lacks_only_close_notify()) {
             return {false,
                     without_duration(error[0] != '\0' ? error.data() : curl_easy_strerror(result))};
         }

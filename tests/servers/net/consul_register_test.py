@@ -125,6 +125,8 @@ class Shop(http.server.BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         self.send_response(429 if self.path == "/busy" else 302 if self.path == "/moved" else 200)
         self.send_header("Location", "/")
+        if self.path == "/truncated":
+            self.send_header("Content-Length", "1")
         self.end_headers()
 
     def log_message(self, *_: Any) -> None:
@@ -190,10 +192,11 @@ def check_results(consul: Consul, folder: str) -> None:
     )
     consul.wait("and it still gets requests", "health/service/cart?passing", 1)
     expect_results(
-        ["passing", "critical", "critical"],
+        ["passing", "critical", "critical", "critical"],
         {"HTTP": f"http://127.0.0.1:{port}/moved"},
         {"HTTP": f"http://127.0.0.1:{port}/moved", "DisableRedirects": True},
         {"HTTP": secure},
+        {"HTTP": f"{secure}truncated", "TLSSkipVerify": True},
     )
     expect(consul.put("agent/service/deregister/cart") == 200, "it is removed")
 
