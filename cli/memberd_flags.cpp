@@ -6,6 +6,7 @@
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 
+#include "cli/terminal/literal_options.hpp"
 #include "detector/base/result.hpp"
 #include "membership/config/setting_table.hpp"
 #include "membership/config/version.hpp"
@@ -48,7 +49,7 @@ void add(CLI::App& app,
     const std::string flag(setting.flag);
     const std::string help(setting.help);
     const auto add_list = [&](std::vector<std::string>& values) {
-        app.add_option(flag, values, help)->allow_extra_args(false);
+        add_literal_option(app, flag, values, help)->allow_extra_args(false);
     };
     std::visit(
         [&](auto place) {
@@ -62,7 +63,7 @@ void add(CLI::App& app,
             } else if constexpr (std::is_same_v<Option, std::map<std::string, std::string>>) {
                 add_list(tags);
             } else {
-                app.add_option(flag, option, help);
+                add_literal_option(app, flag, option, help);
             }
         },
         setting.value);
@@ -82,24 +83,26 @@ Flags parse_flags(int count, char** arguments) {
     app.footer(kFooter);
     app.set_help_flag("-h,--help", "Print this text and exit");
     app.set_version_flag("--version", fmt::format("memberd {}", kProgramVersion));
-    app.add_option("--config", flags.config_file, "Configuration file (TOML); flags override it");
+    add_literal_option(app, "--config", flags.config_file,
+                       "Configuration file (TOML); flags override it");
     for (const Setting& setting : all_settings()) {
         if (!setting.flag.empty()) {
             add(app, setting, options, tags);
         }
     }
     // --detection is accepted for compatibility, but has no effect, so --help hides it.
-    app.add_option("--detection", unused)->group("");
-    app.add_option("--lifeline", flags.lifeline,
-                   "FIFO; leave the cluster when no program has it open for writing");
-    app.add_option("--generate-key", flags.new_key_folder,
-                   "Add a new encryption key to this folder and exit");
+    add_literal_option(app, "--detection", unused)->group("");
+    add_literal_option(app, "--lifeline", flags.lifeline,
+                       "FIFO; leave the cluster when no program has it open for writing");
+    add_literal_option(app, "--generate-key", flags.new_key_folder,
+                       "Add a new encryption key to this folder and exit");
     CLI::Option* const check_config =
         app.add_flag("--check-config", flags.only_check, "Check the configuration and exit");
-    app.add_option("--check-service", flags.service_file, "Check this one service file and exit")
+    add_literal_option(app, "--check-service", flags.service_file,
+                       "Check this one service file and exit")
         ->excludes(check_config);
     try {
-        app.parse(count, arguments);
+        app.parse(escaped_arguments({arguments + 1, arguments + count}));
     } catch (const CLI::CallForHelp&) {
         flags.message = app.help();
         return flags;

@@ -14,6 +14,7 @@
 #include "cli/terminal/document.hpp"
 #include "cli/terminal/format.hpp"
 #include "cli/terminal/help.hpp"
+#include "cli/terminal/literal_options.hpp"
 #include "cli/terminal/option_table.hpp"
 #include "cli/terminal/text.hpp"
 #include "detector/base/number.hpp"
@@ -143,7 +144,7 @@ class Parser {
 
     CommandLine parse(std::vector<std::string> arguments) {
         options_.run.command = take_command(arguments);
-        std::reverse(arguments.begin(), arguments.end());  // CLI11 expects them in this order.
+        arguments = escaped_arguments(arguments);
         app_.get_subcommand("members")->preparse_callback([this, arguments](std::size_t left) {
             options_.is_called_status = left < arguments.size() && arguments[left] == "status";
         });
@@ -165,7 +166,7 @@ class Parser {
             return {std::nullopt, kExitDone, text ? *text : overview(), ""};
         } catch (const CLI::ExtrasError&) {
             const auto extra = app_.remaining(true);
-            const std::string first = extra.empty() ? std::string("?") : extra.front();
+            const std::string first = extra.empty() ? "?" : unescaped_argument(extra.front());
             if (const std::string_view command = guessed(first); !command.empty()) {
                 return {std::nullopt, kExitUsage, "",
                         fmt::format("memberctl: there is no command '{}{}{}': use memberctl {}.",
@@ -196,7 +197,7 @@ class Parser {
         for (const Argument& argument : row.arguments) {
             std::visit(
                 [&](auto* value) {
-                    app->add_option(std::string(argument.name), *value)
+                    add_literal_option(*app, std::string(argument.name), *value)
                         ->required(argument.is_required);
                 },
                 argument.destination);
@@ -215,7 +216,7 @@ class Parser {
             if constexpr (std::is_same_v<Value, bool>) {
                 return app->add_flag(name, *value);
             } else {
-                return app->add_option(name, *value)->required(row.is_required);
+                return add_literal_option(*app, name, *value)->required(row.is_required);
             }
         };
         CLI::Option* const option = std::visit(add_to_app, row.destination);

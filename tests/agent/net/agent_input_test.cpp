@@ -54,6 +54,13 @@ TEST_F(AgentInput, AnUnknownFlagIsAUsageError) {
     EXPECT_EQ(error_lines(), 1);
 }
 
+TEST_F(AgentInput, AFlagKeepsAnEmptyValueAndBrackets) {
+    EXPECT_EQ(run({"--check-config", "--keys", ""}), 2);
+    EXPECT_THAT(errors_, HasSubstr("--keys must not be empty"));
+    EXPECT_EQ(run({"--check-config", "--join", "[::1]"}), 2);
+    EXPECT_THAT(errors_, HasSubstr("not \"[::1]\""));
+}
+
 TEST_F(AgentInput, AnUnknownKeyInTheFileIsReportedWithItsLine) {
     std::ofstream(path("bad.toml")) << "name = \"a\"\n\nnonsense = 1\n";
 

@@ -97,6 +97,15 @@ TEST(CtlOptions, AcceptsAnyTextAsAKeyEvenTheNameOfACommand) {
     EXPECT_EQ(accepted({"why", "members"}).name, "members");
 }
 
+TEST(CtlOptions, TakesBracketsAsText) {
+    EXPECT_EQ(accepted({"ring", "lookup", "[1,2]", "[]", "[[aa]]"}).keys,
+              (Words{"[1,2]", "[]", "[[aa]]"}));
+    const Options members = accepted({"members", "--tag=[a=b,c]", "--zone", "[z]"});
+    EXPECT_EQ(members.tags, (std::vector<Tag>{{"[a", "b,c]"}}));
+    EXPECT_EQ(members.zone, "[z]");
+    EXPECT_NE(refused({"info", "[x]"}).find("'[x]'"), std::string::npos);
+}
+
 TEST(CtlOptions, UnderstandsAPlan) {
     const Options options = accepted({"ring", "plan", "--add", "a", "--add", "b,weight=0.5,zone=z",
                                       "--remove", "c", "--remove", "d"});
