@@ -131,7 +131,8 @@ void print_past(const Document& event, Session& session) {
 int run_past_events(Session& session) {
     const Options& options = session.options();
     Document arguments = Document::object();
-    if (options.since) {
+    constexpr double kSinceSecondsMax = 1e9;  // The agent refuses more, and this is its default.
+    if (options.since && seconds(*options.since) < kSinceSecondsMax) {
         arguments["since_s"] = static_cast<std::uint64_t>(std::ceil(seconds(*options.since)));
     }
     // A filter applies before the last events are chosen.

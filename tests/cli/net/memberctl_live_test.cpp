@@ -150,8 +150,10 @@ TEST_F(LivePair, ChangesTheClusterAndShowsTheChanges) {
         << why;
     EXPECT_NE(why.find(" % of the keys moved: ash "), std::string::npos) << why;
     EXPECT_EQ(json({"members", "--state", "dead"})[0]["cause"], "process ended");
-    EXPECT_NE(ctl({"events", "--since", "1h", "--type", "dead"}).out.find(" elm "),
-              std::string::npos);
+    for (const char* const since : {"1h", "1970-01-01"}) {
+        EXPECT_NE(ctl({"events", "--since", since, "--type", "dead"}).out.find(" elm "),
+                  std::string::npos);
+    }
     EXPECT_EQ(ctl({"forget", "elm"}).exit_code, 0);
     EXPECT_TRUE(events.wait_for("\"type\":\"forgotten\""));
     events.send(SIGINT);
