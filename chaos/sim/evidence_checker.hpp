@@ -7,7 +7,8 @@
 //         included, and no more than a majority. One fewer is enough for each further base silence,
 //         once it has had the time to recruit all members as accusers.
 //         An accusation lasts longer only if this checker has seen late acks or timers;
-//     (c) a peer has answered it lately, and since it stood still.
+//     (c) a peer has answered it lately, and since it stood still. Pings to members that have
+//         announced a restart need no answer.
 //     It shows others as dead without a verdict only if nobody has spoken to it for long, or if all
 //     refuse its connections. With the profile `pair`, the base silence of its only peer is enough.
 // I6: a member believes a reported death at once only if it sees min(2, n - 1) live accusers.
@@ -103,6 +104,8 @@ class EvidenceChecker {
                                  const Observer& observer,
                                  const Endpoint& accused) const;
     [[nodiscard]] bool all_refuse(const EngineCall& call, const Observer& observer) const;
+    [[nodiscard]] bool do_restarts_explain_silence(const EngineCall& call,
+                                                   const Observer& observer) const;
     [[nodiscard]] std::uint32_t accusers_wanted(const EngineCall& call,
                                                 const Observer& observer,
                                                 std::string_view accused) const;
