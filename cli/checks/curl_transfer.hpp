@@ -11,7 +11,7 @@ namespace memberd {
 inline CURLM* new_transfers() {
     static const CURLcode ready = curl_global_init(CURL_GLOBAL_DEFAULT);
     CURLM* const transfers = ready == CURLE_OK ? curl_multi_init() : nullptr;
-#if CURL_AT_LEAST_VERSION(8, 20, 0)
+#if LIBCURL_VERSION_NUM >= 0x081400  // 8.20
     // Otherwise the cleanup waits for the resolver's threads, and so for a silent name server.
     curl_multi_setopt(transfers, CURLMOPT_QUICK_EXIT, 1L);
 #endif

@@ -32,6 +32,7 @@ OTHER_TEXTS = {
     "etcd": ["no space left"],
     "Redis": [", with args"],
     "SQLite": ["database is locked"],
+    "OpenSSL": ["unexpected eof"],
     "Python": ["cannot schedule"],
     "a file of credentials": ["export "],
     "the header of a drop-in": [".toml "],
