@@ -147,6 +147,7 @@ def main():
     if is_in_own_world():
         run_cluster()
         return
+    os.environ.pop("CMAKE_CXX_COMPILER_LAUNCHER", None)  # tests/run names ccache, which the clean Debian lacks.
     clean_debian()
     copy_sources()
     build()
