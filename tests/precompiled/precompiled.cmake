@@ -42,6 +42,8 @@ if(CMAKE_UNITY_BUILD_BATCH_SIZE EQUAL 0)
 else()
   target_precompile_headers(memberd_precompiled PRIVATE ${CMAKE_CURRENT_LIST_DIR}/libraries.hpp <gtest/gtest.h> <gmock/gmock.h>)
   target_link_libraries(memberd_precompiled PRIVATE GTest::gtest)  # for the macros that the tests are compiled with
+  # The engine can't share that header, because it doesn't link the client library.
+  target_precompile_headers(memberd_gossip PRIVATE <algorithm> <chrono> <deque> <functional> <map> <memory> <set> <span> <variant> <fmt/format.h>)
 endif()
 # CMake would make system headers of all that it includes, which would silence the warnings about ours.
 set(CMAKE_PCH_PROLOGUE "")
