@@ -86,6 +86,8 @@ class Machine:
         self.power_on()
 
     def start(self) -> None:
+        if self.probes:
+            self.probes.change_load()  # The library must keep these tags until it has an agent again.
         command = [*inside(self.name), "unshare", "--mount", "sh", "-c", WITH_BOOT_ID, f"{self.folder}/boot_id"]
         command += [f"{self.programs}/memberd", "--config", str(self.config)]
         with self.log.open("ab") as log:
@@ -156,6 +158,8 @@ class Machine:
             self._end(f"a program of {service}", process, process.kill)
 
     def set_tag(self, value: str) -> None:
+        if self.probes:
+            self.probes.change_load()
         self._memberctl("tags", "set", f"v={value}")
 
     def set_weight(self, weight: float) -> None:

@@ -38,9 +38,11 @@ class Program:
     members: dict[str, float] = dataclasses.field(default_factory=dict)  # the weights on their ring
     owners: dict[str, str] = dataclasses.field(default_factory=dict)  # on that ring, by key: the sum of the moves
     instances: set[str] = dataclasses.field(default_factory=set)
+    loads: dict[str, str] = dataclasses.field(default_factory=dict)  # the tag `load` of these instances
     ring: list[str] = dataclasses.field(default_factory=lambda: owners_of(frozenset()))
     is_warned: bool = False
     instance: str = ""
+    load: str = ""  # the tag that it has last given its instance
     came_at: dict[str, float] = dataclasses.field(default_factory=dict)  # of each key that its instance has
     began_at: float = -math.inf  # when its loops last began again
     replaced_at: float = -math.inf  # the begin of the latest fault in which other instances had its keys
@@ -56,6 +58,11 @@ class Program:
                 self.owners[key] = owner if self.owners.get(key, "-") == former else "a move is missing"
         elif line.kind == "instance":
             (self.instances.discard if words[1] == "ended" else self.instances.add)(words[0])
+            self.loads.pop(words[0], None)
+        elif line.kind == "load":
+            self.loads[words[0]] = words[1]
+        elif line.kind == "done" and words[0].startswith("load="):
+            self.load = words[0].removeprefix("load=")
         elif line.kind == "ring":
             self.ring = words[1:]
             self.began_at = line.at if words[0] == "new" else self.began_at
@@ -160,6 +167,11 @@ class Libraries:
         running = {name for shown in view for name, share in shown.shares.items() if share.state != "ended"}
         if names := program.instances ^ {name for name in running if service_of(name) == service}:
             yield f"differs from its agent on the instances {sorted(names)}"
+        settled = self.truth.members("well", SETTLED_S)
+        for (other_machine, other_service), other in self.programs.items():
+            is_due = other_service == service and machine in settled and other_machine in settled
+            if is_due and program.loads.get(other.instance, "") != other.load:
+                yield f"lacks the latest tags of {other.instance}"
         owners = owners_of(frozenset(one for shown in view for one in weights_of(shown, service)))
         if program.ring != owners:
             yield "names other owners than its agent"

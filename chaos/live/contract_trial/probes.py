@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
+import itertools
 import os
 import pathlib
 import subprocess
 import sys
 import time
+from typing import IO
 
 from cluster import ROOT
 
@@ -27,6 +30,8 @@ class Probes:
     def __init__(self, machine: str, library: str, command: list[str], logs: pathlib.Path) -> None:
         self.machine, self.library, self.command = machine, library, command
         self.outputs = {service: logs / f"{machine}-{service}.out" for service in (PROBED_SERVICE, HELD_SERVICE)}
+        self.commands: IO[bytes] | None = None  # of the probe that is the instance
+        self.loads = itertools.count(1)
 
     def start(self, runtime_dir: pathlib.Path) -> list[subprocess.Popen[bytes]]:
         environment = {**os.environ, "MEMBERD_RUNTIME_DIR": str(runtime_dir), "PYTHONPATH": f"{ROOT}/membership/python"}
@@ -37,9 +42,18 @@ class Probes:
                 processes.append(
                     subprocess.Popen(command, 0, stdin=subprocess.PIPE, stdout=output, stderr=log, env=environment)
                 )
-        assert processes[0].stdin
-        processes[0].stdin.write(b"serve\n")
+        self.commands = processes[0].stdin
+        self._tell("serve")
         return processes
+
+    def change_load(self) -> None:
+        """Gives the instance's tag `load` a value that it has never had."""
+        self._tell(f"load={next(self.loads)}")
+
+    def _tell(self, command: str) -> None:
+        if self.commands and not self.commands.closed:
+            with contextlib.suppress(BrokenPipeError):  # The machine notes a probe that has ended by itself.
+                self.commands.write(f"{command}\n".encode())
 
     def lines(self) -> list[Line]:
         """A probe prints a line for each range of keys. Those of one moment become one, to keep a timeline short."""

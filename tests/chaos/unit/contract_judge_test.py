@@ -241,6 +241,14 @@ class Probes(Story):
             self.receive(14, *(lines - {missed}))
             self.assertEqual(self.broken(40), {"Go"} if missed else set())
 
+    def test_a_probe_must_receive_the_latest_tags(self):
+        updated = "instance a/cache/1 updated"
+        first, second = (updated, "load a/cache/1 1"), (updated, "load a/cache/1 2")
+        for lines, is_broken in ((first, True), (first + second, False), ((*second, updated), True)):
+            self.setUp()
+            self.receive(10, "done load=1", "done load=2", *lines)
+            self.assertEqual(self.broken(40), {"Go"} if is_broken else set())
+
     def test_a_probe_hears_of_a_frozen_agent_and_that_its_keys_were_away(self):
         lines = {15: "problem silent", 41: "problem none", 42: f"came {self.keys}"}
         for missed in (None, *lines):
