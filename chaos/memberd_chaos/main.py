@@ -63,6 +63,8 @@ def cluster_lock(runtime_dir: str) -> Iterator[None]:
 
 
 def confirm(options: argparse.Namespace, report: Report) -> None:
+    if options.yes:
+        return
     question = "Go on?" if options.every is None else "Go on, with all rounds?"
     report.say(f"{question} [y/N]", end=" " if os.isatty(0) else "\n")
     if not sys.stdin or sys.stdin.readline().strip().lower() not in ("y", "yes"):
@@ -71,7 +73,7 @@ def confirm(options: argparse.Namespace, report: Report) -> None:
 
 
 def play_round(options: argparse.Namespace, chance: random.Random) -> Document:
-    """Sets `options.first_plan`, once the user has agreed to a plan."""
+    """Sets `options.first_plan`, which binds the later rounds once the user has agreed to it."""
     report = Report(
         sys.stderr if options.json else sys.stdout,
         fault=options.fault,
@@ -85,12 +87,11 @@ def play_round(options: argparse.Namespace, chance: random.Random) -> Document:
             report.conclude("planned", "")
             return report.document
         with cluster_lock(options.runtime_dir):
-            plan = Plan(options, chance, options.first_plan)
+            first = options.first_plan if options.yes else None
+            plan = Plan(options, chance, first)
             plan.describe(report)
-            if not options.yes:
-                confirm(options, report)
-            options.first_plan = options.first_plan or plan
-            Trial(plan, report).run()
+            options.first_plan = first or plan
+            Trial(plan, report).run(lambda: confirm(options, report))
     except (Failed, OSError, Stopped) as error:
         report.conclude("not_tried", str(error))
         if isinstance(error, (Stopped, BrokenPipeError)):

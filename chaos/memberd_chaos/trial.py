@@ -32,10 +32,13 @@ class Trial:
         self._is_injected = False  # and not yet repaired
         self._timeline: Timeline
 
-    def run(self) -> None:
+    def run(self, confirm: Callable[[], None]) -> None:
+        """Calls `confirm` once the plan is complete: only the victim's machine knows what a cut must spare."""
         with contextlib.ExitStack() as cleanup:
             cleanup.callback(self._close_connections)
-            self._prepare()
+            self._arm()
+            confirm()
+            self._require_healthy_start()
             self._timeline = Timeline(self._plan, self._report, cleanup)
             self._inject()
             if self._check:
@@ -49,12 +52,14 @@ class Trial:
                 problem = str(error)
         self._conclude(problem)
 
-    def _prepare(self) -> None:
+    def _arm(self) -> None:
         """Arms all victims before the first fault, so that a zone fails as a whole or not at all."""
         for name, route in self._plan.routes.items():
             self._connections.append(Connection(name, route))
             self._connections[-1].arm(self._plan.request_for(name), may_sudo=self._options.is_aimed)
         self._plan.warn(self._report, [Risk("spared_udp", text) for text in self._spared_udp()])
+
+    def _require_healthy_start(self) -> None:
         deadline = now() + AGREEMENT_S
         for watcher, folder in self._plan.watchers.items():
             while set(map(View(folder).state_of, self._plan.victims)) != {"alive"}:

@@ -180,6 +180,8 @@ def trial_a_cut_spares_udp_if_ssh_uses_a_tunnel_and_says_so():
     os.environ["SSH_CONNECTION"] = "10.8.0.1 1 10.8.0.2 22"
     spared, text = trial(f"{arguments} --for 2s"), "the cut spares UDP on birch, because ssh uses the tunnel vpn0"
     assert spared["warnings"] == [text] and spared["text"] == f"Survived: the check never failed; {text}.", spared
+    code, said = run(*tool(f"{arguments} --for 2s"))
+    assert code == 1 and f"Warning: {text}.\nGo on? [y/N]" in said and "is cut off" not in said, said
     os.environ["SSH_CONNECTION"] = "10.9.0.1 1 10.9.0.2 22"
     assert "UDP" not in str(trial(f"{arguments} --for 1m", 3))
 
