@@ -30,6 +30,7 @@
 #include "cli/systemd/crashes.hpp"
 #include "cli/systemd/systemd.hpp"
 #include "membership/addons/services/check_helper.hpp"
+#include "membership/config/saved_files.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/folder_owner.hpp"
 #include "membership/os/os_clock.hpp"
@@ -86,6 +87,9 @@ ServiceFolder read_last_valid_files(const std::string& folder, const std::string
         if (auto before = load_service_file(path)) {
             result.files.push_back(*std::move(before));
             error.text += "; until it is right, its last right version counts";
+        } else if (::access(path.c_str(), F_OK) == 0) {
+            error.text += fmt::format("; its last right version is unusable too: {}{}",
+                                      before.error().text, chown_advice(path));
         }
     }
     if (result.unreadable) {

@@ -174,6 +174,10 @@ def check_mistake(machine, other, port):
     wait_until(
         lambda: sentence in machine.ctl("checks").stdout, lambda: f"`checks` says so:\n{machine.ctl('checks').stdout}"
     )
+    (copy,) = machine.folder.glob("*/right-service-files/db.toml")
+    copy.write_text("[")
+    machine.reload()
+    wait_until(lambda: f"is unusable too: {copy}" in machine.ctl("checks").stdout, "`checks` names a damaged copy")
     machine.write("db", right.replace("weight = 2", "weight = 3"))
     machine.reload()
     other.wait_for("db", "the mended file counts", weight=3.0)
