@@ -69,7 +69,7 @@ def try_it():
     expect(shape(answer) == shape(shown), f"the quickstart ends as the README shows:\n{answer}\ninstead of\n{shown}")
     expect(not (CLONES / "memberd/build/release").exists(), "the quickstart builds only the preset dev")
     in_debian("cd memberd && cli/quickstart --release && test -x build/release/bin/memberd", *compiler_cache)
-    in_debian("cd memberd && cli/package", *compiler_cache)
+    in_debian("cd memberd && cli/package && tar -tf build/packages/memberd-*.tar.gz memberd/install", *compiler_cache)
     needs = ", ".join(must("dpkg-deb", "--field", package, "Depends").strip() for package in packages())
     in_debian(f"apt-get satisfy -q -y --no-install-recommends '{needs}'")  # The machines have no mirror.
 

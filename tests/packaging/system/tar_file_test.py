@@ -159,6 +159,15 @@ class TarFile(unittest.TestCase):
         self.assertRegex(said, "trial .*alive")
         self.expect_refusal(f"{as_nobody} {INSTALL}", "needs root")
 
+    def step_a_go_program_gets_its_agent_as_the_guide_says(self):
+        (commands,) = (text for text in blocks("GO.md", "sh") if "--generate-key" in text)
+        packages = self.folder / "memberd/build/packages"
+        packages.mkdir(parents=True)
+        (packages / pathlib.Path(self.archive).name).symlink_to(self.archive)
+        (self.folder / "myprogram").mkdir()
+        must("sh", "-ec", commands.partition("for port")[0], cwd=self.folder / "myprogram")
+        self.assertTrue(list(self.folder.glob("myprogram/keys/*")))
+
     def step_the_tar_file_and_the_package_refuse_each_other(self):
         # birch unpacks it in place, as the image of CONTAINERS.md does.
         target, path = re.match(r"ADD \S+ (\S+)\nENV (\S+)", blocks("CONTAINERS.md", "dockerfile")[0]).groups()
@@ -254,9 +263,12 @@ class TarFile(unittest.TestCase):
         before = self.key_moves(), self.pid_of("job"), self.pid_of("memberd-store")
         self.assertIn("elm", before[0])
         self.make_next_version("mv share/man/man8/memberd.8 share/man/man8/memberd-next.8")
+        files = self.installed_files()
         (self.elm.root / "opt/memberd/bin/mv").write_text(KILLING_MV)
         self.do("""chmod +x /opt/memberd/bin/mv; /srv/next/install || rm /opt/memberd/bin/mv
             ls /opt/memberd/bin/memberd.memberd-new; memberd --version; memberctl members""")
+        self.expect_refusal("trap '' XFSZ; ulimit -f 4000; /srv/next/install", "as they were before")
+        self.assertEqual(self.installed_files(), files)
         self.do("touch /opt/memberd/bin/memberd-driver-own; /srv/next/install; rm -r /srv/next")
         # The path of a replaced program would end with "(deleted)".
         self.assertEqual(self.do(f"readlink /proc/{self.pid_of('memberd')}/exe"), "/opt/memberd/bin/memberd\n")
