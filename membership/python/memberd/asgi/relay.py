@@ -12,6 +12,7 @@ import urllib.parse
 from collections.abc import AsyncIterator, Callable
 from typing import Any
 
+from ..base.extras import install_advice
 from .envelope import REFUSED, REUSABLE, Scope, as_from_handler, peers, seal
 from .exchange import KEPT_BYTES_MAX, SERVICE_RESTART, Exchange, Interruptible, Message, cancel, first_of, has_body
 from .failures import speaks_tls
@@ -20,9 +21,7 @@ try:
     import aiohttp
     import yarl
 except ImportError as error:
-    raise ImportError(
-        "memberd.asgi needs aiohttp: install memberd with the extra [asgi], or Debian's python3-aiohttp"
-    ) from error
+    raise ImportError(f"memberd.asgi needs aiohttp: {install_advice('asgi', 'python3-aiohttp')}") from error
 
 CONNECT_S = 2
 # A request can't be repeated if the server closes its connection just then. gunicorn does so after 2 s, the others

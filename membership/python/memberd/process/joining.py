@@ -82,7 +82,7 @@ def find_agent() -> str:
     if not program:
         raise Error(
             "this installation of the library has no agent, and there is no memberd on the PATH: "
-            "install the wheel that cli/package builds, or the Debian package memberd"
+            "install the wheel or the tar file that cli/package builds, or the Debian package memberd"
         )
     return os.path.abspath(program)
 
