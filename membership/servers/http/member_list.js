@@ -78,7 +78,8 @@ function details({member, instances}) {
   return html('tr', {class: 'details'}, html('td', {colspan: 6}, html('div', {},
     part('Instances', instances.map(instance => [`${instance.service}/${instance.number}`, instance_text(instance)])),
     part('Recent events', events.slice(0, EVENTS_OF_MEMBER).map(e => [`${duration(now_s() - time_of(e.time))} ago`, unbroken(event_text(e))]),
-      events.length > EVENTS_OF_MEMBER && `And ${events.length - EVENTS_OF_MEMBER} earlier: “memberctl events” lists them.`),
+      events.length > EVENTS_OF_MEMBER ? `And ${events.length - EVENTS_OF_MEMBER} earlier: “memberctl events” lists them.`
+        : known.has_earlier_events && html('div', {}, `This page has only the cluster’s last ${EVENTS_ASKED.toLocaleString('en')} events: “memberctl events” lists earlier ones.`)),
     part('Member', facts.filter(([, text]) => text).map(([term, text]) => [term, unbroken(text)])))));
 }
 

@@ -38,8 +38,9 @@ class MemberList(unittest.TestCase):
         problems, self.page.problems = self.page.problems, []
         self.assertEqual(problems, [])
 
-    def open(self, state, query="", **status):
+    def open(self, state, query="", event_copies=1, **status):
         server = page_mock.serve(0, state)
+        server.documents["events"] *= event_copies
         server.documents["status"].update(status)
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         self.addCleanup(server.server_close)
@@ -99,6 +100,11 @@ class MemberList(unittest.TestCase):
         self.assertEqual(self.page.value("document.activeElement.textContent"), "store-1")
         self.assertRegex(self.texts(".details")[0], r"(?s)ago\s+dead.*<img src=x")
         self.assertEqual(self.texts("img"), [])
+
+    def test_an_open_row_says_that_its_events_may_be_incomplete(self):
+        for event_copies in 1, 1000:
+            self.open("three", "?member=ash", event_copies)
+            self.assertEqual("only the cluster’s last 2,000 events" in self.texts(".details")[0], event_copies > 1)
 
     def test_finds_one_of_ten_thousand_members_quickly(self):
         def cpu_s():
