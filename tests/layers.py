@@ -76,9 +76,10 @@ MAY_INCLUDE = {folder: set(ORDER[: place + 1]) for place, folder in enumerate(OR
 for layer in ORDER[ORDER.index("membership/base") : ORDER.index("membership/client") + 1]:
     MAY_INCLUDE[layer] -= set(ORDER[ORDER.index("gossip/wire") : ORDER.index("membership/base")])
 # The add-ons of the library precede these folders in ORDER, because the library is installed by itself.
-for layer in ORDER:
-    if layer.startswith(("membership/member", "membership/client/subscription", "membership/os", "membership/config")):
-        MAY_INCLUDE[layer] -= {"membership/client", *below("membership/client", "handoff sharding")}
+WITHOUT_ADD_ONS = [layer for layer in ORDER if re.match("membership/(member|client/subscription|os|config)", layer)]
+ADD_ON_HEADERS = [f"membership/{name}.hpp" for name in ("cluster", "keeping", "keys", "lease", "shard", "world")]
+for layer in WITHOUT_ADD_ONS:
+    MAY_INCLUDE[layer] -= {"membership/client", *below("membership/client", "handoff sharding")}
 # These stand for their subfolders too, and no layer includes them.
 MAY_INCLUDE["membership/compat"] = MAY_INCLUDE["membership/examples"] = MAY_INCLUDE["membership"]
 MAY_INCLUDE["chaos"] = MAY_INCLUDE["membership/agent"] | {"chaos", "cli/failover/store", "cli/failover/supervisor"}
@@ -256,7 +257,7 @@ def check_include(path, included):
     folder = folder_of(path)
     target = folder_of(included)
     ours = target is not None
-    if ours and target not in MAY_INCLUDE[folder]:
+    if ours and (target not in MAY_INCLUDE[folder] or included in ADD_ON_HEADERS and folder in WITHOUT_ADD_ONS):
         yield "order", f"{folder} must not include {included}"
     if not in_core(path):
         return

@@ -53,6 +53,7 @@ BROKEN = [
         for file in ("membership/member/core/a.cpp", "membership/client/subscription/a.cpp")
         for add_on in ("addons/leases/rules", "addons/keys/files", "client/handoff", "client/sharding")
     ),
+    ("order", "must not include membership/shard.hpp", "membership/member/a.cpp", '#include "membership/shard.hpp"\n'),
     ("order", "cli must not include chaos/sim/world.hpp", "cli/a.cpp", '#include "chaos/sim/world.hpp"\n'),
     ("order", "membership must not include tests/x.hpp", "membership/b.hpp", '#include "tests/x.hpp"\n'),
     (
