@@ -7,7 +7,9 @@
 #include <fcntl.h>
 #include <filesystem>
 #include <fstream>
+#include <memory>
 #include <netinet/in.h>
+#include <poll.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -16,6 +18,7 @@
 #include <unistd.h>
 
 #include <gtest/gtest.h>
+#include <zmq.h>
 
 #include "membership/cluster.hpp"
 #include "membership/follow.hpp"
@@ -147,6 +150,27 @@ TEST_F(ScarcityTest, StrangersTakeOnlyAShareOfTheDescriptors) {
     EXPECT_EQ(guest.problem().text, "") << "a member still finds its way in";
     kill(strangers, SIGKILL);
     waitpid(strangers, nullptr, 0);
+}
+
+TEST_F(ScarcityTest, TheProgramsOwnZeroMqSocketAcceptsOnlyThatShareToo) {
+    constexpr int kStrangers = 450;
+    const Cluster program = join_as_program();
+    const std::uint16_t own_port = free_port();
+    const std::unique_ptr<void, int (*)(void*)> context(zmq_ctx_new(), zmq_ctx_term);
+    const std::unique_ptr<void, int (*)(void*)> router(zmq_socket(context.get(), ZMQ_ROUTER),
+                                                       zmq_close);
+    ASSERT_EQ(zmq_bind(router.get(), ("tcp://127.0.0.1:" + std::to_string(own_port)).c_str()), 0);
+    const auto files = open_files();
+
+    std::vector<int> strangers(kStrangers);
+    for (int& stranger : strangers) {
+        stranger = connect_to(own_port);
+        pollfd greeted_or_closed{stranger, POLLIN, 0};
+        ASSERT_EQ(poll(&greeted_or_closed, 1, 30'000), 1);
+    }
+
+    EXPECT_LT(open_files() - files - kStrangers, 1024 / 3);
+    std::for_each(strangers.begin(), strangers.end(), ::close);
 }
 
 // zyre: with 50 members on two machines, some leave and return all the time (zeromq/zyre#677).

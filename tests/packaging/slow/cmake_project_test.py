@@ -12,7 +12,7 @@ import sys
 import tempfile
 
 from tests.support import SOURCES
-from tests.support.commands import expect, must
+from tests.support.commands import expect, must, run
 from tests.support.repository import make_repository
 
 CMAKE, COMPILER = sys.argv[1:]
@@ -63,9 +63,18 @@ target_link_libraries(driven PRIVATE memberd::member)
         driven.kill()
 
 
+def configure_without_static_libzmq(build):
+    command = CMAKE, "-G", "Ninja", "-S", SOURCES, "-B", build, "-DMEMBERD_ZMQ_ARCHIVE=OFF"
+    said = must(*command, f"-DCMAKE_CXX_COMPILER={COMPILER}")
+    expect("Leaving out memberd::member" in said and "libzmq.a" in said, f"CMake says what it leaves out:\n{said}")
+    code, said = run(*command, "-DMEMBERD_MEMBER=ON")
+    expect(code != 0 and "libzmq.a" in said, f"CMake refuses to leave out what the user has asked for:\n{said}")
+
+
 def main():
     with tempfile.TemporaryDirectory(prefix="memberd-cmake-") as name:
         folder = pathlib.Path(name)
+        configure_without_static_libzmq(folder / "without-archive")
         make_repository(folder / "memberd")
         # Both ways lead to the same build, so one of them is enough.
         configure(folder, "subdirectory", folder / "memberd")
