@@ -4,7 +4,7 @@
 # installed becomes its path in the sources.
 file(GLOB_RECURSE pages CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/docs/*.md)
 list(APPEND pages cli/packaging/memberd.toml.example cli/packaging/image/kubernetes.yaml cli/packaging/image/kubernetes-join.yaml
-                  cli/packaging/image/kubernetes-sidecar.yaml cli/packaging/image/kustomization.yaml)
+                  cli/packaging/image/kubernetes-sidecar.yaml cli/packaging/image/kustomization.yaml membership/addons/SPECIFICATION.md)
 set(folder ${PROJECT_BINARY_DIR}/pages)
 file(REMOVE_RECURSE ${folder})
 foreach(page ${pages})
