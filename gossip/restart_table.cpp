@@ -34,7 +34,21 @@ struct SavedTable {
     OwnClaim::DeathNumbers returned_from;
     std::vector<Update> holds;
     std::vector<std::uint64_t> lost_majority;
+    bool is_unheard = false;  // see is_announcement_unheard()
 };
+
+// A peer that has missed the announcement grants no grace, and may take this member's keys. While
+// peers restart too, a lack of acknowledgements shows nothing: they will presume a restart.
+bool is_announcement_unheard(EngineImpl& engine) {
+    const Core& core = engine.core;
+    for (Row row = 0; row < core.table.row_count(); ++row) {
+        if (row != core.self && core.table[row].used && core.table.is_live(row) &&
+            engine.detection.grace().left(row) > Duration::zero()) {
+            return false;
+        }
+    }
+    return !engine.leaving.is_acknowledged();
+}
 
 // A missing member is left out: its record says "alive", but programs have seen it as dead.
 void write_records(EngineImpl& engine, std::vector<std::uint8_t>& bytes) {
@@ -121,11 +135,12 @@ Result<SavedTable> decode_restart_table(Bytes bytes, Instant saved_at) {
     }
     table.untold_deaths = wire::read_elements<Update>(reader, reader.array(kRecordCountMax));
     table.returned_from = {wire::read_u64(reader), wire::read_u32(reader)};
-    if (appended > 0) {  // 0.9.0 doesn't write this.
-        --appended;
+    if (appended >= 2) {  // 0.9.0 doesn't write these.
+        appended -= 2;
         for (std::uint32_t left = reader.array(kRecordCountMax); left > 0 && reader.ok(); --left) {
             table.lost_majority.push_back(wire::read_u64(reader));
         }
+        table.is_unheard = reader.boolean();
     }
     wire::skip_appended(reader, appended);
     if (!reader.ok() || !reader.at_end() || table.own.profile.empty()) {
@@ -179,7 +194,7 @@ std::vector<std::uint8_t> encode_restart_table(EngineImpl& engine) {
     const Core& core = engine.core;
     std::vector<std::uint8_t> bytes;
     wire::Writer writer(bytes);
-    writer.array(10);
+    writer.array(11);
     writer.unsigned_integer(kRestartTableFormat);
     writer.text(core.config.cluster);
     Encoder(bytes).update(core.update_of(core.self, true));
@@ -202,6 +217,7 @@ std::vector<std::uint8_t> encode_restart_table(EngineImpl& engine) {
     for (const std::uint64_t key : lost) {
         writer.unsigned_integer(key);
     }
+    writer.boolean(is_announcement_unheard(engine));
     return bytes;
 }
 
@@ -235,8 +251,8 @@ Status apply_restart_table(EngineImpl& engine, Bytes table, Duration away) {
             engine.claims.outbid_deaths().add(row, death.claim);
         }
     }
-    const Duration grace =
-        before.restarting ? core.timing.membership.restart_grace : Duration::zero();
+    const bool is_awaited = before.restarting && !saved->is_unheard;
+    const Duration grace = is_awaited ? core.timing.membership.restart_grace : Duration::zero();
     engine.absence.inherit(saved->lost_majority, saved_at + grace);
     engine.claims.sweep();
     core.neighbours.invalidate();

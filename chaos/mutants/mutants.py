@@ -30,6 +30,10 @@ MEMBERSHIP = (
            ("gossip/claims/own_claim.cpp",
             "        if (needs_refutation) {\n            refute(claim);\n",
             "        if (needs_refutation) {\n            return;\n")),
+    mutant("unheard-restart-has-grace", "a member whose restart no peer has acknowledged counts a return",
+           ("gossip/restart_table.cpp",
+            "before.restarting && !saved->is_unheard;",
+            "before.restarting;")),
     mutant("equal-incarnation-wins", "only a higher incarnation is newer",
            ("gossip/members/member.cpp",
             "    if (held.incarnation != heard.incarnation) {\n        return by_order(held.incarnation, heard.incarnation);\n"

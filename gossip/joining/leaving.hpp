@@ -22,6 +22,8 @@ class Leaving {
     void on_leave_ack(const LeaveAck& ack, Row sender);
     void on_retry();
 
+    [[nodiscard]] bool is_acknowledged() const { return !leave_acked_.empty(); }
+
   private:
     void send_leave();
     void finish_leave();

@@ -230,6 +230,21 @@ TEST(OwnAbsences, CountIfARestartedMemberReachesNoPeerWithinItsGrace) {
     EXPECT_EQ(returns_counted(cluster, 0), 1U);
 }
 
+// The seed 67730004 of chaos/live/contract.
+TEST(OwnAbsences, CountIfNoPeerHasHeardTheAnnouncementOfARestart) {
+    for (const Duration noticed_for : {0ms, 1000ms, 2000ms}) {
+        CheckedCluster cluster(options_of(2));
+        cluster.run_for(12s);
+        run_outage(cluster, OutageKind::Reject, noticed_for);
+        restart_as_announced(cluster, 0, 5s);
+        ASSERT_GT(cluster.death_count(0), 0U);
+        make_peers_forget(cluster, 1);
+        end_outage(cluster, OutageKind::Reject);
+
+        EXPECT_EQ(returns_counted(cluster, 0), 1U) << seconds(noticed_for);
+    }
+}
+
 TEST(OwnAbsences, OfAClusterOfOneDoNotCount) {
     CheckedCluster cluster(options_of(1), TestFaults::MayBeIdle);  // The pause delays no message.
     cluster.run_for(12s);
