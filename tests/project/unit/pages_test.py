@@ -111,7 +111,7 @@ class Pages(unittest.TestCase):
         self.assertEqual([dead for page in pages for dead in dead_links(page)], [])
 
     def test_the_package_has_every_page_of_the_manual(self):
-        manual = sorted(page.name for page in files("docs/*.md"))
+        manual = sorted(page.name for page in files("docs/*.md", "membership/addons/SPECIFICATION.md"))
         self.assertIn("HANDOFF.md", manual)
         self.assertEqual(sorted(page.name for page in INSTALLED.glob("*.md")), manual)
 
