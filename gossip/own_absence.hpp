@@ -52,6 +52,10 @@ class OwnAbsence {
     // For the table of a restart: the keys of the members whose loss has cost this member its
     // majority. Empty if no return is due.
     [[nodiscard]] std::vector<std::uint64_t> lost_majority() const;
+
+    // True if a silence has been long enough, so that the next ack counts a return.
+    [[nodiscard]] bool was_silent() const { return was_silent_; }
+
     // Continues the last run. Peers ignore this member's silence until `grace_end`.
     void inherit(std::span<const std::uint64_t> lost, Instant grace_end);
 

@@ -34,7 +34,7 @@ struct SavedTable {
     OwnClaim::DeathNumbers returned_from;
     std::vector<Update> holds;
     std::vector<std::uint64_t> lost_majority;
-    bool is_unheard = false;  // see is_announcement_unheard()
+    bool is_unheard = false;  // by the peers: they grant this member no grace
 };
 
 // A peer that has missed the announcement grants no grace, and may take this member's keys. While
@@ -217,7 +217,7 @@ std::vector<std::uint8_t> encode_restart_table(EngineImpl& engine) {
     for (const std::uint64_t key : lost) {
         writer.unsigned_integer(key);
     }
-    writer.boolean(is_announcement_unheard(engine));
+    writer.boolean(engine.absence.was_silent() || is_announcement_unheard(engine));
     return bytes;
 }
 

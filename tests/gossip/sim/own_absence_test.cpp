@@ -245,6 +245,25 @@ TEST(OwnAbsences, CountIfNoPeerHasHeardTheAnnouncementOfARestart) {
     }
 }
 
+// After the first restart, the member presumes that its peers restart too.
+TEST(OwnAbsences, OutlastASecondRestart) {
+    for (const std::size_t size : {2U, 3U}) {
+        for (const Duration between : {1s, 5s, 20s}) {
+            CheckedCluster cluster(options_of(size));
+            cluster.run_for(12s);
+            cluster.reject(0);
+            restart_as_announced(cluster, 0, 5s);
+            cluster.run_for(between);
+            restart_as_announced(cluster, 0, 3s);
+            ASSERT_GT(cluster.death_count(0), 0U);
+            make_peers_forget(cluster, 1);
+            end_outage(cluster, OutageKind::Reject);
+
+            EXPECT_EQ(returns_counted(cluster, 0), 1U) << size << ", " << seconds(between) << " s";
+        }
+    }
+}
+
 TEST(OwnAbsences, OfAClusterOfOneDoNotCount) {
     CheckedCluster cluster(options_of(1), TestFaults::MayBeIdle);  // The pause delays no message.
     cluster.run_for(12s);
