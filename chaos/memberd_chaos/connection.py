@@ -130,6 +130,11 @@ class Connection:
                 self.tunnel = text
         self.start_command = text
 
+    def require_still_armed(self) -> None:
+        """Never waits: an armed injector sends nothing, unless it ends."""
+        if not self._answers.empty():
+            raise Failed(f"the connection to {self.name} is lost, so nothing was done")
+
     def inject(self, sources: set[str]) -> None:
         self.state = "injecting"
         self._send(" ".join(["go", *sources]))

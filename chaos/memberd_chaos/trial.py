@@ -69,6 +69,8 @@ class Trial:
         if self._check and (reason := self._check.run_once()):
             raise Failed(f"the check fails even without a fault ({reason}), so nothing was done")
         self._plan.require_still_valid()
+        for connection in self._connections:  # The user may have taken long to answer.
+            connection.require_still_armed()
 
     def _spared_udp(self) -> list[str]:
         tunnels = {one.name: one.tunnel for one in self._connections if one.tunnel}

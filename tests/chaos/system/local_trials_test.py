@@ -12,6 +12,8 @@ import re
 import shlex
 import shutil
 import signal
+import subprocess
+import time
 
 from tests.chaos.system.local_cluster import (
     NODES,
@@ -96,6 +98,24 @@ def trial_a_cut_zone_stays_connected_within_itself():
     start("gum", 5, network=fir.network)
     refused("cut --zone east", "fir: it shares its network with gum")
     assert rules(elm) + rules(fir) == ""
+
+
+def trial_a_connection_that_is_lost_during_the_question_spares_the_whole_zone():
+    def children(pid):
+        return pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+
+    start("ash", 1), start("elm", 2, "--zone=east"), start("fir", 3, "--zone=east")
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    process = subprocess.Popen(tool("kill --zone east"), text=True, **pipes)
+    assert any("Go on?" in said for said in process.stdout)
+    shell = children(process.pid)[-1]
+    [injector] = children(*children(shell))
+    os.kill(int(injector), signal.SIGTERM)
+    until(lambda: not children(shell), "the injector has ended", 30)
+    time.sleep(1)  # for the end of its shell
+    said = process.communicate("yes\n")[0]
+    assert process.returncode == 1 and "is lost, so nothing was done" in said, said
+    assert [node.agent.poll() for node in NODES] == [None] * 3
 
 
 def trial_a_cut_ipv6_zone_stays_connected_although_its_machines_send_from_other_addresses():
