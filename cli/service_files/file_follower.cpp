@@ -93,8 +93,13 @@ ServiceFolder read_last_valid_files(const std::string& folder, const std::string
         }
     }
     if (result.unreadable) {
-        result.files = read_service_folder(copies).files;
+        ServiceFolder before = read_service_folder(copies);
         result.unreadable->text += "; until it can be read, its last right files count";
+        if (const Status usable = before.check(); !usable) {
+            result.unreadable->text += fmt::format(", but not all are usable: {}{}",
+                                                   usable.error().text, chown_advice(copies));
+        }
+        result.files = std::move(before.files);
         return result;
     }
     remove_others(folder, copies);

@@ -178,6 +178,14 @@ def check_mistake(machine, other, port):
     copy.write_text("[")
     machine.reload()
     wait_until(lambda: f"is unusable too: {copy}" in machine.ctl("checks").stdout, "`checks` names a damaged copy")
+    aside = machine.files.rename(machine.files.with_name("aside"))
+    machine.files.touch()  # Even root can't list a file.
+    machine.reload()
+    wait_until(
+        lambda: f"not all are usable: {copy}" in machine.ctl("checks").stdout, "also if the folder is unreadable"
+    )
+    machine.files.unlink()
+    aside.rename(machine.files)
     machine.write("db", right.replace("weight = 2", "weight = 3"))
     machine.reload()
     other.wait_for("db", "the mended file counts", weight=3.0)
