@@ -69,8 +69,7 @@ void OwnAbsence::end_input(bool awaits_peer) {
     }
     follow_silence(awaits_peer);
     follow_losses();
-    const bool is_back =
-        std::exchange(is_answered_, false) && (was_silent_ || (was_in_minority_ && has_majority()));
+    const bool is_back = std::exchange(is_answered_, false) && was_absent();
     // A member that waits to refute its death hasn't got its keys back yet.
     if (is_back && removal_.held_for(core_.now) == Duration::zero() && !core_.life.is_leaving()) {
         own_claim_.return_from_absence();
@@ -144,6 +143,11 @@ bool OwnAbsence::has_majority() const {
            !(roll_call.has_mates() && roll_call.has_few_answers());
 }
 
+// A minority returns only once it is in a majority again.
+bool OwnAbsence::was_absent() const {
+    return was_silent_ || (was_in_minority_ && has_majority());
+}
+
 std::vector<std::uint64_t> OwnAbsence::lost_majority() const {
     std::vector<std::uint64_t> keys;
     if (was_in_minority_) {
@@ -154,13 +158,22 @@ std::vector<std::uint64_t> OwnAbsence::lost_majority() const {
     return keys;
 }
 
-void OwnAbsence::inherit(std::span<const std::uint64_t> lost, Instant grace_end) {
+// A run that still seeks its known peers has shown programs a cluster of one. Its table can't tell
+// the next run for how long.
+bool OwnAbsence::is_return_due() const {
+    return was_absent() || seeks_known_peers_;
+}
+
+void OwnAbsence::inherit(std::span<const std::uint64_t> lost,
+                         bool is_return_due,
+                         Instant grace_end) {
     for (const std::uint64_t key : lost) {
         if (core_.table.find_key(key) != kNoRow) {
             lost_[key] = core_.now;
         }
     }
     was_in_minority_ = !lost.empty();
+    was_silent_ = is_return_due;
     seeks_known_peers_ = false;
     grace_end_ = grace_end;
 }

@@ -50,14 +50,12 @@ class OwnAbsence {
     void on_ack(Row peer, Instant sent);
 
     // For the table of a restart: the keys of the members whose loss has cost this member its
-    // majority. Empty if no return is due.
+    // majority. Empty if it has kept its majority.
     [[nodiscard]] std::vector<std::uint64_t> lost_majority() const;
-
-    // True if a silence has been long enough, so that the next ack counts a return.
-    [[nodiscard]] bool was_silent() const { return was_silent_; }
-
+    // True if the next run must count a return at its first ack.
+    [[nodiscard]] bool is_return_due() const;
     // Continues the last run. Peers ignore this member's silence until `grace_end`.
-    void inherit(std::span<const std::uint64_t> lost, Instant grace_end);
+    void inherit(std::span<const std::uint64_t> lost, bool is_return_due, Instant grace_end);
 
   private:
     // A time in which this member is paused, or gets no answer.
@@ -68,6 +66,7 @@ class OwnAbsence {
 
     [[nodiscard]] bool has_lasted(Duration length) const;
     [[nodiscard]] bool has_majority() const;
+    [[nodiscard]] bool was_absent() const;
     void begin_silence(Instant since);
     void end_silence();
     void follow_silence(bool awaits_peer);

@@ -34,7 +34,7 @@ struct SavedTable {
     OwnClaim::DeathNumbers returned_from;
     std::vector<Update> holds;
     std::vector<std::uint64_t> lost_majority;
-    bool is_unheard = false;  // by the peers: they grant this member no grace
+    bool is_return_due = false;
 };
 
 // A peer that has missed the announcement grants no grace, and may take this member's keys. While
@@ -47,7 +47,7 @@ bool is_announcement_unheard(EngineImpl& engine) {
             return false;
         }
     }
-    return !engine.leaving.is_acknowledged();
+    return core.table.live() > 1 && !engine.leaving.is_acknowledged();
 }
 
 // A missing member is left out: its record says "alive", but programs have seen it as dead.
@@ -140,7 +140,7 @@ Result<SavedTable> decode_restart_table(Bytes bytes, Instant saved_at) {
         for (std::uint32_t left = reader.array(kRecordCountMax); left > 0 && reader.ok(); --left) {
             table.lost_majority.push_back(wire::read_u64(reader));
         }
-        table.is_unheard = reader.boolean();
+        table.is_return_due = reader.boolean();
     }
     wire::skip_appended(reader, appended);
     if (!reader.ok() || !reader.at_end() || table.own.profile.empty()) {
@@ -217,7 +217,7 @@ std::vector<std::uint8_t> encode_restart_table(EngineImpl& engine) {
     for (const std::uint64_t key : lost) {
         writer.unsigned_integer(key);
     }
-    writer.boolean(engine.absence.was_silent() || is_announcement_unheard(engine));
+    writer.boolean(engine.absence.is_return_due() || is_announcement_unheard(engine));
     return bytes;
 }
 
@@ -251,9 +251,9 @@ Status apply_restart_table(EngineImpl& engine, Bytes table, Duration away) {
             engine.claims.outbid_deaths().add(row, death.claim);
         }
     }
-    const bool is_awaited = before.restarting && !saved->is_unheard;
-    const Duration grace = is_awaited ? core.timing.membership.restart_grace : Duration::zero();
-    engine.absence.inherit(saved->lost_majority, saved_at + grace);
+    const Duration grace =
+        before.restarting ? core.timing.membership.restart_grace : Duration::zero();
+    engine.absence.inherit(saved->lost_majority, saved->is_return_due, saved_at + grace);
     engine.claims.sweep();
     core.neighbours.invalidate();
     if (core.table.live() > 1) {

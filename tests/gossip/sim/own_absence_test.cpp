@@ -264,9 +264,27 @@ TEST(OwnAbsences, OutlastASecondRestart) {
     }
 }
 
+// A member that is cut off writes no table, so the tables of its later restarts have no peer.
+TEST(OwnAbsences, OutlastRestartsWithoutPeers) {
+    for (const std::size_t size : {2U, 3U}) {
+        CheckedCluster cluster(options_of(size));
+        cluster.run_for(12s);
+        run_outage(cluster, OutageKind::Cut, 30s);
+        for (int restart = 0; restart < 3; ++restart) {
+            restart_as_announced(cluster, 0, 3s);
+            cluster.run_for(5s);
+        }
+        make_peers_forget(cluster, 1);
+        end_outage(cluster, OutageKind::Cut);
+
+        EXPECT_EQ(returns_counted(cluster, 0), 1U) << size;
+    }
+}
+
 TEST(OwnAbsences, OfAClusterOfOneDoNotCount) {
     CheckedCluster cluster(options_of(1), TestFaults::MayBeIdle);  // The pause delays no message.
     cluster.run_for(12s);
+    restart_as_announced(cluster, 0, 3s);
     run_outage(cluster, OutageKind::Pause, 60s);
     end_outage(cluster, OutageKind::Pause);
     cluster.add();
