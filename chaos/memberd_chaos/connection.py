@@ -131,9 +131,12 @@ class Connection:
         self.start_command = text
 
     def require_still_armed(self) -> None:
-        """Never waits: an armed injector sends nothing, unless it ends."""
-        if not self._answers.empty():
-            raise Failed(f"the connection to {self.name} is lost, so nothing was done")
+        """Needs a round trip, because ssh takes many seconds to notice a dead route."""
+        self._send("check")
+        try:
+            self.receive()
+        except Failed as error:
+            raise Failed(f"the connection to {self.name} is lost, so nothing was done") from error
 
     def inject(self, sources: set[str]) -> None:
         self.state = "injecting"

@@ -4,6 +4,7 @@
     a Request           "sources", for a cut: the addresses from which its machine reaches the other victims
                         "tunnel", for a cut: the VPN device for whose sake it spares UDP, if any
                         "armed": it has found the victim's agent, and both the fault and the repair are possible
+    "check"             "armed" again
     "go", all sources   "injected"
     the end of stdin    "repaired"
 
@@ -78,8 +79,11 @@ def serve(request: Request) -> None:
         if isinstance(fault, Cut):
             answer("sources", " ".join(fault.sources))
             answer("tunnel", fault.tunnel)
-        answer("armed", start_command(agent))
-        if signals in select.select([0, signals], [], [])[0] or (words := sys.stdin.readline().split())[:1] != ["go"]:
+        words = ["check"]
+        while words == ["check"]:
+            answer("armed", start_command(agent))
+            words = [] if signals in select.select([0, signals], [], [])[0] else sys.stdin.readline().split()
+        if words[:1] != ["go"]:
             return
         if isinstance(fault, Cut):
             fault.spare(words[1:])

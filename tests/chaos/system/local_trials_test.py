@@ -110,10 +110,11 @@ def trial_a_connection_that_is_lost_during_the_question_spares_the_whole_zone():
     assert any("Go on?" in said for said in process.stdout)
     shell = children(process.pid)[-1]
     [injector] = children(*children(shell))
-    os.kill(int(injector), signal.SIGTERM)
-    until(lambda: not children(shell), "the injector has ended", 30)
-    time.sleep(1)  # for the end of its shell
-    said = process.communicate("yes\n")[0]
+    os.kill(int(injector), signal.SIGSTOP)  # As over a dead route, the tool learns of the loss only later.
+    print("yes", file=process.stdin, flush=True)
+    time.sleep(5)
+    os.kill(int(injector), signal.SIGTERM), os.kill(int(injector), signal.SIGCONT)
+    said = process.communicate()[0]
     assert process.returncode == 1 and "is lost, so nothing was done" in said, said
     assert [node.agent.poll() for node in NODES] == [None] * 3
 
