@@ -60,7 +60,16 @@ remove_leftovers() {
     sed 's/.*/&.memberd-new &.memberd-old/' | xargs rm -f
 }
 
-# $prefix may be a link or a mount point, and may contain the operator's files.
+# Reads paths, and prints $prefix and the folders in it that contain them, parents first.
+folders_of() {
+    while read -r path; do
+        while path=${path%/*} && [ "$path" != "${path#"$prefix"}" ]; do
+            echo "$path/"
+        done
+    done | LC_ALL=C sort -u
+}
+
+# Reads paths. $prefix may be a link or a mount point, and may contain the operator's files and folders.
 remove_empty_folders() {
-    find $prefix/ -type d -empty -delete 2>/dev/null || true
+    folders_of | LC_ALL=C sort -r | xargs rmdir 2>/dev/null || true
 }

@@ -290,6 +290,13 @@ class TarFile(unittest.TestCase):
         self.do("systemctl is-active memberd-store")
         self.assertEqual(self.pid_of("job"), 0)
 
+    def step_a_failed_removal_can_be_repeated_and_spares_the_folders_of_the_operator(self):
+        read_only = "mount --bind -o ro /usr/local /usr/local"
+        self.expect_refusal(f"unshare --mount sh -ec '{read_only}; /opt/memberd/uninstall'", "make /usr/local writable")
+        self.do("mkdir /opt/memberd/lost+found; /opt/memberd/uninstall")
+        self.assertEqual(self.installed_files(), [])
+        self.assertEqual(self.do("ls -A /opt/memberd"), "lost+found\n")
+
 
 enter_own_world()
 BUILD = pathlib.Path(sys.argv.pop(1)).resolve()
