@@ -373,6 +373,7 @@ again.
 
 Examples
   memberctl watch -- sh -c 'jq length > /run/members'
+  # If you installed the tar file, replace /usr with /opt/memberd.
   memberctl watch --wait --service web -- /usr/share/memberd/examples/haproxy-servers \
       /run/haproxy/admin.sock web
 )";
