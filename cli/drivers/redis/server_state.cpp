@@ -52,12 +52,20 @@ std::int64_t ServerState::data_offset() const {
 }
 
 Result<Server> reach(const Address& address, const Login& login, Duration timeout) {
-    Result<Connection> redis = Connection::open(address, login, timeout);
-    Result<Fields> info = redis ? redis->info() : redis.error();
-    if (!info) {
-        return info.error();
+    const auto attempt = [&]() -> Result<Server> {
+        Result<Connection> redis = Connection::open(address, login, timeout);
+        Result<Fields> info = redis ? redis->info() : redis.error();
+        if (!info) {
+            return info.error();
+        }
+        return Server{*std::move(redis), ServerState(*std::move(info))};
+    };
+    // A server that is just ending hangs up like one that refuses the driver, but only once.
+    Result<Server> server = attempt();
+    if (!server && server.error().code == ErrorCode::BadInput) {
+        return attempt();
     }
-    return Server{*std::move(redis), ServerState(*std::move(info))};
+    return server;
 }
 
 Status refresh(Server& server) {

@@ -11,6 +11,13 @@ from tests.support.commands import must, run
 from tests.support.machines import until
 
 PASSWORD = pathlib.Path("/run/lab/password")
+HOOKS_OF_0_5 = r"""memberctl run --service redis:6379 --active 1 --vip 10.0.0.9/24@eth0 --standby hot --every 1s \
+    --check "redis-cli info replication | grep -q role:master" \
+    --standby-check "redis-cli info replication | grep -q master_link_status:up" \
+    --prefer-command "redis-cli info replication | awk -F: '/^slave_repl_offset/ {printf \"-%d\", \$2}'" \
+    --on-active "until redis-cli replicaof no one; do sleep 0.1; done" \
+    --on-standby "(echo client pause 5000 write; echo ping; echo wait 1 3000; echo replicaof 10.0.0.9 6379; echo client unpause) | redis-cli" \
+    -- redis-server --protected-mode no --replicaof 10.0.0.9 6379"""  # noqa: E501
 
 
 def snapshot(offset):

@@ -12,25 +12,18 @@ and openssl.
 import os
 import pathlib
 import signal
+import socket
 import sys
 import threading
 import time
 import unittest
 
-from tests.failover.system.redis_fixtures import PASSWORD, InLab, WithDriver, snapshot
+from tests.failover.system.redis_fixtures import HOOKS_OF_0_5, PASSWORD, InLab, WithDriver, snapshot
 from tests.failover.system.redis_lab import Client, Lab, ReplyError, Writer, info, install_valkey, socket_in
 from tests.support.commands import must, run
 from tests.support.machines import enter_own_world, until
 from tests.support.recipes import blocks
 from tests.support.safety import expect_safe
-
-HOOKS_OF_0_5 = r"""memberctl run --service redis:6379 --active 1 --vip 10.0.0.9/24@eth0 --standby hot --every 1s \
-    --check "redis-cli info replication | grep -q role:master" \
-    --standby-check "redis-cli info replication | grep -q master_link_status:up" \
-    --prefer-command "redis-cli info replication | awk -F: '/^slave_repl_offset/ {printf \"-%d\", \$2}'" \
-    --on-active "until redis-cli replicaof no one; do sleep 0.1; done" \
-    --on-standby "(echo client pause 5000 write; echo ping; echo wait 1 3000; echo replicaof 10.0.0.9 6379; echo client unpause) | redis-cli" \
-    -- redis-server --protected-mode no --replicaof 10.0.0.9 6379"""  # noqa: E501
 
 
 class PlainServers(WithDriver):
@@ -296,6 +289,21 @@ class PlainServers(WithDriver):
         self.client(self.ash)("CONFIG", "SET", "requirepass", "other")
         self.says(self.elm, "promote", f"{self.ash.address} may have more writes")
         self.passes(self.elm, "promote", FORCED="1")
+
+    def test_a_former_primary_that_is_just_ending_blocks_no_promotion(self):
+        def end_at_the_first_connection():
+            with ending.accept()[0]:
+                ending.close()
+
+        self.fence_ash_with_a_write_that_no_replica_has()
+        self.client(self.ash)("CONFIG", "SET", "port", "6380")
+        ending = self.enterContext(socket_in(self.ash.name))
+        ending.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        ending.bind(("", 6379))
+        ending.listen()
+        threading.Thread(target=end_at_the_first_connection, daemon=True).start()
+        self.passes(self.elm, "promote")
+        self.assertEqual(ending.fileno(), -1, "the driver has asked the former primary")
 
     def test_a_failed_catch_up_is_repeated_by_the_next_successor(self):
         for host in LAB.hosts:
