@@ -245,6 +245,21 @@ TEST(OwnAbsences, CountIfNoPeerHasHeardTheAnnouncementOfARestart) {
     }
 }
 
+// Unlike a refused connection, a lost announcement is no long silence by itself.
+TEST(OwnAbsences, CountIfTheAnnouncementOfARestartIsLost) {
+    for (const std::size_t size : {2U, 3U}) {
+        CheckedCluster cluster(options_of(size));
+        cluster.run_for(12s);
+        cluster.partition({{0}});
+        restart_as_announced(cluster, 0, 18s);
+        ASSERT_GT(cluster.death_count(0), 0U);
+        make_peers_forget(cluster, 1);
+        end_outage(cluster, OutageKind::Cut);
+
+        EXPECT_EQ(returns_counted(cluster, 0), 1U) << size;
+    }
+}
+
 // After the first restart, the member presumes that its peers restart too.
 TEST(OwnAbsences, OutlastASecondRestart) {
     for (const std::size_t size : {2U, 3U}) {
