@@ -22,6 +22,8 @@ from tests.support.repository import make_repository
 DEBIAN = pathlib.Path(sys.argv[1]).resolve() / "system/cross"
 SOURCES = DEBIAN / "memberd"
 INSIDE = ["unshare", "--mount", "--pid", "--fork", "--kill-child", f"--mount-proc={DEBIAN}/proc", "chroot", str(DEBIAN)]
+# A common server's processor. With qemu's default, which has every extension, the tests take over ten times as long.
+EMULATOR = [*INSIDE, "qemu-aarch64-static", "-cpu", "neoverse-n1"]
 SKIPPED = 77
 LIMIT_S = 60
 # What another CPU could change: bytes of messages and files, hashes, arithmetic, and atomic variables.
@@ -81,8 +83,7 @@ def build():
 def run_unit_tests():
     print(
         must(
-            *INSIDE,
-            "qemu-aarch64-static",
+            *EMULATOR,
             "/memberd/build/arm64/bin/unit_tests",
             "--gtest_brief=1",
             f"--gtest_filter={TESTS}",
@@ -91,7 +92,7 @@ def run_unit_tests():
 
 
 def emulated(program, *words):
-    return [*INSIDE, "qemu-aarch64-static", f"/packages/files/usr/bin/{program}", *words]
+    return [*EMULATOR, f"/packages/files/usr/bin/{program}", *words]
 
 
 def states(name):
