@@ -392,8 +392,6 @@ class Cluster {
 
   private:
     Registration register_instance(const std::shared_ptr<RegisteredInstance>& registered);
-    Keeping keep_instance(const std::shared_ptr<RegisteredInstance>& registered,
-                          const KeepOptions& options);
     MEMBERD_ABI UntypedShard
     untyped_shard(const std::string& service,
                   std::uint16_t port,

@@ -89,15 +89,6 @@ KeepOptions checked_options(KeepOptions options) {
     return options;
 }
 
-std::shared_ptr<RegisteredInstance> instance_to_keep(const std::string& service,
-                                                     std::uint16_t port,
-                                                     const KeepOptions& options) {
-    return std::make_shared<RegisteredInstance>(
-        service, port,
-        ServeOptions{
-            options.weight, options.tags, {}, options.on_problem, options.check, options.listens});
-}
-
 // Waits until the view shows the instance's new state, so that the caller reads its own write.
 void wait_until_shown(ClusterCore& core, const RegisteredInstance& registered, bool is_ready) {
     std::unique_lock lock(core.mutex);
@@ -427,18 +418,17 @@ Registration Cluster::serve(const std::string& service,
 }
 
 Keeping Cluster::keep(const std::string& service, std::uint16_t port, const KeepOptions& options) {
-    return keep_instance(instance_to_keep(service, port, options), options);
-}
-
-Keeping Cluster::keep_instance(const std::shared_ptr<RegisteredInstance>& registered,
-                               const KeepOptions& options) {
     core_->begin();
     KeepOptions checked = checked_options(options);
     if (!core_->source->is_driven()) {
         HandoffShutdown::hand_off_at_end_of_process();
     }
-    const auto driver = std::make_shared<HandoffDriver>(
-        core_, service(registered->service).followed_, registered, std::move(checked));
+    const auto registered = std::make_shared<RegisteredInstance>(
+        service, port,
+        ServeOptions{
+            options.weight, options.tags, {}, options.on_problem, options.check, options.listens});
+    const auto driver = std::make_shared<HandoffDriver>(core_, this->service(service).followed_,
+                                                        registered, std::move(checked));
     const Registration registration = register_instance(registered);
     throw_if_failed(driver->start());
     return {registration, driver->shutdown().new_handle()};
@@ -459,9 +449,7 @@ UntypedShard Cluster::untyped_shard(const std::string& service,
     if (entries->is_write_behind()) {
         keep_options.give = [entries](const Keys& keys) { entries->give(keys); };
     }
-    const auto instance = instance_to_keep(service, port, keep_options);
-    instance->is_recoverable = !entries->is_write_behind();
-    Keeping keeping = keep_instance(instance, keep_options);
+    Keeping keeping = keep(service, port, keep_options);
     const bool is_driven = core_->source->is_driven();
     const auto deadline = std::chrono::steady_clock::now() + kPortOverlap;
     for (std::string conflict; !(conflict = keeping.driver_->warnings().port_conflict()).empty();) {

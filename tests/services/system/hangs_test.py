@@ -139,20 +139,21 @@ def test_a_hold_keeps_the_keys_for_its_time(cluster):
     expect(web, OUT, READY)
 
 
-def test_only_a_shard_that_writes_through_gives_up_its_state(cluster):
+def test_a_stopped_process_keeps_its_keys_if_a_move_could_lose_data(cluster):
     program = """import memberd, sys, time
 cluster = memberd.connect(sys.argv[1])
 kept = cluster.keep("memory", 0), cluster.keep("replicas", 0, take=id, copies=2)
+own = cluster.shard("own-save", 0, load=lambda key: (0, 0), save=lambda key, value, old, new: None)
+database = cluster.shard("database", 0, database=f"sqlite:///{sys.argv[2]}")
 time.sleep(600)"""
     ash = cluster.agent("ash")
     view = follow(cluster, ash)
-    wanted = {"through": OUT, **dict.fromkeys(["behind", "memory", "replicas", "command"], KEEPS_KEYS)}
+    wanted = {"database": OUT, **dict.fromkeys(["own-save", "cpp", "memory", "replicas", "command"], KEEPS_KEYS)}
     for count in 1, 2:
         processes = [
-            start(cluster, cluster.programs / "idle_shard", ash.runtime_dir, "through", "0"),
-            start(cluster, cluster.programs / "idle_shard", ash.runtime_dir, "behind", "600"),
+            start(cluster, cluster.programs / "idle_shard", ash.runtime_dir, "cpp"),
             start(cluster, *ash.ctl_command("run", "--service", "command", "--", "sleep", "600")),
-            python(cluster, "-c", program, ash.runtime_dir),
+            python(cluster, "-c", program, ash.runtime_dir, cluster.folder / "db"),
         ]
         for name in wanted:
             expect(view.service(name), *[READY] * count)

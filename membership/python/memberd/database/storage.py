@@ -56,6 +56,10 @@ class Storage(NamedTuple):
         keeping = shard._core
         if self.database:
             shard._store, shard._copy_change = self.database, self.copy_change
+            if not shard._entries.save_after:
+                # A hang may move the keys: the database has each acknowledged change, and refuses the hung process's
+                # late save by its version. A program's own `save` may ignore versions, so its keys stay.
+                keeping._registrar.set_options(keeping, recoverable=True)
             self.database.start(lambda: keeping.has_ended)
             shard._entries.other_problems.append(lambda: self.comparison.problem)
             start_own_thread(self.comparison.watch, keeping)

@@ -146,7 +146,8 @@ class Shard(ShardBase[V]):
         self._check_given(keys)
 
     def _start(self, keeping: Any) -> None:
-        self._attach(keeping, keeping._registration)
+        self._keeping, self._core = keeping, keeping._registration
+        self._gate = self._core._gate
         self._ticker = self._spawn(self._run())
 
     async def _run(self) -> None:

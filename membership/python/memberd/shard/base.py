@@ -103,11 +103,6 @@ class ShardBase(Generic[V]):
         self._tick = SAVE_TICK_S if entries.save_after else EVICT_TICK_S
         self._holders: dict[str, Use] = {}
 
-    def _attach(self, keeping: Any, core: Keeping) -> None:
-        self._keeping, self._core, self._gate = keeping, core, core._gate
-        if not self._entries.save_after:  # The database has each acknowledged change, so a hang may move the keys.
-            core._registrar.set_options(core, recoverable=True)
-
     def __getattr__(self, name: str) -> Any:
         return getattr(self._keeping, name)
 

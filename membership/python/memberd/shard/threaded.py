@@ -129,7 +129,8 @@ class Shard(ShardBase[V]):
         self._check_given(keys)
 
     def _start(self, keeping: Any) -> None:
-        self._attach(keeping, keeping)
+        self._keeping = self._core = keeping
+        self._gate = keeping._gate
         start_thread(self._run)
 
     def _run(self) -> None:
