@@ -60,9 +60,6 @@ type JoinOptions struct {
 	// Logger gets the agent's warnings and errors, and what the Logger of [Config] gets. The default
 	// is [slog.Default].
 	Logger *slog.Logger
-	// Tags are those of this [Member], such as the port of its program. They are part of the request
-	// to join, so the seed never lists this member without them.
-	Tags map[string]string
 }
 
 // Join makes this process a member of the cluster of this name, without an installed agent: it
@@ -78,7 +75,13 @@ type JoinOptions struct {
 //
 // [Cluster.Lead] needs an installed agent, and is refused. The Check of [ServeOptions] needs the
 // program memberctl, beside memberd or on the PATH.
-func Join(ctx context.Context, cluster string, options JoinOptions) (_ *Cluster, err error) {
+func Join(ctx context.Context, cluster string, options JoinOptions) (*Cluster, error) {
+	return JoinWithTags(ctx, cluster, options, nil)
+}
+
+// JoinWithTags is [Join] for a [Member] with tags, such as the port of its program. They are part of
+// the request to join, so the seed never lists this member without them.
+func JoinWithTags(ctx context.Context, cluster string, options JoinOptions, tags map[string]string) (_ *Cluster, err error) {
 	options.Listen, options.Logger = cmp.Or(options.Listen, defaultListen), cmp.Or(options.Logger, slog.Default())
 	reserved, err := options.completePorts()
 	if err != nil {
@@ -89,7 +92,7 @@ func Join(ctx context.Context, cluster string, options JoinOptions) (_ *Cluster,
 			reserved.Close()
 		}
 	}()
-	arguments, err := options.arguments(cluster)
+	arguments, err := options.arguments(cluster, tags)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
@@ -164,7 +167,7 @@ func isOnlyHost(seed string) bool {
 }
 
 // arguments checks only what the agent can't. The agent refuses all else that is wrong.
-func (o JoinOptions) arguments(cluster string) (words []string, err error) {
+func (o JoinOptions) arguments(cluster string, tags map[string]string) (words []string, err error) {
 	_, port, _ := net.SplitHostPort(o.Listen)
 	switch {
 	case cluster == "":
@@ -201,7 +204,7 @@ func (o JoinOptions) arguments(cluster string) (words []string, err error) {
 	for _, seed := range o.Seeds {
 		words = append(words, "--join", seed)
 	}
-	for name, value := range o.Tags {
+	for name, value := range tags {
 		if name == "" || strings.Contains(name, "=") {
 			return nil, fmt.Errorf("the name of the tag %q can't be empty or contain \"=\"", name)
 		}

@@ -23,9 +23,13 @@ import (
 func freeAddress() string { return fmt.Sprint("127.0.0.1:", freePort()) }
 
 func tryJoin(ctx context.Context, t *testing.T, options JoinOptions) (*Cluster, error) {
+	return tryJoinWithTags(ctx, t, options, nil)
+}
+
+func tryJoinWithTags(ctx context.Context, t *testing.T, options JoinOptions, tags map[string]string) (*Cluster, error) {
 	options.Listen, options.Logger = cmp.Or(options.Listen, freeAddress()), cmp.Or(options.Logger, quiet)
 	options.Insecure = options.Insecure || options.Keys == ""
-	cluster, err := Join(ctx, "test", options)
+	cluster, err := JoinWithTags(ctx, "test", options, tags)
 	if err == nil {
 		t.Cleanup(func() { cluster.Close() })
 	}
@@ -101,16 +105,16 @@ func TestJoinStartsARealAgentWithItsOptionsWhichLeavesAtClose(t *testing.T) {
 
 func TestJoinOnPortZeroKeepsItsAddressAndTagsAcrossARestart(t *testing.T) {
 	t.Parallel()
-	options := JoinOptions{Listen: "127.0.0.1:0", Tags: map[string]string{"http": "a=b, [é]"}}
-	first := join(t, options)
+	ctx, options, tags := context.Background(), JoinOptions{Listen: "127.0.0.1:0"}, map[string]string{"http": "a=b, [é]"}
+	first := must(tryJoinWithTags(ctx, t, options, tags))
 	before := first.LocalMember()
-	expectEqual(t, "the only member's tags", first.Owner("key").Tags, options.Tags)
+	expectEqual(t, "the only member's tags", first.Owner("key").Tags, tags)
 	options.Seeds = []string{before.Address}
 	join(t, options)
-	third := join(t, options)
+	third := must(tryJoinWithTags(ctx, t, options, tags))
 	expectEqual(t, "the replicas", len(third.Owners("key", 9)), 3)
 	atSeed := must(Config{RuntimeDir: first.RuntimeDir(), Logger: quiet}.Connect(context.Background()))
-	expectEqual(t, "the tags at the seed", atSeed.Member(third.LocalMember().Name).Tags, options.Tags)
+	expectEqual(t, "the tags at the seed", atSeed.Member(third.LocalMember().Name).Tags, tags)
 	atSeed.Close()
 
 	awaitNewAgent(t, first, func() { syscall.Kill(agentPID(first), syscall.SIGKILL) })
@@ -194,8 +198,7 @@ func TestJoinSaysWhatAnOperatorMustCorrect(t *testing.T) {
 	defer taken.Close()
 	seed := join(t, JoinOptions{Keys: newKeys(t)}).LocalMember().Address
 	for text, options := range map[string]JoinOptions{
-		"needs a port": {Listen: "127.0.0.1:0", Seeds: []string{"[::1]"}}, `contain "="`: {Tags: map[string]string{"a=b": ""}},
-		"UTF-8":        {Listen: "127.0.0.1:0", Tags: map[string]string{"a": "\xff"}},
+		"needs a port": {Listen: "127.0.0.1:0", Seeds: []string{"[::1]"}},
 		"ADDRESS:PORT": {Listen: "7748"}, "NUL": {Zone: "a\x00"},
 		"either Keys": {Keys: "/", Insecure: true}, "no such file": {Keys: "/no/keys"}, "memberd --generate-key": {Keys: shortTempDir(t)},
 		"seeds must be HOST:PORT": {Seeds: []string{""}}, "profile": {Profile: "moon"}, "advertise": {Advertise: "1:2:3"},
@@ -203,6 +206,10 @@ func TestJoinSaysWhatAnOperatorMustCorrect(t *testing.T) {
 		"uses keys": {Seeds: []string{seed}}, "exit status 1": {Program: "false"},
 	} {
 		_, err := tryJoin(ctx, t, options)
+		expectError(t, err, ErrRefused, text)
+	}
+	for text, tags := range map[string]map[string]string{`contain "="`: {"a=b": ""}, "UTF-8": {"a": "\xff"}} {
+		_, err := tryJoinWithTags(ctx, t, JoinOptions{Listen: "127.0.0.1:0"}, tags)
 		expectError(t, err, ErrRefused, text)
 	}
 	_, err := Join(ctx, "", JoinOptions{Listen: freeAddress(), Insecure: true})
