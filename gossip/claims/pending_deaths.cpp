@@ -51,8 +51,9 @@ void PendingDeaths::notify_accused(PendingDeath& pending) {
     pending.was_sent = sent_count_ < kNotifiedAtOnceMax;
     pending.was_counted = pending.was_sent || (pending.has_accusers && !partition_.is_bridge());
     pending.last_notified_at = core_.now;
-    if (pending.was_counted && pending.notifications_left-- == kNotifications) {
-        pending.notified_at = core_.now;
+    if (pending.was_counted) {
+        --pending.notifications_left;
+        pending.notified_at = pending.notified_at.value_or(core_.now);
     }
     // The pause between notifications to a member that is reported dead is random, so that
     // rate-limited senders don't all spend their quota on the same accused members.
@@ -105,6 +106,17 @@ void PendingDeaths::on_refused(const Endpoint& address) {
     }
 }
 
+void PendingDeaths::on_resume(Duration gap) {
+    for (PendingDeath& pending : pending_) {
+        pending.notifications_left = kNotifications;
+        pending.was_counted = false;
+        pending.was_refused = false;
+        if (pending.notified_at) {
+            *pending.notified_at += gap;
+        }
+    }
+}
+
 std::optional<PendingDeath> PendingDeaths::on_timer(const Timer& timer) {
     const auto found =
         std::find_if(pending_.begin(), pending_.end(), [&timer](const PendingDeath& p) {
@@ -130,7 +142,8 @@ std::optional<PendingDeath> PendingDeaths::on_timer(const Timer& timer) {
     // A death without two live accusers (one, in a cluster of two) probably comes from beyond a
     // partition. Unless the accused has refused a connection, it gets all of `refutation_wait` to
     // refute, because the load of healing can delay a handshake by seconds.
-    const Instant refutable_until = found->notified_at + core_.timeouts.refutation_wait;
+    const Instant refutable_until =
+        found->notified_at.value_or(core_.now) + core_.timeouts.refutation_wait;
     if (stands && !found->has_accusers && !found->was_refused && core_.now < refutable_until) {
         found->next_notification = refutable_until;
         core_.timers.set(refutable_until, TimerKind::PendingDeath, row);

@@ -22,8 +22,9 @@ struct PendingDeath {
     // True if, when the report arrived, this member considered at least two of the accusers live
     // since the death, and unsuspected. With only two live members, one accuser suffices.
     bool has_accusers = false;
-    int notifications_left = 0;   // how often the claim must still be sent to the accused
-    Instant notified_at{};        // when `notifications_left` first fell; starts the time to refute
+    int notifications_left = 0;  // how often the claim must still be sent to the accused
+    // When `notifications_left` first fell, plus the pauses since. It starts the time to refute.
+    std::optional<Instant> notified_at{};
     Instant last_notified_at{};   // the latest notification, even if the rate limit suppressed it
     Instant next_notification{};  // when the entry is next due; a timer for another time is stale
     bool was_refused = false;     // no process listens at the address of the accused
@@ -50,9 +51,10 @@ class PendingDeaths {
     // Sets how long a new connection to the most distant peer takes until its first answer.
     void set_slowest_handshake(Duration handshake) { slowest_handshake_ = handshake; }
 
-    // After a pause of its process, this member drops the pending deaths: it may have missed their
-    // refutations.
-    void on_resume() { pending_.clear(); }
+    // This member may have missed refutations in a pause of its process, so it notifies each
+    // accused again. The time to refute only stands still in the pause: if it began anew, a member
+    // that pauses every few seconds would never believe the death.
+    void on_resume(Duration gap);
 
     [[nodiscard]] std::size_t size() const { return pending_.size(); }
 

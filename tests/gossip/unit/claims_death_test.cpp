@@ -340,12 +340,16 @@ TEST_F(Deaths, OfUnknownMembersWithoutAProfileAreIgnored) {
     EXPECT_EQ(rig.engine.status(rig.now).view_digest, digest);
 }
 
-// Lets a long time pass in two steps: first a pause, then some normal running.
-void pass(EngineRig& rig, Duration length) {
+void pause_engine(EngineRig& rig, Duration length) {
     rig.now += length;
     rig.engine.resumed(rig.now, length, rig.out);
     rig.engine.advance(rig.now, rig.out);
     rig.collect();
+}
+
+// Lets a long time pass in two steps: first a pause, then some normal running.
+void pass(EngineRig& rig, Duration length) {
+    pause_engine(rig, length);
     rig.run_for(21s);
 }
 
@@ -453,6 +457,31 @@ TEST_F(Deaths, AForgetOfALiveMemberIsToldOnlyToItAndAppliesUnlessRefuted) {
     EXPECT_EQ(rig.said_of("p01").back().accusers, forget_of(x()).accusers);
     rig.run_for(20s);
     EXPECT_FALSE(rig.knows("p01"));
+}
+
+TEST_F(Deaths, WithoutAccusersAreBelievedAfterTheUsualRunningTimeDespiteRecurringPauses) {
+    rig.hear_sync(a(), {dead(x(), {})});
+    for (int round = 0; round < 2; ++round) {
+        rig.run_for(4s);
+        EXPECT_EQ(rig.engine.find("p01").value().claim.state, MemberState::Alive);
+        pause_engine(rig, 4s);
+    }
+
+    rig.run_for(4s);
+    EXPECT_EQ(rig.engine.find("p01").value().claim.state, MemberState::Dead);
+}
+
+TEST_F(Deaths, AreToldToTheAccusedAgainAfterAPauseInWhichItsRefutationWasLost) {
+    rig.hear_sync(a(), {dead(x(), {})});
+    rig.run_for(8s);
+    rig.forget_past();
+
+    pause_engine(rig, 60s);
+    rig.run_for(1s);
+    EXPECT_GE(rig.said_of("p01", &x()).size(), 2U);
+    rig.hear_gossip(x(), {alive(x(), 1)});
+    rig.run_for(20s);
+    EXPECT_EQ(rig.state_of("p01"), MemberState::Alive);
 }
 
 TEST_F(Deaths, AForgetOfAnUnknownLaterRunWaitsToo) {
