@@ -269,6 +269,7 @@ void Claims::accept_death_of_later_run(Row row, const Update& update) {
     const MemberState previous = core_.view.shown_state(row);
     core_.view.retain(core_.table[row].profile);
     core_.view.set_claim(row, update.claim, profile, time_of(update));
+    core_.table.set_accusers(row, keys_of_accusers(update));
     const bool was_listed = core_.table[row].is_listed;
     if (!was_listed && update.claim.state == MemberState::Dead) {
         core_.table.list(row);

@@ -494,6 +494,19 @@ TEST_F(Deaths, AForgetOfAnUnknownLaterRunWaitsToo) {
     EXPECT_FALSE(rig.knows("p01"));
 }
 
+TEST_F(Deaths, OfALaterRunArePassedOnWithTheirOwnAccusers) {
+    x().answers = false;
+    rig.hear_gossip(a(), {dead(x(), {"p00", "p02"})});
+    ++x().generation;
+    rig.hear_sync(a(), {with_profile(dead(x(), {"p03", "p04"}), x())});
+    rig.forget_past();
+
+    rig.hear_ping(x(), 900, 100);
+
+    ASSERT_FALSE(rig.said_of("p01").empty());
+    EXPECT_EQ(rig.said_of("p01").back().accusers, (std::vector<std::string>{"p03", "p04"}));
+}
+
 TEST_F(Deaths, AreNotDelayedByAWaitingForget) {
     rig.hear_sync(a(), {forget_of(x()), dead(x(), {"p00", "p02"})});
     rig.run_for(3s);
