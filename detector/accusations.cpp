@@ -12,9 +12,10 @@ bool Accusations::add(MemberId subject, MemberId accuser, Instant expires_at) {
         known->expires_at = expires_at;
         return false;
     }
-    if (list_.size() < kAccusationsMax) {
-        list_.push_back({subject, accuser, expires_at});
+    if (list_.size() >= kAccusationsMax) {
+        return false;
     }
+    list_.push_back({subject, accuser, expires_at});
     return true;
 }
 

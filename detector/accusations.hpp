@@ -21,7 +21,8 @@ inline constexpr MemberId kThisMember = kNoMember - 1;
 // that repeats itself counts once towards the quorum. A full list ignores further pairs.
 class Accusations {
   public:
-    // Adds or renews an accusation. Returns true if it is new.
+    // Adds or renews an accusation. Returns true if the list has gained an entry, whose end one of
+    // the next three functions will report.
     bool add(MemberId subject, MemberId accuser, Instant expires_at);
 
     // These three return the subjects that have lost their last accuser.
