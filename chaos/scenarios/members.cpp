@@ -72,13 +72,18 @@ constexpr std::array kRestartSettings{
     Setting{"victims", 1, 10'000, "number of members restarted at the same time"},
     Setting{"lost", 0, 1, "1: their data directories are lost"},
     Setting{"moved", 0, 1, "1: they come back at new addresses"},
+    Setting{"announced", 0, 1, "1: they announce the restart, and need `down_s` of 3 or more"},
 };
 
 void restart(Trial& trial) {
     trial.settle();
     const auto victims = first_members(trial.count("victims"));
     for (const Member victim : victims) {
-        trial->kill(victim);
+        if (trial.number("announced") > 0) {
+            trial->announce_restart(victim);
+        } else {
+            trial->kill(victim);
+        }
     }
     trial.run_for(trial.duration("down_s"));
     for (const Member victim : victims) {
