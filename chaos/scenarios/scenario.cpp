@@ -191,6 +191,7 @@ Report Trial::finish() {
     const History& history = cluster_.history();
     add("false_deaths", static_cast<double>(history.false_deaths()));
     add("false_deaths_at_healthy", static_cast<double>(history.false_deaths_at_healthy()));
+    add("deaths_of_slow_members", static_cast<double>(history.deaths_of_slow_members()));
     add("suspicions", static_cast<double>(history.suspicions));
     add("returns", static_cast<double>(history.returns));
     if (options_.cluster.checks == Checks::On) {

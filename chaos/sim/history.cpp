@@ -17,6 +17,11 @@ std::uint64_t History::false_deaths_at_healthy() const {
         [](const Death& death) { return death.is_false && death.observer_is_healthy; }));
 }
 
+std::uint64_t History::deaths_of_slow_members() const {
+    return static_cast<std::uint64_t>(std::count_if(
+        deaths.begin(), deaths.end(), [](const Death& death) { return death.is_of_slow_member; }));
+}
+
 void TraceHash::add(Bytes bytes) {
     add(XXH3_64bits(bytes.data(), bytes.size()));
 }

@@ -20,6 +20,7 @@ struct Death {
     bool is_of_present_run = false;  // the run that was declared dead had not ended
     bool is_false = false;           // the victim was healthy and the two could reach each other
     bool observer_is_healthy = false;
+    bool is_of_slow_member = false;  // as `is_false`, but the victim was short of CPU time
 };
 
 struct History {
@@ -37,6 +38,8 @@ struct History {
     // False positives: at all observers, and at healthy ones only.
     [[nodiscard]] std::uint64_t false_deaths() const;
     [[nodiscard]] std::uint64_t false_deaths_at_healthy() const;
+    // Deaths of members that ran and could be reached, but were too slow to count as healthy.
+    [[nodiscard]] std::uint64_t deaths_of_slow_members() const;
 };
 
 // A hash of everything that happened in a run, in order. The same seed must give the same hash with

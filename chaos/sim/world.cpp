@@ -467,8 +467,11 @@ void World::note_death(ProcessId observer, const Change& change, bool first_hand
         death.is_of_present_run = victim.agent != nullptr &&
                                   victim.instance == change.claim.instance &&
                                   !victim.agent->core.engine.stopped();
-        death.is_false = death.is_of_present_run && is_healthy(death.victim) &&
-                         reaches(observer, death.victim) && reaches(death.victim, observer);
+        const bool is_reachable = death.is_of_present_run && reaches(observer, death.victim) &&
+                                  reaches(death.victim, observer);
+        death.is_false = is_reachable && is_healthy(death.victim);
+        death.is_of_slow_member = is_reachable && victim.life == Life::Up &&
+                                  victim.blocking == Blocking::Nothing && victim.loop;
     }
     history_.deaths.push_back(death);
     checker_->died(death);

@@ -122,6 +122,17 @@ TEST(Cpu, WithAQuotaWorkContinuesInTheNextPeriod) {
     EXPECT_EQ(done_at(limits, kStart + 50ms, 0ms), kStart + 100ms);
 }
 
+TEST(SlowMember, ThatIsDeclaredDeadCountsApartFromFalseDeaths) {
+    CheckedCluster cluster(options_of(5));
+    cluster.run_for(10s);
+
+    cluster.slow(1, {50us, {}, 1ms, 20s});
+
+    EXPECT_TRUE(cluster.expect_everywhere(1, MemberState::Dead, 40s)) << cluster.explain();
+    EXPECT_GE(cluster.history().deaths_of_slow_members(), 4U);
+    EXPECT_EQ(cluster.history().false_deaths_at_healthy(), 0U);
+}
+
 // --- Blocks ---
 
 TEST(Block, OfSendingStillReceives) {
