@@ -287,6 +287,7 @@ TEST(Released, InstancesThatAnAgentOf040HasSavedComeBack) {
     EXPECT_EQ(restored.at("web").offered.port, 8080);
     EXPECT_EQ(restored.at("web").status.listens.size(), 1U);
     EXPECT_NE(restored.at("web").status.by_program.draining(), nullptr);
+    EXPECT_FALSE(restored.at("web").is_recoverable) << "it may have the only copy of its state";
     expect_saved_report(restored.at("game").offered.keys);
     EXPECT_TRUE(restored.at("game").has_strict_readiness) << "keys wait until the program listens";
 }

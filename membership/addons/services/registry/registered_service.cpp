@@ -195,7 +195,8 @@ std::optional<RegisteredService> RegisteredService::from_saved(const Moment& now
     instance->state = ServiceState::Ready;
     instance->reason.clear();
     result.offered = *std::move(instance);
-    result.is_recoverable = is_recoverable_in(saved, result);
+    // Versions up to 0.10.0 didn't save `only_copy`, so only the program's next `serve` can tell.
+    result.is_recoverable = saved.contains("recoverable") && is_recoverable_in(saved, result);
     if (const Document* const hang = value_of(saved, "hang")) {
         restore_hang(now.at, *hang, result);
     }
