@@ -1,4 +1,5 @@
 """Counts requests behind Forward, for hangs_test.py. The path /hang blocks the event loop until DATABASE.go exists.
+With HANGS_AT_START in the environment, the lifespan does that.
 
 hanging_counter.py RUNTIME_DIR PORT DATABASE SAVE_AFTER_S
 """
@@ -19,7 +20,7 @@ counters = memberd.connect(runtime_dir).shard(
 
 async def app(scope, receive, send):
     count = 0
-    if scope["path"] == "/hang":
+    if scope["type"] == "lifespan" or scope["path"] == "/hang":
         while not os.path.exists(f"{database}.go"):
             time.sleep(0.1)
     else:
@@ -30,4 +31,4 @@ async def app(scope, receive, send):
 
 
 forward = memberd.asgi.Forward(app, counters, "/count/{key}", wait=60)
-uvicorn.run(forward, port=int(port), lifespan="off", log_level="error")
+uvicorn.run(forward, port=int(port), lifespan="on" if "HANGS_AT_START" in os.environ else "off", log_level="error")

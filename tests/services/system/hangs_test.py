@@ -204,6 +204,13 @@ def test_unsaved_changes_outlast_a_hung_loop_and_a_stop(cluster):
     count_through_hangs(cluster, 600, KEEPS_KEYS)
 
 
+def test_a_loop_that_hangs_before_its_first_request_is_noticed(cluster):
+    ash, script = cluster.agent("ash"), SOURCES / "tests/services/programs/hanging_counter.py"
+    arguments = ash.runtime_dir, cluster.ports[0], cluster.folder / "db", 0
+    start(cluster, "env", "HANGS_AT_START=1", f"PYTHONPATH={LIBRARY}", sys.executable, script, *map(str, arguments))
+    expect_status(ash, 2, "its event loop hangs")
+
+
 def test_a_member_of_join_gives_up_its_keys_while_all_its_programs_are_stopped(cluster):
     ash = cluster.agent("ash")
     view = follow(cluster, ash)
@@ -239,13 +246,14 @@ def test_a_program_that_calls_exec_replaces_its_instances(cluster):
     program = """import memberd, os, sys, time
 cluster = memberd.connect(sys.argv[1])
 mine = [cluster.serve("web", port, listens=f"127.0.0.1:{port}") for port in (1, 1, len(sys.argv))]
+mine.append(cluster.serve("worker", 0))
 if len(sys.argv) == 2:
     mine[0].drain()
     os.execv(sys.executable, [*sys.orig_argv, "again"])
 print(*(one.number for one in mine), flush=True)
 time.sleep(600)"""
     process = python(cluster, "-c", program, ash.runtime_dir, stdout=subprocess.PIPE)
-    assert process.stdout.readline() == "1 2 4\n", "only those of the same port are replaced"
+    assert process.stdout.readline() == "1 2 4 2\n", "only those of the same port, not 0, are replaced"
     expect(follow(cluster, ash).service("web"), *[READY] * 4)
 
 

@@ -124,6 +124,8 @@ class Forward:
         loop = asyncio.get_running_loop()
         connections, lanes = self._loops.get(loop) or self._enter_loop()
         if scope["type"] not in ("http", "websocket"):
+            if self._shard is not None:  # An alarm's handler may block the loop before the first request.
+                self._shard._core._loop_watch.add(loop)
             return await self.app(scope, receive, send)
         # A test runs the lifespan again.
         if self._shard is None or (self._shard._core.has_ended and callable(self._given)):
