@@ -31,6 +31,7 @@ func main() {
 	if len(os.Args) != 2 {
 		log.Fatal("usage: cache PORT")
 	}
+	http.DefaultTransport.(*http.Transport).Proxy = nil // Members reach each other directly, despite HTTP_PROXY.
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer cancel()
 	cluster, err := memberd.Connect(ctx)

@@ -21,6 +21,7 @@ import (
 func main() {
 	port := flag.Int("port", 7000, "for HTTP; members gossip on this port + 1000")
 	flag.Parse()
+	http.DefaultTransport.(*http.Transport).Proxy = nil // Members reach each other directly, despite HTTP_PROXY.
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer cancel()
 	cluster := must(memberd.Join(ctx, "shop", memberd.JoinOptions{Seeds: flag.Args(), Keys: "keys", Listen: fmt.Sprint(":", *port+1000)}))
