@@ -35,13 +35,14 @@ class BesideAnOlderPeer : public ::testing::Test {
         first.collect();
     }
 
-    std::ptrdiff_t returns_of_next_run(Duration away, Duration silence) {
+    // The returns of the run that follows `run`.
+    static std::ptrdiff_t returns_after(EngineRig& run, Duration away, Duration silence) {
         RigOptions options;
         options.self.instance = 0xdef;
         EngineRig next(options);
         Peer& same = next.add_stranger("ash");
-        EXPECT_TRUE(next.engine.inherit_table(next.now, first.engine.hand_over_table(first.now),
-                                              away, next.out));
+        EXPECT_TRUE(next.engine.inherit_table(next.now, run.engine.hand_over_table(run.now), away,
+                                              next.out));
         same.answers = false;
         next.collect();
         next.run_for(silence);
@@ -74,14 +75,31 @@ TEST_F(BesideAnOlderPeer, ARestartIsAReturnOnlyBeyondItsGrace) {
     announce_restart();
     first.hear_leave_ack(peer, first.all_sent<Leave>().at(0)->body<Leave>().sequence);
 
-    EXPECT_EQ(returns_of_next_run(25s, 0s), 0);
-    EXPECT_EQ(returns_of_next_run(25s, 7s), 1);
+    EXPECT_EQ(returns_after(first, 25s, 0s), 0);
+    EXPECT_EQ(returns_after(first, 25s, 7s), 1);
 }
 
 TEST_F(BesideAnOlderPeer, ARestartIsAReturnIfThePeerHasMissedItsAnnouncement) {
     announce_restart();
 
-    EXPECT_EQ(returns_of_next_run(5s, 0s), 1);
+    EXPECT_EQ(returns_after(first, 5s, 0s), 1);
+}
+
+// The peer's ack of the second announcement says nothing about the time of the first restart.
+TEST_F(BesideAnOlderPeer, AReturnThatIsDueOutlastsAnAcknowledgedRestart) {
+    announce_restart();
+    RigOptions options;
+    options.self.instance = 0xbcd;
+    EngineRig second(options);
+    Peer& same = second.add_stranger("ash");
+    same.answers = false;
+    ASSERT_TRUE(second.engine.inherit_table(second.now, first.engine.hand_over_table(first.now), 5s,
+                                            second.out));
+    second.engine.announce_restart(second.now, second.out);
+    second.collect();
+    second.hear_leave_ack(same, second.all_sent<Leave>().at(0)->body<Leave>().sequence);
+
+    EXPECT_EQ(returns_after(second, 3s, 0s), 1);
 }
 
 }  // namespace
