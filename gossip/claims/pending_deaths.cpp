@@ -17,11 +17,14 @@ void PendingDeaths::add(PendingDeath pending) {
     const auto known = std::find_if(pending_.begin(), pending_.end(), [&](const PendingDeath& p) {
         return p.key == pending.key && p.claim.state == pending.claim.state;
     });
-    if (known != pending_.end() && compare(known->claim, pending.claim) != Verdict::Newer) {
-        return;
-    }
     if (known != pending_.end()) {
-        pending_.erase(known);  // The accused must hear the newer claim.
+        const Verdict verdict = compare(known->claim, pending.claim);
+        if (known->is_suspended && verdict == Verdict::Same) {
+            pending.notified_at = known->notified_at;
+        } else if (!known->is_suspended && verdict != Verdict::Newer) {
+            return;
+        }
+        pending_.erase(known);  // The accused must hear this report.
     }
     if (pending_.size() >= kPendingDeathsMax) {
         return;
@@ -83,7 +86,7 @@ void PendingDeaths::on_refused(const Endpoint& address) {
     const Instant next = core_.now + core_.timing.period / 2;
     const auto first_that = [&](const auto& matches) {
         return std::find_if(pending_.begin(), pending_.end(), [&](const PendingDeath& one) {
-            return core_.table.is_live(one.member) && matches(one);
+            return core_.table.is_live(one.member) && !one.is_suspended && matches(one);
         });
     };
     const auto refused = first_that(
@@ -108,11 +111,12 @@ void PendingDeaths::on_refused(const Endpoint& address) {
 
 void PendingDeaths::on_resume(Duration gap) {
     for (PendingDeath& pending : pending_) {
-        pending.notifications_left = kNotifications;
-        pending.was_counted = false;
-        pending.was_refused = false;
         if (pending.notified_at) {
             *pending.notified_at += gap;
+        }
+        if (!std::exchange(pending.is_suspended, true)) {
+            pending.next_notification = core_.now + core_.timeouts.refutation_wait;
+            core_.timers.set(pending.next_notification, TimerKind::PendingDeath, pending.member);
         }
     }
 }
@@ -128,7 +132,8 @@ std::optional<PendingDeath> PendingDeaths::on_timer(const Timer& timer) {
     const Row row = found->member;
     const bool may_apply =
         found->claim.state == MemberState::Left ? core_.table[row].used : core_.table.is_live(row);
-    const bool stands = may_apply && core_.table.profile(row).key == found->key &&
+    const bool stands = may_apply && !found->is_suspended &&
+                        core_.table.profile(row).key == found->key &&
                         compare(core_.table.claim(row), found->claim) == Verdict::Newer;
     if (found->notifications_left == 0 && partition_.has_healed_since(found->last_notified_at) &&
         !std::exchange(found->was_repeated, true)) {

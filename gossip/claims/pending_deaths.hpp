@@ -32,6 +32,9 @@ struct PendingDeath {
     bool was_counted = false;     // the latest notification has lowered `notifications_left`
     // The accused got its one extra notification after a partition healed.
     bool was_repeated = false;
+    // This member has paused since the last report. The entry only keeps `notified_at` for the
+    // next.
+    bool is_suspended = false;
 };
 
 // Invariant: a member has at most one pending death and one pending `forget`, and each has a timer.
@@ -51,9 +54,9 @@ class PendingDeaths {
     // Sets how long a new connection to the most distant peer takes until its first answer.
     void set_slowest_handshake(Duration handshake) { slowest_handshake_ = handshake; }
 
-    // This member may have missed refutations in a pause of its process, so it notifies each
-    // accused again. The time to refute only stands still in the pause: if it began anew, a member
-    // that pauses every few seconds would never believe the death.
+    // This member may have missed refutations in a pause of its process, so it believes a pending
+    // death only if that is reported again. The time to refute then goes on: if it began anew, a
+    // member that pauses every few seconds would never believe the death.
     void on_resume(Duration gap);
 
     [[nodiscard]] std::size_t size() const { return pending_.size(); }

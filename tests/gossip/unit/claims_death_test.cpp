@@ -460,28 +460,29 @@ TEST_F(Deaths, AForgetOfALiveMemberIsToldOnlyToItAndAppliesUnlessRefuted) {
 }
 
 TEST_F(Deaths, WithoutAccusersAreBelievedAfterTheUsualRunningTimeDespiteRecurringPauses) {
-    rig.hear_sync(a(), {dead(x(), {})});
     for (int round = 0; round < 2; ++round) {
+        rig.hear_sync(a(), {dead(x(), {})});
         rig.run_for(4s);
         EXPECT_EQ(rig.engine.find("p01").value().claim.state, MemberState::Alive);
         pause_engine(rig, 4s);
     }
 
-    rig.run_for(4s);
+    rig.run_for(1s);
+    rig.hear_sync(a(), {dead(x(), {})});
+    rig.run_for(3s);
     EXPECT_EQ(rig.engine.find("p01").value().claim.state, MemberState::Dead);
 }
 
-TEST_F(Deaths, AreToldToTheAccusedAgainAfterAPauseInWhichItsRefutationWasLost) {
+// The seed 259040841 of the sweep.
+TEST_F(Deaths, ThatAreNotReportedAgainAfterAPauseAreDropped) {
     rig.hear_sync(a(), {dead(x(), {})});
     rig.run_for(8s);
-    rig.forget_past();
 
-    pause_engine(rig, 60s);
-    rig.run_for(1s);
-    EXPECT_GE(rig.said_of("p01", &x()).size(), 2U);
-    rig.hear_gossip(x(), {alive(x(), 1)});
+    pause_engine(rig, 12s);
     rig.run_for(20s);
+
     EXPECT_EQ(rig.state_of("p01"), MemberState::Alive);
+    EXPECT_EQ(rig.engine.backlog(rig.now).pending_deaths, 0U);
 }
 
 TEST_F(Deaths, AForgetOfAnUnknownLaterRunWaitsToo) {
