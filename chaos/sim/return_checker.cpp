@@ -8,6 +8,14 @@
 #include "membership/member/bootstrap/initial_sync.hpp"
 
 namespace memberd::sim {
+namespace {
+
+bool is_alone(const EngineCall& call) {
+    const EngineStatus status = call.engine.status(call.local);
+    return status.alive + status.suspect == 1 && status.dead == 0;
+}
+
+}  // namespace
 
 ReturnChecker::ReturnChecker(const Timing& timing)
     : silence_(timing.silence_min),
@@ -54,6 +62,11 @@ void ReturnChecker::judge(const EngineCall& call) {
         } else if (change.claim.instance != call.ghost.instance) {
             member.has_met_peers = true;
             member.misses_peers = change.is_missing && is_death(change);
+            // The last peer has left without giving up on this member, which kept its keys.
+            if (change.claim.state == MemberState::Left && !member.caches.was_shown_dead &&
+                is_alone(call)) {
+                member.caches = {member.caches.fresh_until};
+            }
         }
     }
 }
