@@ -27,13 +27,14 @@ func (a *absences) noteAwake(now time.Time) {
 // noteLocal compares two records of the local member, and reports such an absence between them. A
 // running agent counts in Restarts how often it was declared dead. A new agent can't know, so its
 // start counts too, unless the restart was announced and in time. The margin is for the news of its
-// return to reach the peers. A process that was paused can't tell how long the restart took.
+// return to reach the peers. It may also have counted a return before this process reconnected. A
+// process that was paused can't tell how long the restart took.
 func (a *absences) noteLocal(now time.Time, before, after *Member) (hasReturned bool) {
 	if before != nil && before.ID == after.ID {
 		hasReturned = after.Restarts > before.Restarts
 	} else if before != nil {
 		isLate := now.Sub(a.restartingSince) > a.grace-min(5*time.Second, a.grace/6)
-		hasReturned = isLate || a.resumedAt.After(a.restartingSince.Add(-time.Second))
+		hasReturned = after.Restarts > 0 || isLate || a.resumedAt.After(a.restartingSince.Add(-time.Second))
 	}
 	if after.Cause != "restarting" {
 		a.restartingSince = time.Time{}

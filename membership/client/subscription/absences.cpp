@@ -14,8 +14,9 @@ constexpr std::chrono::milliseconds kReturnMarginMax{5000};
 }  // namespace
 
 // A running agent knows when it was declared dead. A new agent can't know, so its start counts too,
-// unless the restart was announced and in time. A process that was paused during that restart can't
-// tell how long it took, or what the new agent has published.
+// unless the restart was announced and in time, and the new agent has counted no return before this
+// process reconnected. A process that was paused during that restart can't tell how long it took,
+// or what the new agent has published.
 void Absences::update(Time now,
                       const View& view,
                       const Batch& news,
@@ -27,7 +28,7 @@ void Absences::update(Time now,
     if (view.epoch() == epoch_) {
         gap_count_ += news.resynced && view.seq() > seq_ + news.events.size() ? 1U : 0U;
         return_count_ += own != nullptr && own->restarts > own_restarts_ ? 1U : 0U;
-    } else if (restarting_since_ &&
+    } else if (restarting_since_ && (own == nullptr || own->restarts == 0) &&
                now < *restarting_since_ + grace - std::min(kReturnMarginMax, grace / 6)) {
         gap_count_ += resumed_at_ > *restarting_since_ - std::chrono::seconds(1) ? 1U : 0U;
     } else if (epoch_ != 0 && own != nullptr) {

@@ -18,7 +18,7 @@ from tests.client.system.probe_cluster import LIMIT_S, ProbeCluster, probe_comma
 from tests.support.instances import start
 from tests.support.ports import free_port
 from tests.support.service_events import overflow_event_queues
-from tests.support.waits import wait_until
+from tests.support.waits import poll, wait_until
 
 VISITOR, RESIDENT = 8, 9  # the numbers of the test's own instances
 PORTS_PER_SCENARIO = 5
@@ -220,6 +220,18 @@ def test_a_restart_beyond_the_grace_makes_all_keys_new(cluster):
     ash.stop_agent(SIGUSR1)
     time.sleep(8)
     ash.start_agent()
+    expect_all_keys_anew(cluster)
+
+
+def test_a_return_before_the_program_has_reconnected_makes_all_keys_new(cluster):
+    ash, birch = serve_beside_birch(cluster)
+    birch.agent.send_signal(SIGSTOP)  # It can't acknowledge the announcement.
+    ash.stop_agent(SIGUSR1)
+    birch.agent.send_signal(SIGCONT)
+    cluster.signal_probes(SIGSTOP)
+    ash.start_agent()
+    poll(lambda: "back in contact" in ash.log.read_text(), 1.5, 0.05)  # A pause of 3 s would count by itself.
+    cluster.signal_probes(SIGCONT)
     expect_all_keys_anew(cluster)
 
 

@@ -38,13 +38,13 @@ class Absences:
         """A running agent counts in "restarts" how often it was declared dead.
 
         A new agent can't know, so its start counts too, unless the restart was announced and in time. The margin is for
-        the news of its return to reach the peers.
+        the news of its return to reach the peers. It may also have counted a return before this process reconnected.
         """
         since, restarts = self.restarting_since, own.get("restarts", 0)
         if epoch == self._epoch:
             self.returns += restarts > self._restarts
         elif self._epoch is not None:
-            self.returns += since is None or now > since + grace_s - min(5, grace_s / 6)
+            self.returns += restarts > 0 or since is None or now > since + grace_s - min(5, grace_s / 6)
         self._epoch, self._restarts = epoch, restarts
         self.restarting_since = (since or now) if own.get("cause") == "restarting" else None
 
