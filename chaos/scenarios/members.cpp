@@ -77,10 +77,12 @@ constexpr std::array kRestartSettings{
 
 void restart(Trial& trial) {
     trial.settle();
-    const auto victims = first_members(trial.count("victims"));
+    const std::size_t count = trial.count("victims");
+    const auto victims = count < trial->size() ? first_members(count) : trial->up();
     for (const Member victim : victims) {
         if (trial.number("announced") > 0) {
             trial->announce_restart(victim);
+            trial.expect_no_fault();
         } else {
             trial->kill(victim);
         }

@@ -199,7 +199,7 @@ Report Trial::finish() {
     }
     const std::string idle = cluster_.idle_faults();
     expect(idle.empty(), "these faults had no effect: " + idle);
-    expect(cluster_.fault_count() > 0 || !options_.scenario->has_fault,
+    expect(cluster_.fault_count() > 0 || !options_.scenario->has_fault || !needs_fault_,
            "the scenario had no fault");
     report_.needless_returns = history.needless_returns;
     report_.trace_hash = cluster_.world().trace_hash();

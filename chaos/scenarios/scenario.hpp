@@ -103,6 +103,10 @@ class Trial {
     void run_for(Duration length);
     // Runs for 15 s without faults, so that members have measured their round trips.
     void settle();
+
+    // For a scenario whose settings have turned its only fault off.
+    void expect_no_fault() { needs_fault_ = false; }
+
     // Runs until every running member shows exactly the running members, and reports the time taken
     // as `name`. The run fails if that takes longer than `limit`. Time during which a removed
     // member rightly stays away doesn't count.
@@ -126,6 +130,7 @@ class Trial {
     const ScenarioOptions& options_;
     Cluster cluster_;
     Report report_;
+    bool needs_fault_ = true;
     History before_;
     double member_seconds_ = 0.0;  // the sum of all members' running times since before_
 };
