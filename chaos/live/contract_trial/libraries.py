@@ -163,8 +163,15 @@ class Libraries:
     def note_death(self, member: str) -> None:
         """Any peer's word counts against a member that is in no majority, as in a pair or without the switch."""
         program, away_s = self.programs.get((member, PROBED_SERVICE)), self.truth.time_without("steady", member)
-        if program and away_s > (0 if len(self.truth.machines) == 2 else OUT_OF_TOUCH_S):
+        is_away = away_s > (0 if len(self.truth.machines) == 2 else OUT_OF_TOUCH_S)
+        if program and is_away and not self.awaits_majority(member):
             program.replaced_at = max(program.replaced_at, self.truth.now - away_s)
+
+    def awaits_majority(self, member: str) -> bool:
+        """True if a peer confirms the member, and the rest of a majority may still be restarting for all it knows."""
+        side = self.truth.side_of(member)
+        listed = [name for name in self.truth.machines if name in side or self.truth.is_awaited(name, member)]
+        return len(side) > 1 and 2 * len(listed) > len(self.truth.machines)
 
     def faults_of(self, machine: str, service: str, program: Program) -> Iterator[str]:
         condition, view = self.truth.machines[machine], self.views[machine].values()

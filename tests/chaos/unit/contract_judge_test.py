@@ -316,6 +316,17 @@ class Probes(Story):
             self.receive(42, f"came {self.keys}")
             self.assertNotIn("Go", self.broken(70))
 
+    def test_a_group_need_not_hear_of_a_cut_off_members_view_while_it_awaits_restarts(self):
+        for restarted, is_broken in (("", True), ("cde", False)):
+            self.setUp()
+            if restarted:
+                self.restart(9, restarted)
+            self.do(11, "cde", "link_down")
+            self.see(33, "c", "a", "dead")
+            self.do(38, "cde", "link_up")
+            self.see(39, "c", "a", cache=READY)
+            self.assertEqual("Go" in self.broken(70), is_broken, restarted)
+
     def test_the_return_of_stopped_members_makes_keys_new_only_if_half_had_stopped(self):
         for stopped, is_broken in (("de", True), ("cde", False)):
             self.setUp()
