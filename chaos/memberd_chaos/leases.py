@@ -48,11 +48,13 @@ class Holders:
         self._victims = set(victims)
 
     def without_replaced(self, lease: str, announcers: Collection[str]) -> set[str]:
-        """A victim returns with the tags that it had before the fault. So its claim to a lease doesn't count while
-        other members fill all places of that lease."""
+        """A holder that is cut off, by the trial or by a real fault, stays listed with the tags that it had before.
+        So its claim to a lease doesn't count while other members fill all places of that lease."""
         first = self.first.get(lease, set())
-        others = set(announcers) - (first & self._victims)
-        return others if len(others) >= len(first) else set(announcers)
+        for replaced in first, first & self._victims:
+            if len(others := set(announcers) - replaced) >= len(first):
+                return others
+        return set(announcers)
 
     def update(self, lease: str, names: set[str]) -> set[str]:
         """Returns the new holders. A dead member may still hold its lease, so it counts until it is replaced."""

@@ -17,6 +17,9 @@ class Announcements(unittest.TestCase):
         self.assertEqual(follow("v", "", "s", "sv"), ("s", "s"))
         self.assertEqual(follow("av", "a", "as", "asv"), ("s", "as"))
 
+    def test_a_holder_that_a_real_fault_has_cut_off_is_replaced_too(self):
+        self.assertEqual(follow("a", "as"), ("s", "s"))
+
     def test_a_takeover_may_precede_the_death(self):
         self.assertEqual(follow("v", "sv"), ("s", "s"))
 
