@@ -4,7 +4,7 @@
 #include <chrono>
 #include <mutex>
 #include <optional>
-#include <tuple>
+#include <unordered_set>
 #include <utility>
 
 #include "membership/agent/events/churn_lines.hpp"
@@ -28,6 +28,11 @@ constexpr double kChurnRingsBurst = 100;
 
 Retention retention_of(const Event& event, const std::set<std::uint64_t>& churn) {
     return churn.contains(event.seq) ? Retention::Churn : Retention::Lasting;
+}
+
+// The first line of churn after a lasting event has this text as its field `after`.
+std::string mark_of(const PastEvent& event) {
+    return event.time + ' ' + std::to_string(event.seq);
 }
 
 bool is_whole_event(const Document& event) {
@@ -76,12 +81,15 @@ class History::Store {
         events_.add(std::move(event));
     }
 
+    void write_churn(Document event);
     std::optional<Document> ring_document(const Event& event, Retention retention);
 
     const PastEvents::Size limit_;
     std::optional<EventFile> lasting_file_;  // Both are empty without a data directory.
     std::optional<EventFile> churn_file_;
     ChurnLines churn_lines_;
+    std::string latest_lasting_;  // its mark
+    std::string written_after_;   // the latest `after` in the churn file
     MovedShares moved_;
     MovedShares moved_by_churn_;
     Pace churn_ring_pace_{kChurnRingsPerSecond, kChurnRingsBurst};
@@ -134,7 +142,7 @@ void History::wait() {
     worker_.finish(std::chrono::minutes{1});
 }
 
-// Merges the two files by time. Each keeps its own order, also where the clock was set back.
+// Merges the two files. Their times can't do that, because the clock may have been set back.
 void History::Store::load() {
     PastEvents lasting(limit_);
     lasting_file_->load([&lasting](const Document& event) {
@@ -144,19 +152,23 @@ void History::Store::load() {
         }
         return is_whole;
     });
+    std::unordered_set<std::string> ahead;  // the marks of those from `next` on
+    for (const PastEvent& event : lasting.all()) {
+        ahead.insert(latest_lasting_ = mark_of(event));
+    }
     auto next = lasting.all().begin();
     ChurnLines lines;
     churn_file_->load([&](const Document& line) {
-        const std::optional<Document> event = lines.unpack(line);
+        std::optional<Document> event = lines.unpack(line);
         if (!event || !is_whole_event(*event)) {
             return false;
         }
-        PastEvent churn(*event, Retention::Churn);
-        while (next != lasting.all().end() &&
-               std::tie(next->time, next->seq) < std::tie(churn.time, churn.seq)) {
-            remember(*next++);
+        for (const std::string after = text_at(*event, "after"); ahead.contains(after); ++next) {
+            ahead.erase(mark_of(*next));
+            remember(*next);
         }
-        remember(std::move(churn));
+        event->erase("after");
+        remember({*event, Retention::Churn});
         return true;
     });
     std::for_each(next, lasting.all().end(), [this](const PastEvent& event) { remember(event); });
@@ -171,11 +183,25 @@ void History::Store::on_event(const Event& event, Retention retention) {
     if (!document) {
         return;
     }
-    remember({*document, retention});
+    PastEvent past(*document, retention);
+    if (retention == Retention::Lasting) {
+        latest_lasting_ = mark_of(past);
+    }
+    remember(std::move(past));
     if (lasting_file_ && retention == Retention::Lasting) {
         lasting_file_->write(*document);
-    } else if (churn_file_ && !churn_file_->write(churn_lines_.pack(*std::move(document)))) {
+    } else if (churn_file_) {
+        write_churn(*std::move(document));
+    }
+}
+
+void History::Store::write_churn(Document event) {
+    if (written_after_ != latest_lasting_) {
+        event["after"] = written_after_ = latest_lasting_;
+    }
+    if (!churn_file_->write(churn_lines_.pack(std::move(event)))) {
         churn_lines_ = {};
+        written_after_.clear();
     }
 }
 

@@ -59,7 +59,7 @@ class ChurnTest : public ::testing::Test {
     Event& add(EventType type, std::optional<MemberInfo> member = {}) {
         Event& event = batch.emplace_back();
         event.seq = view.seq() + batch.size();
-        event.time = rfc3339(WallTime(std::chrono::seconds(1'800'000'000 + view.seq())));
+        event.time = rfc3339(clock_start + std::chrono::seconds(view.seq()));
         event.type = type;
         event.member = std::move(member);
         return event;
@@ -138,6 +138,7 @@ class ChurnTest : public ::testing::Test {
     }
 
     std::string folder = "/tmp/memberd-churn-XXXXXX";
+    WallTime clock_start{std::chrono::seconds(1'800'000'000)};
     SharedView view;
     ChurnFilter filter{"self"};
     std::unique_ptr<History> history;
@@ -173,6 +174,18 @@ TEST_F(ChurnTest, EachEventIsTheSameDocumentAfterARestart) {
 
     EXPECT_EQ(kept().dump(), published.dump());
     EXPECT_EQ(text_lines_of_file(folder + "/events.jsonl").size(), 3U) << "self, and base twice";
+}
+
+TEST_F(ChurnTest, KeepsItsOrderAcrossRestartsAlthoughTheClockWasSetBack) {
+    for (const std::string name : {"ash", "birch", "cedar"}) {
+        churn(1);
+        arrive(member_named(name, {}));
+        clock_start -= std::chrono::hours(1);
+        churn(1);
+        end(name, MemberState::Dead);
+        restart();
+        ASSERT_EQ(kept(), published);
+    }
 }
 
 TEST_F(ChurnTest, AFileHasEachInstanceOfANewcomerOnce) {
