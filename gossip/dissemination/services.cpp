@@ -308,19 +308,21 @@ void Services::on_list(const Update& update) {
 }
 
 void Services::on_event(const MembershipEvent& event) {
-    if (event.kind != MembershipEventKind::Arrived) {
-        return;
+    if (event.kind == MembershipEventKind::Arrived) {
+        apply_early_changes(event.member);
+        await_new_list(event.member);
     }
-    apply_early_changes(event.member);
-    const ServiceList* list = core_.table.services(event.member);
-    const std::uint64_t first = first_service_version(core_.table[event.member].generation);
-    // When a peer restarts, this member drops the peer's earlier service instances after a grace
-    // period. It checks each instance, not only the list's version: a list that it got when it
-    // joined may mix instances from before and after the restart.
-    if (list != nullptr && (list->version() < first || list->has_old(first))) {
-        if (old_lists_.insert_or_assign(event.member, core_.now + kOldListStays).second) {
-            core_.timers.set(core_.now + kAskForNewListEvery, TimerKind::OldServices, event.member);
-        }
+}
+
+// When a peer restarts, this member drops the peer's earlier service instances after a grace
+// period. It checks each instance, not only the list's version: a list from a sync may mix
+// instances from before and after the restart.
+void Services::await_new_list(Row member) {
+    const ServiceList* list = core_.table.services(member);
+    const std::uint64_t first = first_service_version(core_.table[member].generation);
+    if (list != nullptr && (list->version() < first || list->has_old(first)) &&
+        old_lists_.insert_or_assign(member, core_.now + kOldListStays).second) {
+        core_.timers.set(core_.now + kAskForNewListEvery, TimerKind::OldServices, member);
     }
 }
 
@@ -366,6 +368,11 @@ void Services::store(Row member, ServiceList list) {
     core_.holds.set_services(member, std::move(list));
     if (lacks_details && !is_among(asked_, member)) {
         ask_for_details(member);
+    }
+    // A sync can bring instances of an earlier run long after the news of the restart. No digest
+    // shows them, so only this wait ends them.
+    if (!old_lists_.contains(member)) {
+        await_new_list(member);
     }
 }
 

@@ -93,6 +93,7 @@ class Services {
 
     void apply_change(Row member, NumberedInstance change, bool has_long_details, Row sender);
     void apply_early_changes(Row member);
+    void await_new_list(Row member);
     void drop_old_list(Row member);
     void fetch(Row member, Row from);
     bool end_fetch(Row member);

@@ -203,6 +203,28 @@ TEST_F(Services, ANewRunReplacesTheOldList) {
     EXPECT_EQ(rig.engine.services("p00"), std::vector{web(2)});
 }
 
+// The peer has heard of the restart later, and still lists an instance of the earlier run.
+TEST_F(Services, ThatASyncBringsFromAnEarlierRunEndToo) {
+    Peer& peer = rig.peer("p00");
+    ServiceList list;
+    list.begin_run(first());
+    list.apply({first() + 1, web(1)});
+    peer.profile.instance = 4712;
+    peer.generation += 10;
+    rig.hear_gossip(rig.peer("p01"), {alive(peer)});
+
+    hear_list(rig.peer("p01"), peer, list);
+    EXPECT_EQ(rig.engine.services("p00"), std::vector{web(1)});
+    rig.run_for(6s);
+    EXPECT_TRUE(rig.engine.services("p00").empty());
+
+    list.begin_run(first());
+    list.apply({first() + 1, web(2)});
+    hear_list(rig.peer("p02"), peer, list);
+    rig.run_for(6s);
+    EXPECT_EQ(rig.engine.services("p00"), std::vector{web(2)});
+}
+
 // Somebody made the others forget this member. It returns with a higher generation, and then its
 // old numbers look like those of an earlier run.
 TEST_F(Services, AreToldAgainWhenTheGenerationIsRaised) {
