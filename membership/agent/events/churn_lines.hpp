@@ -9,7 +9,8 @@
 // `as` is the `seq` of the member's previous line. A line lacks the `time`, the `type` and the
 // member's fields that equal those of that line. A number among `services` is an index into the
 // services of that line, and a number for `instance` one into its own. The defaults in
-// churn_lines.cpp are part of the format.
+// churn_lines.cpp are part of the format. So is the field `after`, with which history.cpp orders
+// these lines among those of events.jsonl.
 #pragma once
 
 #include <cstddef>

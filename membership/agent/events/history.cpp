@@ -30,7 +30,8 @@ Retention retention_of(const Event& event, const std::set<std::uint64_t>& churn)
     return churn.contains(event.seq) ? Retention::Churn : Retention::Lasting;
 }
 
-// The first line of churn after a lasting event has this text as its field `after`.
+// Identifies a lasting event across restarts, which `seq` alone doesn't. The first line of churn
+// after that event has this text as its field `after`.
 std::string mark_of(const PastEvent& event) {
     return event.time + ' ' + std::to_string(event.seq);
 }
@@ -142,7 +143,8 @@ void History::wait() {
     worker_.finish(std::chrono::minutes{1});
 }
 
-// Merges the two files. Their times can't do that, because the clock may have been set back.
+// Merges the two files by the field `after`. The events' times would give a wrong order if the
+// clock has been set back.
 void History::Store::load() {
     PastEvents lasting(limit_);
     lasting_file_->load([&lasting](const Document& event) {
