@@ -1,7 +1,7 @@
 # memberd: static libraries for the folders, two programs and a simulator on top, tests beside them.
 # The order of the folders is a law: detector < gossip < membership < cli (tests/layers.py checks every include).
 cmake_minimum_required(VERSION 3.22)
-project(memberd VERSION 0.11.0 LANGUAGES CXX DESCRIPTION "Cluster membership, failure detection and a consistent-hash ring")
+project(memberd VERSION 0.12.0 LANGUAGES CXX DESCRIPTION "Cluster membership, failure detection and a consistent-hash ring")
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)

@@ -43,6 +43,23 @@ def plain_item(item: str) -> str:
     return textwrap.fill(text, 79, initial_indent="  * ", subsequent_indent="    ", break_on_hyphens=False)
 
 
+def plain_changes(body: str) -> str | None:
+    """The lists of a section, with `[ Added ]` for the heading `### Added`. A heading without items is left out.
+
+    Returns None if text precedes a list, because that text would be lost.
+    """
+    groups = []
+    for group in re.split(r"(?m)^### ", "\n" + body):  # The first list has an empty heading.
+        heading, _, text = group.partition("\n")
+        before, *items = re.split(r"(?m)^\* ", text)
+        if before.strip():
+            return None
+        if items:
+            label = f"  [ {heading.strip()} ]\n" if heading else ""
+            groups.append(label + "\n".join(map(plain_item, items)))
+    return "\n\n".join(groups)
+
+
 def time_of(day: str, version: str) -> datetime.datetime:
     """The time of the commit in a version such as 0.7.0+20261229.105432, else the day of the release, else now."""
     if "+" in version:
@@ -58,15 +75,14 @@ def changelog(markdown: str, version: str) -> str:
     for section in re.split(r"(?m)^## ", markdown)[1:]:
         heading, _, body = section.partition("\n")
         title = re.fullmatch(r"([\d.]+) \((unreleased|\d{4}-\d\d-\d\d)\)", heading.strip())
-        before, *items = re.split(r"(?m)^\* ", body)
-        if not title or before.strip() or not items:
+        changes = plain_changes(body)
+        if not title or not changes:
             sys.exit(f"CHANGELOG.md: '## {heading}' must be '## VERSION (YYYY-MM-DD or unreleased)', and a list")
         release, day = title.groups()
         if not entries:
             if release != version.partition("+")[0]:
                 sys.exit(f"CHANGELOG.md begins with {release}, but this is version {version}: add a section for it")
             release = version
-        changes = "\n".join(map(plain_item, items))
         date = email.utils.format_datetime(time_of(day, release))
         entries.append(f"memberd ({release}) stable; urgency=medium\n\n{changes}\n\n -- {MAINTAINER}  {date}\n")
     return "\n".join(entries)

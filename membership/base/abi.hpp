@@ -14,4 +14,4 @@
 #include <the_compiler_stops_here>  // Otherwise it would add a page of other errors.
 #endif
 
-#define MEMBERD_ABI [[gnu::abi_tag("memberd_0_11")]]
+#define MEMBERD_ABI [[gnu::abi_tag("memberd_0_12")]]

@@ -20,6 +20,7 @@ RELEASES = {
     "0.8.0": "8f37d28c",
     "0.9.0": "6a7d538b",
     "0.10.0": "4efea8e9",
+    "0.11.0": "7ccc22f5",
 }
 GIT = ["git", "-C", SOURCES, "-c", "safe.directory=*"]
 

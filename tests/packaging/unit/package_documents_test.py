@@ -65,6 +65,18 @@ class Changelog(unittest.TestCase):
             " -- The memberd developers <memberd@localhost>  Mon, 21 Dec 2026 00:00:00 +0000\n",
         )
 
+    def test_a_heading_labels_its_items_and_is_left_out_if_it_has_none(self):
+        groups = "### Added\n\n* One.\n* Two.\n\n### Changed\n\n### Fixed\n* Three."
+        self.assertIn(
+            "urgency=medium\n\n  [ Added ]\n  * One.\n  * Two.\n\n  [ Fixed ]\n  * Three.\n\n -- ",
+            debian_documents.changelog(MARKDOWN.replace("* First.", groups), "0.10.0"),
+        )
+
+    def test_prose_under_a_heading_and_a_section_of_only_headings_are_refused(self):
+        for wrong in ("* One.\n\n### Fixed\n\nProse.\n\n* Two.", "### Added\n\n### Fixed"):
+            with self.assertRaisesRegex(SystemExit, "'## 0.9.0"):
+                debian_documents.changelog(MARKDOWN.replace("* First.", wrong), "0.10.0")
+
     def test_a_version_without_a_section_is_refused(self):
         with self.assertRaisesRegex(SystemExit, "begins with 0.10.0, but this is version 0.11.0"):
             debian_documents.changelog(MARKDOWN, "0.11.0")
