@@ -5,7 +5,7 @@ pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 
 # The agent only checks service files; memberctl follows them.
 add_executable(memberd memberd.cpp memberd_flags.cpp failover/store/store_address.cpp service_files/offer.cpp service_files/service_file.cpp
-               service_files/driver.cpp service_files/failover_mistakes.cpp)
+               service_files/driver.cpp service_files/failover_mistakes.cpp memberd_help.cpp terminal/text.cpp)
 target_link_libraries(memberd PRIVATE memberd_agent memberd_guards)
 memberd_link_for_speed(memberd)
 

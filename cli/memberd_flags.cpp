@@ -1,32 +1,23 @@
 #include "cli/memberd_flags.hpp"
 
+#include <algorithm>
 #include <type_traits>
 #include <vector>
 
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
 
+#include "cli/memberd_help.hpp"
 #include "cli/terminal/literal_options.hpp"
 #include "detector/base/result.hpp"
 #include "membership/config/setting_table.hpp"
 #include "membership/config/version.hpp"
+#include "membership/config/words.hpp"
 
 namespace memberd {
 namespace {
 
 constexpr int kUsage = 2;
-
-constexpr const char* kFooter =
-    "Examples:\n"
-    "  memberd --name a --runtime-dir /tmp/a\n"
-    "  memberd --name b --bind 127.0.0.1:7748 --join 127.0.0.1:7747 --runtime-dir /tmp/b\n"
-    "  memberd --config /etc/memberd/memberd.toml --check-config\n"
-    "The configuration file has the same settings, such as runtime_dir for --runtime-dir. Some "
-    "are\n"
-    "only there, such as store. SIGTERM and SIGINT make the agent leave the cluster and exit.\n"
-    "SIGUSR1 makes it exit for a restart. SIGHUP makes it read the configuration again. See\n"
-    "memberd(8).\n"
-    "Exit codes: 0 left cleanly, 1 failed while running, 2 usage or configuration error.";
 
 // Splits each "KEY=VALUE" at the first "=".
 Status read_tags(const std::vector<std::string>& texts, AgentOptions& options) {
@@ -47,26 +38,64 @@ void add(CLI::App& app,
          AgentOptions& options,
          std::vector<std::string>& tags) {
     const std::string flag(setting.flag);
-    const std::string help(setting.help);
     const auto add_list = [&](std::vector<std::string>& values) {
-        add_literal_option(app, flag, values, help)->allow_extra_args(false);
+        add_literal_option(app, flag, values)->allow_extra_args(false);
     };
     std::visit(
         [&](auto place) {
             auto& option = options.*place;
             using Option = std::remove_reference_t<decltype(option)>;
             if constexpr (std::is_same_v<Option, std::optional<bool>>) {
-                app.add_flag_callback(
-                    flag, [&option] { option = true; }, help);
+                app.add_flag_callback(flag, [&option] { option = true; });
             } else if constexpr (std::is_same_v<Option, std::vector<std::string>>) {
                 add_list(option);
             } else if constexpr (std::is_same_v<Option, std::map<std::string, std::string>>) {
                 add_list(tags);
             } else {
-                add_literal_option(app, flag, option, help);
+                add_literal_option(app, flag, option);
             }
         },
         setting.value);
+}
+
+// Explains an argument that is no flag.
+std::string unknown_argument_text(const CLI::App& app, const std::string& argument) {
+    const std::string flag = argument.substr(0, argument.find('='));
+    std::string name = flag.starts_with("--") ? flag.substr(2) : "";
+    std::replace(name.begin(), name.end(), '-', '_');
+    for (const Setting& setting : all_settings()) {
+        if (setting.flag.empty() && setting.name == name) {
+            return fmt::format("there is no option '{}': set {} in the file of --config", flag,
+                               name);
+        }
+    }
+    std::vector<std::string> known;
+    for (const CLI::Option* option : app.get_options()) {
+        known.push_back(option->get_name());
+    }
+    const std::string meant = nearest(flag, known);
+    return fmt::format("unknown option or argument '{}'{}", argument,
+                       meant.empty() ? "" : ", perhaps '" + meant + "'");
+}
+
+// Returns the mistake in the arguments, if there is one. Throws for --help and --version.
+Status parse_arguments(CLI::App& app, std::vector<std::string> arguments) {
+    try {
+        app.parse(escaped_arguments(std::move(arguments)));
+        return {};
+    } catch (const CLI::Success&) {
+        throw;
+    } catch (const CLI::ExtrasError&) {
+        const std::vector<std::string> extra = app.remaining();
+        return Error{
+            ErrorCode::BadInput,
+            unknown_argument_text(app, extra.empty() ? "?" : unescaped_argument(extra.front()))};
+    } catch (const CLI::ArgumentMismatch& error) {
+        const std::string text = error.what();
+        return Error{ErrorCode::BadInput, text.substr(0, text.find(':')) + " needs one value"};
+    } catch (const CLI::ParseError& error) {
+        return Error{ErrorCode::BadInput, error.what()};
+    }
 }
 
 }  // namespace
@@ -77,46 +106,30 @@ Flags parse_flags(int count, char** arguments) {
     std::vector<std::string> tags;
     std::string unused;
 
-    CLI::App app{
-        "memberd: the agent for cluster membership and failure detection. Run one on each machine.",
-        "memberd"};
-    app.footer(kFooter);
-    app.set_help_flag("-h,--help", "Print this text and exit");
-    app.set_version_flag("--version", fmt::format("memberd {}", kProgramVersion));
-    add_literal_option(app, "--config", flags.config_file,
-                       "Configuration file (TOML); flags override it");
+    CLI::App app;
+    app.set_version_flag("--version", kProgramVersion);
+    add_literal_option(app, "--config", flags.config_file);
     for (const Setting& setting : all_settings()) {
         if (!setting.flag.empty()) {
             add(app, setting, options, tags);
         }
     }
     // --detection is accepted for compatibility, but has no effect, so --help hides it.
-    add_literal_option(app, "--detection", unused)->group("");
-    add_literal_option(app, "--lifeline", flags.lifeline,
-                       "FIFO; leave the cluster when no program has it open for writing");
-    add_literal_option(app, "--generate-key", flags.new_key_folder,
-                       "Add a new encryption key to this folder and exit");
-    CLI::Option* const check_config =
-        app.add_flag("--check-config", flags.only_check, "Check the configuration and exit");
-    add_literal_option(app, "--check-service", flags.service_file,
-                       "Check this one service file and exit")
-        ->excludes(check_config);
+    add_literal_option(app, "--detection", unused);
+    add_literal_option(app, "--lifeline", flags.lifeline);
+    add_literal_option(app, "--generate-key", flags.new_key_folder);
+    CLI::Option* const check_config = app.add_flag("--check-config", flags.only_check);
+    add_literal_option(app, "--check-service", flags.service_file)->excludes(check_config);
     try {
-        app.parse(escaped_arguments({arguments + 1, arguments + count}));
+        const Status parsed = parse_arguments(app, {arguments + 1, arguments + count});
+        if (const Status read = parsed ? read_tags(tags, options) : parsed; !read) {
+            flags.message = read.error().text;
+            flags.exit_code = kUsage;
+        }
     } catch (const CLI::CallForHelp&) {
-        flags.message = app.help();
-        return flags;
+        flags.message = agent_help();
     } catch (const CLI::CallForVersion&) {
         flags.message = fmt::format("memberd {}\n", kProgramVersion);
-        return flags;
-    } catch (const CLI::ParseError& error) {
-        flags.message = error.what();
-        flags.exit_code = kUsage;
-        return flags;
-    }
-    if (const Status read = read_tags(tags, options); !read) {
-        flags.message = read.error().text;
-        flags.exit_code = kUsage;
     }
     return flags;
 }

@@ -30,16 +30,12 @@ inline std::string unescaped_argument(const std::string& argument) {
 
 // Replaces App::add_option() for escaped_arguments().
 template <typename Value>
-CLI::Option* add_literal_option(CLI::App& app,
-                                const std::string& name,
-                                Value& value,
-                                const std::string& help = "") {
+CLI::Option* add_literal_option(CLI::App& app, const std::string& name, Value& value) {
     if constexpr (std::is_same_v<Value, std::optional<std::string>>) {
         const auto assign = [&value](const std::string& text) { value = text; };
-        return app.add_option_function<std::string>(name, assign, help)
-            ->transform(unescaped_argument);
+        return app.add_option_function<std::string>(name, assign)->transform(unescaped_argument);
     } else {
-        return app.add_option(name, value, help)->transform(unescaped_argument);
+        return app.add_option(name, value)->transform(unescaped_argument);
     }
 }
 

@@ -30,6 +30,7 @@ struct Setting {
     // returns true if the two differed. Null: a reload applies the setting.
     bool (*keep)(const AgentConfig& old, AgentConfig& config);
     std::string_view flag;           // such as --runtime-dir; empty: only the file has it
+    std::string_view argument;       // of the flag, such as DIR; empty: it takes no value
     std::string_view help;           // of the flag
     std::string_view elements = {};  // of a list: what they are
 };

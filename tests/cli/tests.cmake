@@ -1,5 +1,6 @@
 memberd_add_command(unit reference-pages ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DIR}/cli/packaging/man/reference.py ${PROJECT_BINARY_DIR} --check)
 add_dependencies(subject_cli memberctl)
+memberd_add_script(unit memberd-help unit/memberd_help_test.py ${memberd})
 
 memberd_add_script(net quickstart net/quickstart_test.py ${PROJECT_SOURCE_DIR}/cli/quickstart ${memberd} ${memberctl} $<TARGET_FILE:subscriber_example>)
 memberd_add_script(net setup net/setup_test.py ${memberd} ${memberctl})
