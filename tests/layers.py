@@ -375,11 +375,17 @@ def tracked(root):
 
 
 def files(root):
-    """All files that git tracks or would add, relative to root. Without git: all files outside the build folders."""
+    """All files that git tracks or would add, relative to root, outside the build folders. Also works without git."""
     listed = from_git(root, "--cached", "--others", "--exclude-standard") if (root / ".git").exists() else None
     if listed is None:
         listed = [found.relative_to(root).as_posix() for found in root.rglob("*") if found.is_file()]
-        listed = [name for name in listed if not name.startswith(("build/", ".git/", ".cache/"))]
+        listed = [
+            name
+            for name in listed
+            if not name.startswith(("build/", ".git/", ".cache/")) and "__pycache__/" not in name
+        ]
+    builds = tuple(name.removesuffix("CMakeCache.txt") for name in listed if name.endswith("/CMakeCache.txt"))
+    listed = [name for name in listed if not name.startswith(builds)]
     return sorted({name for name in listed if (root / name).is_file()})
 
 

@@ -1,8 +1,10 @@
 """The released versions, and their files in this repository's history."""
 
 import pathlib
+import shutil
 import subprocess
 import sys
+import unittest
 
 from tests.support import SOURCES
 
@@ -26,7 +28,7 @@ GIT = ["git", "-C", SOURCES, "-c", "safe.directory=*"]
 
 
 def is_in_history(release):
-    return (
+    return bool(shutil.which("git")) and (
         subprocess.run(
             [*GIT, "cat-file", "-e", f"{RELEASES[release]}^{{commit}}"], stderr=subprocess.DEVNULL, check=False
         ).returncode
@@ -34,13 +36,19 @@ def is_in_history(release):
     )
 
 
+def absence_of(release):
+    return f"this needs {release} from the git history, which a source archive or a shallow clone lacks"
+
+
+def needs_history(release):
+    """Skips a short test in a copy without that release. The CI and the release check allow no skip."""
+    return unittest.skipUnless(is_in_history(release), absence_of(release))
+
+
 def extract(release, folder, *paths):
     """Writes these paths of the release into the folder; without paths, all its files."""
     if not is_in_history(release):
-        sys.exit(
-            f"FAILED: this copy of the repository lacks {release} ({RELEASES[release]}). "
-            "Fetch the history: git fetch --unshallow"
-        )
+        sys.exit(f"FAILED: {absence_of(release)}. In a clone, run: git fetch --unshallow")
     pathlib.Path(folder).mkdir(parents=True, exist_ok=True)
     archive = subprocess.run([*GIT, "archive", RELEASES[release], *paths], stdout=subprocess.PIPE, check=True).stdout
     subprocess.run(["tar", "x", "--no-same-owner", "-C", folder], input=archive, check=True)

@@ -296,7 +296,7 @@ TEST_F(AgentInput, AnAgentWhoseDataDirectoryFailsReportsItAndContinues) {
     TestAgent second(directory_.path(), "second");
     ASSERT_TRUE(first.start());
     EXPECT_TRUE(first.ask("info")["data_dir"]["error"].is_null());
-    std::filesystem::remove_all(first.data_dir());
+    std::filesystem::rename(first.data_dir(), path("gone"));  // in one step: the agent may write
 
     second.seeds = {first.address()};
     ASSERT_TRUE(second.start());

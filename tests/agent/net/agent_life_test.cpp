@@ -64,7 +64,9 @@ TEST_F(AgentLife, MakesItsDirectoryAgainIfSomebodyRemovesIt) {
     TestAgent agent(directory_.path(), "agent");
     ASSERT_TRUE(agent.start());
 
-    std::filesystem::remove_all(agent.runtime_dir());
+    // In one step: the agent may be writing a file there.
+    std::filesystem::rename(agent.runtime_dir(), directory_.path() + "/gone");
+    std::filesystem::remove_all(directory_.path() + "/gone");
 
     EXPECT_TRUE(eventually(20s, [&] {
         auto client = Client::open(agent.runtime_dir());

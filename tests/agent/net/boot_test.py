@@ -20,7 +20,7 @@ import zmq
 from tests.support import SOURCES
 from tests.support.agents import NodeWithFiles, agent_folder, free_ports, remove_agent_folder
 from tests.support.queries import NO_ERROR, NXDOMAIN, SERVFAIL, ask_http, read_dns, send_dns
-from tests.support.releases import extract
+from tests.support.releases import extract, needs_history
 from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv.pop(1), sys.argv.pop(1)
@@ -138,6 +138,7 @@ class Boot(unittest.TestCase):
         self.assertEqual([member["name"] for member in replies["snapshot"]["members"]], ["birch"])
         self.assertEqual(metrics.result(), (200, "overdue"))
 
+    @needs_history("0.7.0")
     def test_libraries_keep_their_ring_while_a_restarting_agent_waits_for_its_peer(self):
         ash = self.enterContext(Machine(self.root, "ash").declare_web())
         birch = self.enterContext(Machine(self.root, "birch", ash))
@@ -304,4 +305,4 @@ class Boot(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    unittest.main(verbosity=2)  # prints the reason of a skip

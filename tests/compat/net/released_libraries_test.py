@@ -4,7 +4,7 @@
 
 Takes the Python module and the C++ client of each release from the git history, and builds the latter in FOLDER, unless
 it is in the cache. In a clone without that history, the test fails: a skipped test would let a break through.
-`git fetch --unshallow` gets the history.
+`git fetch --unshallow` gets the history. Only --short skips itself, because it also runs in a source archive.
 """
 
 import collections
@@ -24,7 +24,7 @@ import tempfile
 from tests.support import CACHE, LIBRARY, SOURCES
 from tests.support.agents import free_ports, start_agent
 from tests.support.commands import expect
-from tests.support.releases import RELEASES, extract
+from tests.support.releases import RELEASES, absence_of, extract, is_in_history
 from tests.support.waits import wait_until
 
 PROGRAMS = SOURCES / "tests/compat/programs"
@@ -36,6 +36,7 @@ FIRST_SOURCES = (
 # Their libraries have their sources at the top of membership/, and in ring/.
 BEFORE_0_5_0 = list(RELEASES)[: list(RELEASES).index("0.5.0")]
 PATIENCE_S = 60
+SKIPPED = 77
 BEFORE_COMPILER = ["nice", "env", "GLIBC_TUNABLES=glibc.malloc.hugetlb=1"]  # See the build preset `whole`.
 FLAGS = ["-std=c++20", "-O0", "-w", "-pthread"]
 
@@ -228,6 +229,9 @@ def main():
     sys.dont_write_bytecode = True
     programs, is_short = {}, "--short" in sys.argv[4:]
     for release in list(RELEASES)[-1:] if is_short else RELEASES:
+        if is_short and not is_in_history(release):
+            print(absence_of(release))
+            sys.exit(SKIPPED)
         extract(release, folder / release, "membership", "gossip", "detector")
         programs[release] = None if is_short else build(release, compiler, folder / release)
     with tempfile.TemporaryDirectory(prefix="memberd-test-") as root, contextlib.ExitStack() as stack:

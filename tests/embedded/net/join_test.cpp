@@ -3,6 +3,7 @@
 #include <atomic>
 #include <csignal>
 #include <filesystem>
+#include <iterator>
 #include <set>
 #include <sstream>
 #include <sys/resource.h>
@@ -191,18 +192,19 @@ TEST_F(JoinTest, WorkersDoEachJobOnce) {
                                                        local(free_port()), agents[1].address()},
                                            agents.directory() + "/" + name);
     }
-    // All that the workers say they do at present, in order.
+    // What a worker says that it does at present.
+    const auto jobs_of = [&](const std::string& name) {
+        std::string text = workers.at(name)->output();
+        text.erase(text.find_last_not_of('\n') + 1);
+        std::istringstream line(text.substr(text.rfind('\n') + 1));
+        std::string word;
+        line >> word >> word;  // "w0 does"
+        return std::multiset<std::string>(std::istream_iterator<std::string>(line), {});
+    };
     const auto done = [&] {
         std::multiset<std::string> jobs;
         for (const auto& [name, worker] : workers) {
-            std::string text = worker->output();
-            text.erase(text.find_last_not_of('\n') + 1);
-            std::istringstream line(text.substr(text.rfind('\n') + 1));
-            std::string word;
-            line >> word >> word;  // "w0 does"
-            while (line >> word) {
-                jobs.insert(word);
-            }
+            jobs.merge(jobs_of(name));
         }
         return jobs;
     };
@@ -213,11 +215,12 @@ TEST_F(JoinTest, WorkersDoEachJobOnce) {
     ASSERT_TRUE(eventually(20s, [&] { return service.instances().size() == 3 && done() == all; }))
         << ::testing::PrintToString(done());
 
+    // The owner on the ring may still wait for the handoff of the job.
     const std::string victim = service.owner("mail").member();
+    ASSERT_TRUE(eventually(20s, [&] { return jobs_of(victim).contains("mail") && done() == all; }));
     workers.at(victim)->kill();
     workers.erase(victim);
 
-    EXPECT_NE(done(), all);
     EXPECT_TRUE(eventually(5s, [&] { return done() == all; })) << ::testing::PrintToString(done());
     EXPECT_EQ(state(victim), "dead");
 }

@@ -22,7 +22,7 @@ import zmq
 
 from tests.support import LIBRARY
 from tests.support.joined import LIMIT_S, JoinCase, agents_in
-from tests.support.releases import extract
+from tests.support.releases import extract, needs_history
 
 import memberd
 import memberd.aio
@@ -30,15 +30,17 @@ import memberd.aio
 MEMBERD = pathlib.Path(sys.argv[1]).resolve()
 os.environ.update(PATH=f"{MEMBERD.parent}:{os.environ['PATH']}", PYTHONPATH=str(LIBRARY))
 
-# Joins, runs its argument, says so, and ends with its input.
+# Joins, runs its argument, says so, and ends with its input. It waits in steps: if a signal arrives just before a
+# blocking call, Python runs the handler only after that call.
 PROGRAM = """
 {before}
-import os, signal, sys, time, memberd
+import os, select, signal, sys, time, memberd
 signal.signal(signal.SIGINT, signal.default_int_handler)
 cluster = memberd.join("game", {seeds!r}, name="ash", listen={listen!r})
 {after}
 print(cluster.runtime_dir, flush=True)
-sys.stdin.read()
+while not select.select([sys.stdin], [], [], 1)[0]:
+    pass
 """
 KEEP = """
 def give(keys):
@@ -333,6 +335,7 @@ class Join(JoinCase):
         self.until(lambda: set(agents_in(cluster.runtime_dir)) - {killed})
         self.assertEqual(profile_of(cluster), "wan")
 
+    @needs_history("0.6.0")
     def test_the_agent_of_an_older_library_is_shared_only_with_the_default_profile(self):
         extract("0.6.0", self.root, "membership/python")
         self.program(before=f"import sys; sys.path.insert(0, '{self.root}/membership/python')")
@@ -488,4 +491,4 @@ class Join(JoinCase):
         self.assertEqual(list(self.root.glob("memberd-*")), [])
 
 
-unittest.main(argv=[sys.argv[0], *sys.argv[2:]])
+unittest.main(argv=[sys.argv[0], *sys.argv[2:]], verbosity=2)  # prints the reason of a skip

@@ -25,8 +25,12 @@ def start_cluster(root, port):
     """Does what README.md says, but in a folder of its own, and on loopback."""
     setup = re.search(r"^memberctl (setup --cluster prod) ", (SOURCES / "README.md").read_text(), re.MULTILINE)
     expect(setup, "README.md says how to make a cluster")
+    # Without --bind, setup refuses a machine that has no network.
     said = subprocess.run(
-        [MEMBERCTL, *setup[1].split(), "--dir", f"{root}/etc"], capture_output=True, text=True, check=True
+        [MEMBERCTL, *setup[1].split(), "--dir", f"{root}/etc", "--bind", "0.0.0.0"],
+        capture_output=True,
+        text=True,
+        check=True,
     ).stdout
     command = re.search("memberd (--config .*)", said)[1].split()
     return launch_agent(

@@ -429,7 +429,7 @@ struct Answerer {
 
     void answer() const {
         const int client = ::accept(socket, nullptr, nullptr);
-        static_cast<void>(::write(client, name.data(), name.size()));
+        EXPECT_GT(::write(client, name.data(), name.size()), 0);
         ::close(client);
     }
 
@@ -460,7 +460,7 @@ TEST_F(WorldTest, AProgramUnderTestReallyTalksToItsPeers) {
     ASSERT_EQ(::connect(client, reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
     there.answer();
     std::array<char, 8> text{};
-    static_cast<void>(::read(client, text.data(), text.size() - 1));
+    EXPECT_GT(::read(client, text.data(), text.size() - 1), 0);
     ::close(client);
 
     EXPECT_STREQ(text.data(), "m1");

@@ -163,6 +163,12 @@ class StoreCertificates : public ::testing::Test {
 
     ~StoreCertificates() override { std::filesystem::remove_all(folder_); }
 
+    void SetUp() override {
+        if (std::system("command -v openssl >/dev/null") != 0) {  // NOLINT(concurrency-mt-unsafe)
+            GTEST_SKIP() << "this needs the program openssl";
+        }
+    }
+
     // What openssl says about the certificate of a machine.
     [[nodiscard]] int verify(const std::string& options) const {
         const std::string command = "openssl verify -CAfile " +

@@ -7,16 +7,18 @@ What people read elsewhere, such as man pages and messages, names only pages tha
 row names a test of the CI or of the release check, and each row of a table of promises has such a comment.
 """
 
+import fnmatch
 import os
 import pathlib
 import re
-import subprocess
 import sys
 import unittest
 
+from tests import layers
 from tests.support import SOURCES
 
 INSTALLED = pathlib.Path(sys.argv.pop(1))
+NAMES = layers.files(SOURCES)
 # In these pages every table promises behaviour, unless its first column has one of these titles: an index, a list of
 # messages or of terms, and what a program's own functions must do.
 PAGES_OF_PROMISES = (
@@ -56,10 +58,7 @@ def dead_links(page):
 
 
 def files(*patterns):
-    names = subprocess.run(
-        ["git", "-C", SOURCES, "ls-files", "-co", "--exclude-standard", "--", *patterns], capture_output=True, text=True
-    )
-    return [SOURCES / name for name in names.stdout.splitlines() if (SOURCES / name).exists()]
+    return [SOURCES / name for name in NAMES if not patterns or any(fnmatch.fnmatchcase(name, one) for one in patterns)]
 
 
 def missing_paths(text, home, tree):

@@ -7,6 +7,7 @@
 #include <poll.h>
 #include <sys/socket.h>
 #include <thread>
+#include <tuple>
 #include <unistd.h>
 
 #include <gmock/gmock.h>
@@ -255,7 +256,8 @@ class AgentKeys : public ::testing::Test {
     }
 
     static void copy_keys(const std::string& from, const std::string& to) {
-        std::system(("mkdir -p " + to + "; cp -np " + from + "/* " + to).c_str());  // NOLINT
+        const std::string command = "mkdir -p " + to + "; cp -np " + from + "/* " + to;
+        std::ignore = std::system(command.c_str());  // NOLINT: some cp fail for a skipped file
     }
 };
 

@@ -267,6 +267,10 @@ TEST_F(ListenProbeTest, AProgramOnLocalhostIsReadyBehindAProxyOfItsUserOrOfRoot)
     for (const uid_t user : {::getuid(), ::getuid() == 0 ? kUnprivilegedUser : ::getuid()}) {
         const OwnedFd own = listener_at("127.0.0.1");
         const IdleProgram program(user);
+        if (::access(("/proc/" + std::to_string(program.pid) + "/cwd").c_str(), F_OK) != 0) {
+            GTEST_SKIP()
+                << "root needs CAP_SYS_PTRACE to see the sockets of another user's program";
+        }
         all.clear();
         offer(port_of(own), program.pid);
         EXPECT_EQ(after(2s).state, ServiceState::Unhealthy) << "there is no proxy yet";
