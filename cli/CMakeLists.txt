@@ -1,7 +1,4 @@
 # The two programs. The code of memberctl is a library, so that tests can call it.
-find_package(OpenSSL REQUIRED)
-pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
-pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 
 # The agent only checks service files; memberctl follows them.
 add_executable(memberd memberd.cpp memberd_flags.cpp failover/store/store_address.cpp service_files/offer.cpp service_files/service_file.cpp
@@ -37,8 +34,6 @@ add_custom_command(TARGET memberctl POST_BUILD VERBATIM
                            > ${CMAKE_CURRENT_BINARY_DIR}/memberctl.1)
 
 # `driver = "redis"`. It starts for every check, so it links none of the large libraries.
-# hiredis is static: Debian 13 lacks the shared library of Debian 12, whose packages must install there.
-find_library(MEMBERD_HIREDIS NAMES libhiredis.a hiredis REQUIRED)
 file(GLOB redis_driver_sources CONFIGURE_DEPENDS drivers/redis/*.cpp)
 add_executable(memberd-driver-redis ${redis_driver_sources} ../detector/base/check.cpp ../membership/os/atomic_file.cpp ../membership/os/folder_owner.cpp ../membership/os/os_clock.cpp
                ../membership/os/text_lines.cpp ../membership/os/own_addresses.cpp ../membership/os/bound_socket.cpp ../membership/os/netlink.cpp

@@ -84,7 +84,7 @@ endif()
 # The tests simulate days of failover, so these rules are optimised in debug builds too.
 file(GLOB MEMBERD_LEASE_SOURCES CONFIGURE_DEPENDS addons/leases/rules/*.cpp)
 add_library(memberd_lease STATIC ${MEMBERD_LEASE_SOURCES})
-target_compile_options(memberd_lease PRIVATE $<$<CONFIG:Debug>:-O1>)
+memberd_optimise(memberd_lease $<$<CONFIG:Debug>:-O1>)
 target_link_libraries(memberd_lease PUBLIC memberd_client memberd_gossip)
 
 # The web page becomes a string in the program.

@@ -1,8 +1,5 @@
 # README.md is the map. A test in C++ is found by its folder; the tests.cmake of each subject adds its scripts and programs.
-find_package(GTest REQUIRED)
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
-# The Debian packages python3-zmq and others belong to the system's Python. Another one on PATH may lack them.
-set(MEMBERD_PYTHON /usr/bin/python3 CACHE FILEPATH "Python 3 with the packaged modules that tests use")
+include(support/packages.cmake)
 
 # A subject is a folder that has a subfolder for a label.
 file(GLOB MEMBERD_SUBJECTS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS */unit */sim */net */system)
@@ -14,6 +11,11 @@ foreach(subject ${MEMBERD_SUBJECTS})
 endforeach()
 add_custom_target(short_test_programs)  # what plain `tests/run` builds
 add_custom_target(unit_and_net_test_programs)  # what the build preset `toolchain` builds
+
+# The short tests take longer to optimise than to run. GCC compiles -Og sooner than -O0, because it emits far fewer functions.
+if(NOT MEMBERD_DEVELOPER_MODE AND NOT MEMBERD_BENCH)
+  add_compile_options($<$<NOT:$<CONFIG:Debug>>:-Og>)
+endif()
 
 set(MEMBERD_TESTED memberd_detector memberd_gossip memberd_transport memberd_machine memberd_agent memberd_sim memberd_cli)
 add_subdirectory(support/fuzz)
@@ -57,6 +59,6 @@ foreach(subject ${MEMBERD_SUBJECTS})
   set(here ${CMAKE_CURRENT_SOURCE_DIR}/${subject})
   include(${here}/tests.cmake OPTIONAL)
 endforeach()
-memberd_collect_short_test_programs()
 
+include(support/selection.cmake)
 include(precompiled/precompiled.cmake)

@@ -1,11 +1,12 @@
 #!/usr/bin/python3
-"""Tells clangd how each source is compiled. The build of every preset runs this.
+"""Tells clangd how each source is compiled. Every build in the folder `build` runs this.
 
-    clangd_commands.py BUILD_DIR
+    clangd_commands.py BUILD_DIR FOLDER
 
 A unity build's compile_commands.json lists only generated files, which include the sources. This writes an entry for
-each of those sources to the compile_commands.json above BUILD_DIR, where clangd looks. It keeps the entries that other
-presets have written for further sources, such as the tests.
+each of those sources to FOLDER/clangd/compile_commands.json, which .clangd names. It keeps the entries that other
+presets have written for further sources, such as the tests. Other editors look in FOLDER itself, so that gets a copy,
+unless CMake writes its own there.
 """
 
 import json
@@ -23,8 +24,9 @@ def sources_of(file: str) -> list[str]:
 
 
 def main() -> None:
-    build = pathlib.Path(sys.argv[1]).resolve()
-    target = build.parent / "compile_commands.json"
+    build, folder = map(pathlib.Path, sys.argv[1:])
+    target = folder / "clangd/compile_commands.json"
+    target.parent.mkdir(exist_ok=True)
     try:
         entries = {entry["file"]: entry for entry in json.loads(target.read_text()) if os.path.exists(entry["file"])}
     except (OSError, ValueError):
@@ -35,8 +37,9 @@ def main() -> None:
             path = os.path.normpath(source)
             entries[path] = {**entry, "file": path, "command": command.replace(entry["file"], path)}
     draft = build / "clangd_commands.json"  # Several presets may build at once, so the file is replaced in one step.
-    draft.write_text(json.dumps(list(entries.values()), indent=1))
-    draft.replace(target)
+    for file in [target] if (folder / "CMakeCache.txt").exists() else [target, folder / target.name]:
+        draft.write_text(json.dumps(list(entries.values()), indent=1))
+        draft.replace(file)
 
 
 if __name__ == "__main__":

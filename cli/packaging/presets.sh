@@ -8,7 +8,7 @@ if command -v ccache >/dev/null; then
     export CCACHE_BASEDIR=${CCACHE_BASEDIR-$PWD} # So a fresh clone has hits too.
 fi
 
-# What the preset dev needs besides memberd_build_packages. CMake looks for GoogleTest even if only the programs are built.
+# What the preset dev needs besides memberd_build_packages. Without GoogleTest, it has no precompiled header.
 memberd_dev_packages=(libgtest-dev libgmock-dev)
 [[ $is_debian12 == no ]] || memberd_dev_packages+=(clang lld)
 

@@ -7,7 +7,7 @@ memberd_add_script(unit chaos-local-api unit/local_api_test.py)
 memberd_add_script(unit contract-judge unit/contract_judge_test.py)
 memberd_mark_long(unit:contract-judge)
 memberd_add_script(unit mutant-verdict unit/mutant_verdict_test.py)
-memberd_add_command(unit mutants-fit ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/chaos/mutants/run --check)
+memberd_add_command(unit mutants-fit ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DIR}/chaos/mutants/run --check)
 
 memberd_add_script(net peers net/peers_test.py ${memberd} ${memberctl})
 

@@ -24,6 +24,7 @@ memberd_add_script(net subscribers net/subscribers_test.py ${memberd} ${memberct
 memberd_add_script(net python-follow net/python_follow_test.py ${memberd} ${memberctl})
 memberd_add_script(net python-exit net/python_exit_test.py ${memberd} ${memberctl})
 memberd_add_script(net host-process net/host_process_test.py ${memberd} $<TARGET_FILE:guest>)
+memberd_needs_packages(net:host-process python3-gevent)
 memberd_mark_long(net:python-exit net:host-process)
 memberd_add_script(net pick-near net/pick_near_test.py ${memberd})
 

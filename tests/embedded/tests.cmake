@@ -1,4 +1,5 @@
 memberd_add_script(net join net/join_test.py ${memberd})
+memberd_needs_packages(net:join python3-gevent python3-pytest)
 set_tests_properties(net:join PROPERTIES COST 65)  # It waits for a minute, so it begins early.
 
 if(NOT TARGET memberd::member)

@@ -4,10 +4,13 @@ add_dependencies(system_test_programs pod_server)
 
 memberd_add_script(unit maintainer-scripts unit/maintainer_scripts_test.py ${PROJECT_BINARY_DIR}/maintainer-scripts)
 memberd_add_script(unit package-documents unit/package_documents_test.py ${PROJECT_VERSION})
-set_tests_properties(unit:maintainer-scripts PROPERTIES SKIP_RETURN_CODE 77)
+memberd_needs_packages(unit:maintainer-scripts adduser)
 
 memberd_add_script(net pip net/pip_test.py ${PROJECT_VERSION})
 memberd_add_script(net pip-short net/pip_test.py ${PROJECT_VERSION} --short)
+foreach(test net:pip net:pip-short)
+  memberd_needs_packages(${test} git python3-venv python3-setuptools python3-wheel python3-fastapi)
+endforeach()
 memberd_mark_long(net:pip-short)
 memberd_mark_release(net:pip)
 set_tests_properties(net:pip PROPERTIES COST 70)  # It takes long, so it begins early.

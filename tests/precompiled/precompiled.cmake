@@ -3,7 +3,7 @@
 # Only clang also saves instantiated templates in it, which is most of the gain. ccache can't cache its users.
 # It can hide a missing include, which clang-tidy finds in changed files.
 if(NOT (CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_BUILD_TYPE STREQUAL "Debug" AND CMAKE_UNITY_BUILD)
-   OR CMAKE_CXX_COMPILER_LAUNCHER MATCHES "ccache")
+   OR CMAKE_CXX_COMPILER_LAUNCHER MATCHES "ccache" OR libgmock-dev IN_LIST missing_packages)
   return()
 endif()
 

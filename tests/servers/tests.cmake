@@ -1,4 +1,5 @@
 memberd_add_script(net consul-register net/consul_register_test.py ${memberd})
+memberd_needs_packages(net:consul-register openssl)
 
 memberd_add_system_test(web 170 system/web_test.py ${memberd})
 memberd_add_ci_system_test(member-list 20 system/member_list_test.py)

@@ -3,6 +3,7 @@ memberd_add_script(net outlier-ejection net/outlier_ejection_test.py ${memberd})
 memberd_add_script(net outlier-votes net/outlier_votes_test.py ${memberd} ${memberctl})
 memberd_mark_long(net:run-service net:outlier-votes)
 memberd_add_script(net service-files net/service_files_test.py ${memberd} ${memberctl})
+memberd_needs_packages(net:service-files procps)
 set_tests_properties(net:service-files PROPERTIES COST 65)  # It waits for a minute, so it begins early.
 
 add_executable(idle_shard EXCLUDE_FROM_ALL ${here}/programs/idle_shard.cpp)

@@ -9,6 +9,8 @@ endif()
 
 memberd_add_script(unit value-types unit/value_types_test.py)
 memberd_add_background_test(unit group-commit-model ${MEMBERD_PYTHON} ${here}/unit/group_commit_test.py)
+memberd_needs_packages(unit:value-types python3-pydantic)
+memberd_needs_packages(unit:group-commit-model python3-greenlet)
 
 # The invariants of the handoff protocol hold in a model, and Python has the same rules as C++.
 memberd_add_background_test(sim handoff-model $<TARGET_FILE:handoff_model> --quick)
@@ -31,6 +33,8 @@ if(TARGET memberd::member)
 endif()
 memberd_add_script(net shard net/shard_test.py ${memberd})
 memberd_add_script(net shard-requests net/shard_requests_test.py ${memberd})
+memberd_needs_packages(net:shard python3-gevent)
+memberd_needs_packages(net:shard-requests python3-prometheus-client)
 # The example store loses nothing while its machines fail, and its checker notices stores that are wrong on purpose.
 set(kv ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DIR}/chaos/kv/run --bin ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --every 0)
 set(half_in_cpp --store $<TARGET_FILE:kv_store> --store ${PROJECT_SOURCE_DIR}/chaos/kv/store)

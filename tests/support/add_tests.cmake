@@ -17,11 +17,14 @@ function(memberd_add_program name)
   target_link_libraries(${name} PRIVATE ${MEMBERD_TESTED} memberd_guards memberd_test_paths nlohmann_json::nlohmann_json cppzmq)
 endfunction()
 
-# Every test passes here. It gets its subject as a second label, and can import the package `tests`.
+# Every test passes here. It gets its subject as a second label, and can import the package `tests`. Exit code 77 is a skip.
 function(memberd_add_test test label timeout)
   add_test(NAME ${test} COMMAND ${ARGN})
-  set_tests_properties(${test} PROPERTIES LABELS "${label};${subject}" TIMEOUT ${timeout}
+  set_tests_properties(${test} PROPERTIES LABELS "${label};${subject}" TIMEOUT ${timeout} SKIP_RETURN_CODE 77
                                           ENVIRONMENT_MODIFICATION PYTHONPATH=path_list_prepend:${PROJECT_SOURCE_DIR})
+  if(MEMBERD_PYTHON IN_LIST ARGN)
+    memberd_needs_packages(${test} ${python_packages})
+  endif()
   if(label MATCHES "^(unit|sim|net)$")
     string(REGEX MATCHALL "TARGET_FILE:[^>]+" needed "${ARGN}")
     list(TRANSFORM needed REPLACE "TARGET_FILE:" "")
@@ -73,16 +76,9 @@ function(memberd_mark_release)
   set_property(TEST ${ARGN} APPEND PROPERTY LABELS release)
 endfunction()
 
-# Call this after the last test.
-function(memberd_collect_short_test_programs)
-  get_directory_property(tests TESTS)
-  foreach(test ${tests})
-    get_test_property(${test} LABELS labels)
-    get_test_property(${test} MEMBERD_PROGRAMS needed)
-    if(needed AND NOT "long" IN_LIST labels AND NOT "release" IN_LIST labels)
-      add_dependencies(short_test_programs ${needed})
-    endif()
-  endforeach()
+# Names further Debian packages that a test needs. packages.cmake must look for them.
+function(memberd_needs_packages test)
+  set_property(TEST ${test} APPEND PROPERTY MEMBERD_PACKAGES ${ARGN})
 endfunction()
 
 # A system test that the CI runs. `seconds` is about how long it takes. The longest begin first.
@@ -99,7 +95,6 @@ endfunction()
 
 function(memberd_add_slow_test name timeout)
   memberd_add_test(system:${name} slow ${timeout} ${ARGN})
-  set_tests_properties(system:${name} PROPERTIES SKIP_RETURN_CODE 77)
 endfunction()
 
 function(memberd_add_slow_script name timeout script)

@@ -1,27 +1,22 @@
 # What shortens a build: how many sources are compiled as one, and which are optimised. tests/precompiled/ has the precompiled header.
-if(NOT PROJECT_IS_TOP_LEVEL)
+if(PROJECT_IS_TOP_LEVEL)
+  include(${CMAKE_CURRENT_LIST_DIR}/memory.cmake)
+  if(CMAKE_GENERATOR MATCHES "Makefiles")
+    set(CMAKE_OPTIMIZE_DEPENDENCIES ON)  # Otherwise, a library's compiler waits for the libraries below it.
+  endif()
+else()
   set(CMAKE_UNITY_BUILD ON)
   set(CMAKE_UNITY_BUILD_BATCH_SIZE 10)
 endif()
 
-# Most presets compile each library as one file, which takes the least CPU time but 1 to 4 GB of memory for each compiler. So memory
-# limits how many compilers run at once. A small machine compiles 32 sources at a time, and on a larger one GCC collects less garbage.
-if(PROJECT_IS_TOP_LEVEL AND CMAKE_UNITY_BUILD)
-  cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
-  if(memory_mib LESS 6000)
-    if(CMAKE_UNITY_BUILD_BATCH_SIZE EQUAL 0)
-      set(CMAKE_UNITY_BUILD_BATCH_SIZE 32)
-    endif()
-    math(EXPR compilers "1 + ${memory_mib} / 3000")
-  else()
-    math(EXPR compilers "${memory_mib} / 3000")
-    target_compile_options(memberd_options INTERFACE $<$<CXX_COMPILER_ID:GNU>:--param=ggc-min-heapsize=1048576>)
+# A level in CXXFLAGS, or one above -O1 in the build type's flags, is the user's choice for all of the product.
+function(memberd_optimise target level)
+  if(NOT PROJECT_IS_TOP_LEVEL OR NOT (CMAKE_CXX_FLAGS MATCHES "(^| )-O" OR MEMBERD_GIVEN_FLAGS MATCHES " -O[^01g]"))
+    target_compile_options(${target} PRIVATE ${level})
   endif()
-  set_property(GLOBAL APPEND PROPERTY JOB_POOLS compilers=${compilers})
-  set(CMAKE_JOB_POOL_COMPILE compilers)
-endif()
+endfunction()
 
-# The preset release compiles with -O1, which takes half as long as -O2. Use this for code that runs for each message or key. In
+# A release build compiles with -O1 (defaults.cmake). Use this for code that runs for each message or key. In
 # debug builds it is there for the simulator, which runs the protocol core for hours of virtual time. With sanitizers,
 # -O1 inlines too little. UNLESS_DEBUG is for code that the simulator hardly runs.
 if(MEMBERD_SANITIZE)
@@ -31,7 +26,7 @@ else()
 endif()
 function(memberd_compile_for_speed target)
   if(NOT (ARGN STREQUAL "UNLESS_DEBUG" AND CMAKE_BUILD_TYPE STREQUAL "Debug"))
-    target_compile_options(${target} PRIVATE ${MEMBERD_SPEED})
+    memberd_optimise(${target} ${MEMBERD_SPEED})
     if(CMAKE_UNITY_BUILD_BATCH_SIZE EQUAL 4)  # The preset edit: one optimised source takes as long as a batch of others.
       set_target_properties(${target} PROPERTIES UNITY_BUILD OFF)
     endif()
@@ -42,7 +37,7 @@ endfunction()
 function(memberd_optimise_part library part level)
   if(CMAKE_BUILD_TYPE STREQUAL "Debug")
     add_library(${part} OBJECT ${ARGN})
-    target_compile_options(${part} PRIVATE ${level})
+    memberd_optimise(${part} ${level})
     target_link_libraries(${part} PRIVATE memberd_options nlohmann_json::nlohmann_json PkgConfig::XXHASH)
     get_target_property(sources ${library} SOURCES)
     list(REMOVE_ITEM sources ${ARGN})

@@ -1,5 +1,8 @@
 # Compile and link options of every target of ours; a target of another project never sees them.
 add_library(memberd_options INTERFACE)
+# These come first on a command line, so an option of ours would override them.
+string(TOUPPER "${CMAKE_BUILD_TYPE}" build_type)
+set(MEMBERD_GIVEN_FLAGS " ${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${build_type}} ")
 if(MEMBERD_WERROR OR NOT CMAKE_BUILD_TYPE STREQUAL "Release")  # Warnings are for contributors, and their analyses take time.
   target_compile_options(memberd_options INTERFACE -Wall -Wextra -Wpedantic -Wconversion -Wshadow -Wnon-virtual-dtor)
 endif()
@@ -13,13 +16,18 @@ if(CMAKE_CXX_COMPILER_LAUNCHER MATCHES "ccache")
   target_compile_options(memberd_options INTERFACE -fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
 endif()
 # The programs parse input from the network, so they get Debian's hardening flags. _FORTIFY_SOURCE needs optimisation.
-if(PROJECT_IS_TOP_LEVEL AND CMAKE_BUILD_TYPE MATCHES "Rel" AND NOT MEMBERD_SANITIZE)
-  target_compile_options(memberd_options INTERFACE -fstack-protector-strong -fstack-clash-protection -Wformat -Werror=format-security
-                         $<$<STREQUAL:${CMAKE_SYSTEM_PROCESSOR},x86_64>:-fcf-protection>
-                         $<$<STREQUAL:${CMAKE_SYSTEM_PROCESSOR},aarch64>:-mbranch-protection=standard>)
-  if(NOT CMAKE_CXX_FLAGS MATCHES "_FORTIFY_SOURCE")
-    target_compile_options(memberd_options INTERFACE -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
+function(memberd_add_options_unless given)
+  if(NOT MEMBERD_GIVEN_FLAGS MATCHES "${given}")
+    target_compile_options(memberd_options INTERFACE ${ARGN})
   endif()
+endfunction()
+if(PROJECT_IS_TOP_LEVEL AND CMAKE_BUILD_TYPE MATCHES "Rel" AND NOT MEMBERD_SANITIZE)
+  memberd_add_options_unless(stack-protector -fstack-protector-strong)
+  memberd_add_options_unless(stack-clash-protection -fstack-clash-protection)
+  memberd_add_options_unless(format-security -Wformat -Werror=format-security)
+  memberd_add_options_unless(cf-protection $<$<STREQUAL:${CMAKE_SYSTEM_PROCESSOR},x86_64>:-fcf-protection>)
+  memberd_add_options_unless(branch-protection $<$<STREQUAL:${CMAKE_SYSTEM_PROCESSOR},aarch64>:-mbranch-protection=standard>)
+  memberd_add_options_unless("_FORTIFY_SOURCE| -O0 " -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
   target_link_options(memberd_options INTERFACE -Wl,-z,relro -Wl,-z,now)
 endif()
 if(MEMBERD_WERROR)

@@ -1,0 +1,89 @@
+"""What a plain `cmake -S . -B build` would build and test, with the options that users give. Compiles nothing.
+
+configure_test.py CMAKE CTEST
+"""
+
+import json
+import os
+import pathlib
+import re
+import sys
+import tempfile
+import unittest
+
+from tests.support import SOURCES
+from tests.support.commands import must, run
+
+CMAKE, CTEST = sys.argv.pop(1), sys.argv.pop(1)
+NO_TESTS = "-DBUILD_TESTING=OFF"
+for variable in "CXXFLAGS", "CMAKE_BUILD_TYPE":
+    os.environ.pop(variable, None)
+
+
+class Configure(unittest.TestCase):
+    def setUp(self):
+        self.build = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.cmake = CMAKE, "-S", SOURCES, "-B", self.build, "-G", "Ninja"
+
+    def compilations(self, *targets):
+        return {
+            line for line in must("ninja", "-C", self.build, "-t", "commands", *targets).split("\n") if " -c " in line
+        }
+
+    def levels(self):
+        return {re.findall(r" (-O\w)", line)[-1] for line in self.compilations("memberd", "memberctl")}
+
+    def built(self):
+        return set(re.findall(r"CMakeFiles/([\w.-]+)\.dir", " ".join(self.compilations("all"))))
+
+    def listed(self):
+        return {
+            test["name"] for test in json.loads(must(CTEST, "--test-dir", self.build, "--show-only=json-v1"))["tests"]
+        }
+
+    def test_the_programs_are_those_of_the_preset_release(self):
+        must(*self.cmake, NO_TESTS)
+        plain = self.compilations("memberd", "memberctl")
+        self.assertEqual(self.levels(), {"-O1", "-O2"})
+        self.assertTrue(all("-fstack-protector-strong" in line for line in plain))
+        self.assertLess(len(plain), 50)
+        self.assertFalse({"unit_tests", "memberd_sim"} & self.built())
+        must(*self.cmake, "--fresh", "--preset", "release")
+        self.assertEqual(self.compilations("memberd", "memberctl"), plain)
+
+    def test_the_choices_of_the_user_win(self):
+        must(*self.cmake, NO_TESTS, "-DCMAKE_CXX_FLAGS_RELEASE=-O3 -DNDEBUG")
+        self.assertEqual(self.levels(), {"-O3"})
+        must(*self.cmake, NO_TESTS, "--fresh", env={**os.environ, "CXXFLAGS": "-Os -fstack-protector-all"})
+        self.assertEqual(self.levels(), {"-Os"})
+        self.assertNotIn("-fstack-protector-strong", " ".join(self.compilations("all")))
+        must(*self.cmake, "-DCMAKE_BUILD_TYPE=Debug", "-DCMAKE_UNITY_BUILD=OFF")
+        self.assertTrue(all(" -g " in line and "/Unity/" not in line for line in self.compilations("all")))
+
+    def test_the_other_tests_and_their_programs_come_on_request(self):
+        tests, programs = {"net:kv", "net:pip", "system:invite", "system:handoff-model"}, {"handoff_model", "kv_store"}
+        must(*self.cmake)
+        self.assertEqual(self.listed() & {"net:boot", *tests}, {"net:boot"})
+        self.assertEqual(self.built() & {"unit_tests", *programs}, {"unit_tests"})
+        must(*self.cmake, "-DMEMBERD_DEVELOPER_MODE=ON")
+        self.assertLess(tests, self.listed())
+        self.assertLess(programs, self.built())
+
+    def test_one_error_names_all_missing_packages(self):
+        hidden = "-DCMAKE_DISABLE_FIND_PACKAGE_cppzmq=ON", "-DMEMBERD_toml___toml_h=/", "-DMEMBERD_event2_event_h=/"
+        code, said = run(*self.cmake, *hidden)
+        self.assertEqual((code, said.count("CMake Error")), (1, 1), said)
+        self.assertIn("apt-get install cppzmq-dev libtomlplusplus-dev libevent-dev\n", said)
+
+    def test_a_package_that_only_tests_need_leaves_those_out(self):
+        said = must(*self.cmake, "-DMEMBERD_gmock_gmock_h=/")
+        self.assertRegex(said, "(?s)Leaving out tests .* unit:1-of-2 .*apt-get install libgmock-dev")
+        self.assertEqual(self.listed() & {"unit:1-of-2", "net:boot"}, {"net:boot"})
+        self.assertNotIn("unit_tests", self.built())
+        said = must(*self.cmake, "-UMEMBERD_gmock_gmock_h", "-DMEMBERD_PYTHON=/nonexistent")
+        self.assertRegex(said, "(?s)Leaving out tests .* net:boot .*apt-get install python3 ")
+        self.assertEqual(self.listed() & {"unit:1-of-2", "net:boot"}, {"unit:1-of-2"})
+
+
+if __name__ == "__main__":
+    unittest.main()
