@@ -15,10 +15,15 @@ def commit(repository, time):
     must(*git, "commit", "--quiet", "--allow-empty", "--message=test", env={**os.environ, "GIT_COMMITTER_DATE": time})
 
 
-def make_repository(folder):
-    """Makes it in a new folder, with the branch main."""
+def copy_sources(folder):
+    """Only the files, as a source archive has them."""
     for name in layers.files(SOURCES):
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy2(SOURCES / name, folder / name, follow_symlinks=False)
+
+
+def make_repository(folder):
+    """Makes it in a new folder, with the branch main."""
+    copy_sources(folder)
     must("git", "init", "--quiet", "--initial-branch=main", folder)
     commit(folder, "2026-01-02T03:04:05Z")

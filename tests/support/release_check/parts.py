@@ -84,6 +84,12 @@ def debian13(_: pathlib.Path) -> Iterator[Step]:
     yield Step("unit", [SOURCES / "tests/run", "--preset", "debian13", "--no-install"])
 
 
+def containers(_: pathlib.Path) -> Iterator[Step]:
+    python, scripts = SOURCES / "tests/python", SOURCES / "tests/packaging/slow"
+    yield Step("plain-build", [python, scripts / "plain_build_test.py", SOURCES / "build/plain-build"])
+    yield Step("dockerfile", [python, scripts / "dockerfile_test.py"])
+
+
 def slow(_: pathlib.Path) -> Iterator[Step]:
     return ctest_steps("system", "slow", [])
 
@@ -130,6 +136,7 @@ PARTS = {
     "long": Part(long, min(2 * CORES, 8), ("asan", "asan"), ("clang",)),
     "system": Part(system, min(2 * CORES, 8), ("system", "system"), ("system",), needs_root=True),
     "debian13": Part(debian13, 1, packages=("system",), needs_root=True),
+    "containers": Part(containers, 1, packages=("system",), needs_root=True),
     "fuzz": Part(fuzz, CORES, ("fuzz", "fuzz"), ("clang",)),
     "tsan": Part(tsan, min(2 * CORES, 8), ("tsan", "tsan"), ("clang",)),
     "toolchain": Part(toolchain, min(2 * CORES, 8), ("toolchain", "toolchain"), wrapper=(WITH_TOOLCHAIN,)),
