@@ -1,4 +1,4 @@
-"""One of two machines is away until the other has its keys, with the latest release on either side.
+"""One of two machines is away until the other has its keys, with a released agent on either side.
 
     pair_return_test.py MEMBERD
 
@@ -17,23 +17,17 @@ import sys
 import tempfile
 import unittest
 
-from tests.compat.system.release_build import build_release
+from tests.compat.system.release_build import RELEASE_WITHOUT_LISTINGS, build_release
 from tests.support.commands import expect, must
 from tests.support.machines import enter_own_world
 from tests.support.namespaces import NetworkNamespace
 from tests.support.safety import expect_safe
 from tests.support.waits import wait_until
 
-RELEASE_BUILD = build_release()
+LATEST, WITHOUT_LISTINGS = build_release(), build_release(RELEASE_WITHOUT_LISTINGS)
 enter_own_world()
 
-NEW, OLD = [pathlib.Path(sys.argv.pop(1)).resolve()], [RELEASE_BUILD / "bin/memberd"]
-PAIRS = {  # the agent that is away, and the one that stays
-    "both are new": (NEW, NEW),
-    "the old one is away": (OLD, NEW),
-    "the old one stays": (NEW, OLD),
-    "only the one that stays is quick": (NEW, [*NEW, "--profile", "pair"]),
-}
+NEW = [pathlib.Path(sys.argv.pop(1)).resolve()]
 PORTS = {"ash": 7001, "birch": 7002}
 TO_ASH, TO_BIRCH = "tcp dport 7001 drop; tcp sport 7002 drop;", "tcp dport 7002 drop; tcp sport 7001 drop;"
 KEYS = [f"k{number}" for number in range(12)]
@@ -42,7 +36,7 @@ until = functools.partial(wait_until, limit_s=90, pause_s=0.2)
 
 
 class Machine:
-    def __init__(self, stack, network, folder, name, memberd):
+    def __init__(self, stack, network, folder, name, memberd, library):
         def start(*command, **options):
             process = stack.enter_context(subprocess.Popen([*network.inside, *command], text=True, **options))
             stack.callback(process.kill)
@@ -54,7 +48,7 @@ class Machine:
         )
         self.agent.stdout.readline()
         program = sys.executable, "-B", pathlib.Path(__file__).with_name("pair_program.py"), f"{folder}/{name}", folder
-        environment = {**os.environ, "PYTHONPATH": f"{RELEASE_BUILD.parents[1]}/membership/python"}
+        environment = {**os.environ, "PYTHONPATH": str(library)}
         self.program = start(*program, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment)
 
     def call(self, *words):
@@ -81,10 +75,10 @@ def call_owner(side, *words):
 
 
 class Pair:
-    def __init__(self, stack, agents):
+    def __init__(self, stack, agents, library):
         self.network = stack.enter_context(contextlib.closing(NetworkNamespace()))
         folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="memberd-pair-"))
-        self.both = [Machine(stack, self.network, folder, name, agent) for name, agent in zip(PORTS, agents)]
+        self.both = [Machine(stack, self.network, folder, name, agent, library) for name, agent in zip(PORTS, agents)]
         self.ash, self.birch = self.both
         self.acknowledged = []
 
@@ -123,9 +117,9 @@ class Pair:
         self.expect_return(outage, beginnings, set(values.values()))
 
 
-def try_outages(agents):
+def try_outages(agents, library):
     with contextlib.ExitStack() as stack:
-        pair = Pair(stack, agents)
+        pair = Pair(stack, agents, library)
         pair.write(pair.both, "at first")
         pair.pause()
         pair.cut("partition", TO_ASH + TO_BIRCH)
@@ -134,8 +128,21 @@ def try_outages(agents):
 
 class PairReturn(unittest.TestCase):
     def test_a_member_hears_that_its_keys_were_away_and_loses_no_write(self):
-        with concurrent.futures.ThreadPoolExecutor(len(PAIRS)) as pool:
-            trials = {name: pool.submit(try_outages, agents) for name, agents in PAIRS.items()}
+        self.try_pairs(LATEST)
+
+    def test_the_same_holds_beside_a_release_whose_acks_have_no_listing(self):
+        self.try_pairs(WITHOUT_LISTINGS)
+
+    def try_pairs(self, build):
+        old, library = [build / "bin/memberd"], build.parents[1] / "membership/python"
+        pairs = {  # the agent that is away, and the one that stays
+            "both are new": (NEW, NEW),
+            "the old one is away": (old, NEW),
+            "the old one stays": (NEW, old),
+            "only the one that stays is quick": (NEW, [*NEW, "--profile", "pair"]),
+        }
+        with concurrent.futures.ThreadPoolExecutor(len(pairs)) as pool:
+            trials = {name: pool.submit(try_outages, agents, library) for name, agents in pairs.items()}
         for name, trial in trials.items():
             with self.subTest(name):
                 trial.result()

@@ -1,4 +1,4 @@
-"""Builds the latest release from the repository's history, once for all tests that need it."""
+"""Builds a release from the repository's history, once for all tests that need it."""
 
 import fcntl
 import os
@@ -10,20 +10,22 @@ from tests.support.commands import must
 from tests.support.releases import RELEASES, extract
 
 RELEASE = list(RELEASES)[-1]
+# The last release whose acks have no `listed_ms`. Beside it, an agent confirms its membership by other rules.
+RELEASE_WITHOUT_LISTINGS = "0.10.0"
 
 
-def build_release() -> pathlib.Path:
+def build_release(release: str = RELEASE) -> pathlib.Path:
     """Returns the release's build folder.
 
     Without optimisation and with Debian 12's clang, the build takes less than half the time.
     """
-    folder = CACHE / "releases" / RELEASES[RELEASE]
+    folder = CACHE / "releases" / RELEASES[release]
     build = folder / "build/release"
     folder.mkdir(parents=True, exist_ok=True)
-    with open(folder.with_name(f"{RELEASE}.lock"), "w") as lock:
+    with open(folder.with_name(f"{release}.lock"), "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (build / "build.ninja").exists():
-            extract(RELEASE, folder)
+            extract(release, folder)
             compiler = shutil.which("clang++-14") or "g++"
             options = f"-DCMAKE_CXX_COMPILER={compiler}", "-DCMAKE_CXX_FLAGS_RELEASE=-DNDEBUG -w"
             must("cmake", "--preset", "release", *options, cwd=folder)
