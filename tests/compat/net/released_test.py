@@ -122,6 +122,7 @@ def missing(saved, now, where):
         return [where]
     if isinstance(saved, dict):
         keys = set(saved) - {"commanded", "maintenance", "memberd-turns", "role"}  # tags
+        keys = {key for key in keys if not key.startswith("memberd-ended-")}  # No lease has ended in this cluster.
         return [
             place
             for key in keys
@@ -170,8 +171,9 @@ def new_cluster(ports, services_of):
 
 
 def main():
-    *ports, free = free_ports(8 * len(NAMES) + 1)
-    for release in ("0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0", "0.4.0"):
+    releases = "0.11.0", "0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0", "0.4.0"
+    *ports, free = free_ports((len(releases) + 1) * len(NAMES) + 1)
+    for release in releases:
         with new_cluster([ports.pop() for _ in NAMES], release) as runtime_dir:
             check_control(runtime_dir, release)
     with new_cluster(ports, "0.1.0") as runtime_dir:

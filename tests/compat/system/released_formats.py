@@ -36,6 +36,14 @@ REDIS_PORT, REPLICA_PORT = 6379, 6380
 PERSISTENCE = {"snapshot": ["--appendonly", "no"], "append-only": ["--appendonly", "yes", "--appendfsync", "always"]}
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
 BODY = b"hello"
+# The report of a supervisor that has given up its lease.
+ENDED_TERM = {"term": {"service": "db", "began": "2001-02-03T04:05:06.000007Z", "end": "an operator moved it to birch"}}
+# Its argument is the value of the member's tag. It runs until its input ends.
+JOIN = """import memberd, sys
+cluster = memberd.join("prod", "127.0.0.1:7747", name="elm", listen="127.0.0.1:7750", tags={"role": sys.argv[1]})
+print(cluster.runtime_dir, flush=True)
+sys.stdin.read()
+"""
 
 
 class Lot(pydantic.BaseModel):
@@ -45,6 +53,11 @@ class Lot(pydantic.BaseModel):
     opened: datetime.date = datetime.date(2001, 2, 3)
     bidders: dict[int, str] = {7: "zoë"}
     is_sold: bool = False
+
+
+def join_environment(programs, module, folder):
+    """Makes join() of the library in `module` start the agent in `programs`, with its files in `folder`."""
+    return {**os.environ, "PATH": f"{programs}:{os.environ['PATH']}", "PYTHONPATH": str(module), "TMPDIR": str(folder)}
 
 
 def ring_owners(programs, runtime_dir):

@@ -1,5 +1,6 @@
 """Today's programs open what releases have written: the table memberd_shards, the Redis driver's state, the headers of
-Forward, the secret of `memberctl export`, registrations of Consul's clients, and the table of a restart.
+Forward, the secret of `memberctl export`, registrations of Consul's clients, the table of a restart, the history of
+events, and the folder of join().
 
     released_formats_test.py BIN [TEST]...
 
@@ -14,6 +15,7 @@ import pathlib
 import shutil
 import signal
 import sqlite3
+import subprocess
 import sys
 import time
 import unittest
@@ -24,6 +26,8 @@ import xxhash
 from tests.compat.system.released_formats import (
     ALARMS,
     BOOT_ID,
+    ENDED_TERM,
+    JOIN,
     LIMIT_S,
     PERSISTENCE,
     ROWS,
@@ -32,6 +36,7 @@ from tests.compat.system.released_formats import (
     ask_redis,
     drive,
     forward_app,
+    join_environment,
     key_served_by,
     labels_of_new_primary,
     post,
@@ -47,6 +52,7 @@ from tests.support.machines import enter_own_world, until
 from tests.support.postgres import Postgres
 from tests.support.queries import ask_http
 from tests.support.releases import extract
+from tests.support.service_events import request_change
 
 import memberd
 
@@ -275,6 +281,58 @@ class Of0100(Of090):
         ash = self.start_next_run(self.saved / "restart-in-minority")
 
         self.assertEqual(self.next_table_of(ash)[9:11], [lost, True])
+
+
+class Of0110(Of0100):
+    release = "0.11.0"
+
+    def test_the_table_of_a_restart_keeps_a_listing_and_the_last_confirmation(self):
+        def ages_ms(table):
+            return max(record[3] for record in table[3]), table[11]  # Only cedar is listed as live.
+
+        began = time.monotonic()
+        before = ages_ms(self.install_table(self.saved / "restart"))
+        after = ages_ms(self.next_table_of(self.start_next_run(self.saved / "restart")))
+
+        self.assertGreater(min(before), 10, "the loss of either age would show")
+        listing_growth, confirmation_growth = (new - old for old, new in zip(before, after))
+        self.assertTrue(0 <= listing_growth <= (time.monotonic() - began) * 1000, (before, after))
+        self.assertAlmostEqual(confirmation_growth, listing_growth, delta=2)
+
+    def test_the_history_of_an_upgraded_agent_begins_with_all_events_of_the_release(self):
+        saved = list(map(json.loads, (self.saved / "churn/history.jsonl").read_text().splitlines()))
+        ash = self.start_next_run(self.saved / "churn")
+
+        def history():
+            lines = ash.ctl("events", "--last", "1000", "--format", "json").stdout.splitlines()
+            return list(map(json.loads, lines))[: len(saved)]
+
+        until(lambda: history() == saved, lambda: f"the history is whole: {history()}", LIMIT_S)
+
+    def test_the_end_of_a_term_is_announced_as_the_release_does(self):
+        """A supervisor of the release outlasts the upgrade of its agent."""
+        saved = json.loads((self.saved / "incident-tags.json").read_text())
+        ash = self.start_next_run(self.root / "data")
+
+        request_change(ash.runtime_dir, op="report", report=ENDED_TERM)
+
+        tag = until(lambda: ash.member("ash")["tags"].get("memberd-ended-1"), "ash announces the end", LIMIT_S)
+        self.assertEqual(tag, saved["memberd-ended-1"])
+
+    def test_join_shares_the_agent_of_the_releases_library_only_with_the_same_tags(self):
+        def join(module, role):
+            pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+            environment = join_environment(PROGRAMS, module, self.root)
+            return self.enterContext(
+                subprocess.Popen([sys.executable, "-B", "-c", JOIN, role], env=environment, text=True, **pipes)
+            )
+
+        extract(self.release, self.root, "membership/python")
+        self.start("ash", "--name", "ash", "--bind", "127.0.0.1:7747", "--insecure", "--cluster", "prod")
+        folder = join(self.root / "membership/python", "store").stdout.readline()
+
+        self.assertIn("tags={'role': 'store'}, not", join(LIBRARY, "cache").communicate(timeout=LIMIT_S)[1])
+        self.assertEqual(join(LIBRARY, "store").stdout.readline(), folder)
 
 
 if __name__ == "__main__":

@@ -46,6 +46,7 @@ from tests.compat.system.save_gossip import (
     save_restart_in_minority,
     save_traffic,
 )
+from tests.compat.system.save_incidents import save_churn, save_cut_off, save_hangs, save_incident_tags
 from tests.support import SOURCES
 from tests.support.agents import agent_folder, free_ports
 from tests.support.commands import expect, must
@@ -113,6 +114,7 @@ OFFERS = [
     {"op": "serve", "service": "mail", "addresses": ["127.0.0.1"], "strict_readiness": True},
     {"op": "set", "service": "mail", "number": 1, "weight": 2, "hold": 5, "tags": {"b": "2"}, "port": 25},
     {"op": "serve", "service": "carts", "number": 1, "keys": REPORT, "only_if_known": True},
+    {"op": "serve", "service": "queue", "recoverable": False, "hangs": "its event loop is blocked"},
 ]
 
 
@@ -451,6 +453,10 @@ def main():
         # The other vectors are parts of messages, or have another protocol version.
         (root / "saved/messages.txt").write_text("".join(line for line in vectors if line.split()[1][2:4] == "01"))
         for step, own_ports in (
+            (save_churn, []),
+            (save_hangs, []),
+            (save_incident_tags, []),
+            (save_cut_off, []),
             (save_file_findings, []),
             (save_restart_in_minority, []),
             (save_addresses, []),

@@ -4,7 +4,6 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
 #include <map>
 #include <sstream>
 #include <string>
@@ -36,7 +35,7 @@
 #include "membership/member/core/owner_floor.hpp"
 #include "membership/member/diagnosis/ephemeral.hpp"
 #include "membership/view.hpp"
-#include "tests/support/paths.hpp"
+#include "tests/compat/unit/released_files.hpp"
 #include "tests/support/unit/quiet_log.hpp"
 
 namespace memberd::released {
@@ -44,38 +43,8 @@ namespace {
 
 using testing::HasSubstr;
 
-constexpr const char* kReleases[] = {"0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0",
-                                     "0.5.0",  "0.4.0", "0.3.0", "0.1.0", "before-0.1.0"};
-
-std::string file_of(const std::string& release, const std::string& name) {
-    return test::source_path("tests/compat/data/released/") + release + '/' + name;
-}
-
-std::string text_of(const std::string& path) {
-    std::ifstream file(path);
-    std::ostringstream text;
-    text << file.rdbuf();
-    EXPECT_FALSE(text.str().empty()) << path;
-    return text.str();
-}
-
-std::vector<std::uint8_t> from_hex(const std::string& hex) {
-    std::vector<std::uint8_t> bytes;
-    for (std::size_t i = 0; i + 1 < hex.size(); i += 2) {
-        bytes.push_back(static_cast<std::uint8_t>(std::stoul(hex.substr(i, 2), nullptr, 16)));
-    }
-    return bytes;
-}
-
-// Lines of a name and bytes.
-std::map<std::string, std::vector<std::uint8_t>> named_bytes(const std::string& path) {
-    std::istringstream text(text_of(path));
-    std::map<std::string, std::vector<std::uint8_t>> result;
-    for (std::string name, hex; text >> name >> hex;) {
-        result.emplace(name, from_hex(hex));
-    }
-    return result;
-}
+constexpr const char* kReleases[] = {"0.11.0", "0.10.0", "0.9.0", "0.8.0", "0.7.0",       "0.6.0",
+                                     "0.5.0",  "0.4.0",  "0.3.0", "0.1.0", "before-0.1.0"};
 
 // The documents that the agent answered, by operation.
 std::map<std::string, Document> answers(const std::string& release) {
@@ -121,7 +90,11 @@ TEST(Released, MessagesOfMembersAreUnderstoodAndWrittenInTheSameWay) {
                                                {"0.9.0", "holds.txt", 1U},
                                                {"0.10.0", "messages.txt", 29U},
                                                {"0.10.0", "traffic.txt", 6U},
-                                               {"0.10.0", "holds.txt", 1U}}) {
+                                               {"0.10.0", "holds.txt", 1U},
+                                               {"0.11.0", "messages.txt", 30U},
+                                               {"0.11.0", "traffic.txt", 6U},
+                                               {"0.11.0", "holds.txt", 1U},
+                                               {"0.11.0", "cut-off.txt", 1U}}) {
         const auto messages = named_bytes(file_of(release, file));
         EXPECT_GE(messages.size(), count);
         for (const auto& [name, bytes] : messages) {
@@ -154,7 +127,7 @@ TEST(Released, StateFilesOpenWhole) {
     EXPECT_EQ(state->overrides.seeds.size(), 1U);
 
     for (const char* release :
-         {"0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0"}) {
+         {"0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"}) {
         SCOPED_TRACE(release);
         FileCalls calls = system_file_calls();
         calls.rename = [](const char* from, const char*) {
@@ -199,11 +172,18 @@ class ReleasedFolder : public testing::TestWithParam<const char*> {
     std::string folder_;
 };
 
-INSTANTIATE_TEST_SUITE_P(
-    Of,
-    ReleasedFolder,
-    testing::Values(
-        "0.1.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0"));
+INSTANTIATE_TEST_SUITE_P(Of,
+                         ReleasedFolder,
+                         testing::Values("0.1.0",
+                                         "0.3.0",
+                                         "0.4.0",
+                                         "0.5.0",
+                                         "0.6.0",
+                                         "0.7.0",
+                                         "0.8.0",
+                                         "0.9.0",
+                                         "0.10.0",
+                                         "0.11.0"));
 
 TEST_P(ReleasedFolder, HasTheWholeHistory) {
     const std::string lines = text_of(folder_ + "/events.jsonl");

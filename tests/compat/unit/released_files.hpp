@@ -1,0 +1,47 @@
+// Reads the files in data/released/, which the programs of released versions have written.
+#pragma once
+
+#include <cstdint>
+#include <fstream>
+#include <map>
+#include <sstream>
+#include <string>
+#include <vector>
+
+#include <gtest/gtest.h>
+
+#include "tests/support/paths.hpp"
+
+namespace memberd::released {
+
+inline std::string file_of(const std::string& release, const std::string& name) {
+    return test::source_path("tests/compat/data/released/") + release + '/' + name;
+}
+
+inline std::string text_of(const std::string& path) {
+    std::ifstream file(path);
+    std::ostringstream text;
+    text << file.rdbuf();
+    EXPECT_FALSE(text.str().empty()) << path;
+    return text.str();
+}
+
+inline std::vector<std::uint8_t> from_hex(const std::string& hex) {
+    std::vector<std::uint8_t> bytes;
+    for (std::size_t i = 0; i + 1 < hex.size(); i += 2) {
+        bytes.push_back(static_cast<std::uint8_t>(std::stoul(hex.substr(i, 2), nullptr, 16)));
+    }
+    return bytes;
+}
+
+// Lines of a name and bytes.
+inline std::map<std::string, std::vector<std::uint8_t>> named_bytes(const std::string& path) {
+    std::istringstream text(text_of(path));
+    std::map<std::string, std::vector<std::uint8_t>> result;
+    for (std::string name, hex; text >> name >> hex;) {
+        result.emplace(name, from_hex(hex));
+    }
+    return result;
+}
+
+}  // namespace memberd::released

@@ -1,0 +1,173 @@
+// What released versions have recorded about churn, hung programs and other incidents stays
+// readable. released_test.cpp has the other formats.
+#include <algorithm>
+#include <cstdlib>
+#include <filesystem>
+#include <sstream>
+#include <string>
+#include <unistd.h>
+#include <vector>
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "cli/commands/events.hpp"
+#include "cli/commands/why_service.hpp"
+#include "gossip/core/flight_recorder.hpp"
+#include "gossip/wire/codec.hpp"
+#include "membership/addons/services/registry/registered_service.hpp"
+#include "membership/addons/status/gossip_status.hpp"
+#include "membership/addons/status/status_tags.hpp"
+#include "membership/agent/events/history.hpp"
+#include "membership/member/core/owner_floor.hpp"
+#include "membership/member/diagnosis/peer_faults.hpp"
+#include "tests/compat/unit/released_files.hpp"
+#include "tests/support/unit/quiet_log.hpp"
+
+namespace memberd::released {
+namespace {
+
+Document events_in(const std::string& path) {
+    std::istringstream lines(text_of(path));
+    Document events = Document::array();
+    for (std::string line; std::getline(lines, line);) {
+        events.push_back(Document::parse(line));
+    }
+    return events;
+}
+
+// Opens a copy of the saved history, in which the file of churn has the name `churn_name`.
+Document history_of_0110(const std::string& churn_name, std::size_t events_max) {
+    std::string folder = "/tmp/memberd-released-XXXXXX";
+    EXPECT_NE(::mkdtemp(folder.data()), nullptr);
+    std::filesystem::copy(file_of("0.11.0", "churn/events.jsonl"), folder);
+    std::filesystem::copy(file_of("0.11.0", "churn/churn.jsonl"), folder + '/' + churn_name);
+    History history(folder, events_max, tests::quiet_log());
+    history.wait();
+    Document events = Document::array();
+    for (const auto& event : history.find("", events_max)) {
+        events.push_back(*local::decode_document(event));
+    }
+    std::filesystem::remove_all(folder);
+    return events;
+}
+
+TEST(Released, ChurnOf0110IsReadWholeAndInItsPlaceAmongTheLastingEvents) {
+    const Document answered = events_in(file_of("0.11.0", "churn/history.jsonl"));
+
+    for (const char* name : {"churn.jsonl", "churn.1.jsonl"}) {
+        const Document events = history_of_0110(name, History::kEventsMax);
+        EXPECT_EQ(Document::diff(answered, events).dump(), "[]") << name;
+    }
+}
+
+// A real answer with this mark has 10,000 events, so none is saved.
+TEST(Released, DroppedChurnIsMarkedAs0110Does) {
+    const std::size_t count = events_in(file_of("0.11.0", "churn/history.jsonl")).size();
+
+    const Document events = history_of_0110("churn.jsonl", count - 1);
+
+    const auto mark = std::find_if(events.begin(), events.end(), [](const Document& event) {
+        return event.at("type") == "pruned" && event.contains("seq") && event.contains("time");
+    });
+    ASSERT_NE(mark, events.end());
+    EXPECT_THAT(ctl::event_text(*mark, {}), testing::HasSubstr("churn"));
+}
+
+TEST(Released, HangsThat0110HasSavedAreUnderstoodAndWrittenInTheSameWay) {
+    const std::string text = text_of(file_of("0.11.0", "hung-services"));
+    ASSERT_TRUE(can_restore_services(text));
+    const ServiceOwner running = owner_with(::getpid());
+    std::vector<std::string> services;
+    for (Document saved : Document::parse(text)) {
+        if (!saved.contains("service")) {
+            continue;
+        }
+        SCOPED_TRACE(saved.dump());
+        saved["pid"] = static_cast<std::uint64_t>(running.pid);
+        saved["started"] = running.started;
+        Moment now;
+        now.at = Instant(Duration(saved.at("hang").at("since").get<std::int64_t>() + 1));
+
+        const RegisteredService restored = RegisteredService::from_saved(now, saved).value();
+
+        const std::string& service = services.emplace_back(restored.offered.service);
+        EXPECT_EQ(restored.is_recoverable, service != "unsaved");
+        EXPECT_EQ(restored.status.hang.has_lost_keys, service != "unsaved");
+        EXPECT_EQ(restored.status.stopped_pid != 0, service == "stopped");
+        const Document written = restored.saved(now, "ash", {});
+        for (const auto& field : saved.at("hang").items()) {
+            EXPECT_EQ(written.at("hang").at(field.key()), field.value()) << field.key();
+        }
+    }
+    EXPECT_THAT(services, testing::UnorderedElementsAre("blocked", "stopped", "unsaved"));
+}
+
+TEST(Released, AMemberOf0110WithAStoppedProgramCountsAmongThoseThatHaveGivenUpTheirKeys) {
+    Document snapshot = Document::parse(text_of(file_of("0.11.0", "stopped.json")));
+    const auto may_give_up_keys = [&snapshot] {
+        return rings_with_enough_owners(view_from_snapshot(snapshot).value(), "ash", {})
+            .has_members;
+    };
+
+    EXPECT_FALSE(may_give_up_keys());
+    snapshot["members"].back()["cause"] = "";
+    EXPECT_TRUE(may_give_up_keys());
+}
+
+TEST(Released, ANameThat0110HasRefusedIsReadFromTags) {
+    const auto findings = findings_in_tags(
+        Document::parse(text_of(file_of("0.11.0", "incident-tags.json"))).get<MemberTags>());
+
+    ASSERT_EQ(findings.size(), 1U);
+    EXPECT_EQ(findings[0].kind, kNameTakenFinding);
+    EXPECT_THAT(name_taken_fault(findings[0], {"ash"}).text,
+                testing::ContainsRegex("birch.*:7749 was refused.*:7748 was the member"));
+}
+
+TEST(Released, TheReasonThat0110AnnouncesForTheEndOfATermIsRead) {
+    const auto terms = ctl::terms_of("db", events_in(file_of("0.11.0", "events.jsonl")));
+
+    ASSERT_EQ(terms.size(), 1U);
+    EXPECT_EQ(terms[0].member, "ash");
+    EXPECT_EQ(terms[0].reason, "it was stopped by a signal");
+}
+
+TEST(Released, AnAckOf0110HasItsListing) {
+    const auto bytes = named_bytes(file_of("0.11.0", "messages.txt")).at("ack-with-listing");
+    Message message;
+
+    ASSERT_EQ(decode(bytes, message), DecodeStatus::Ok);
+    EXPECT_EQ(std::get<Ack>(message.body).listed_ms, 60'000U);
+}
+
+TEST(Released, EvidenceOf0110ShowsThatItsSenderWasCutOff) {
+    const auto bytes = named_bytes(file_of("0.11.0", "cut-off.txt")).at("evidence");
+    Message message;
+    ASSERT_EQ(decode(bytes, message), DecodeStatus::Ok);
+
+    std::vector<std::uint32_t> kinds;
+    ListCursor<EvidenceItem> cursor(std::get<Evidence>(message.body).items);
+    for (EvidenceItem item; cursor.next(item);) {
+        kinds.push_back(item.kind);
+    }
+    EXPECT_THAT(kinds, testing::Contains(static_cast<std::uint32_t>(EvidenceKind::CutOff)));
+    EXPECT_EQ(to_string(EvidenceKind::CutOff), "cut-off");
+}
+
+// Agents of 0.11.0 cause no split among themselves, so the saved `info` has only empty arrays.
+TEST(Released, ASplitThat0110ReportsIsUnderstood) {
+    const Document info = Document::parse(R"({"name": "ash",
+        "unreadable_peers": [{"peer": "birch", "address": "192.0.2.2:7747"}],
+        "unsynced_records": [{"peer": "cedar", "member": "elm"}]})");
+    std::vector<Fault> faults;
+
+    find_gossip_faults(info, faults);
+
+    ASSERT_EQ(faults.size(), 2U);
+    EXPECT_THAT(faults[0].text, testing::HasSubstr("birch at 192.0.2.2:7747"));
+    EXPECT_THAT(faults[1].text, testing::HasSubstr("cedar about elm"));
+}
+
+}  // namespace
+}  // namespace memberd::released
