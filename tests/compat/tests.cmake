@@ -40,9 +40,9 @@ endif()
 
 memberd_add_system_test(package-upgrade 500 system/package_upgrade_test.py ${CMAKE_BINARY_DIR})
 memberd_add_system_test(go-released 45 system/go_released_test.py ${CMAKE_BINARY_DIR} ${go})
-memberd_add_system_test(pair-return 70 system/pair_return_test.py ${memberd})
-memberd_add_system_test(agreement 100 system/agreement_test.py ${memberd} ${memberctl})
-# The first of these to begin builds the latest release for all.
+memberd_add_system_test(pair-return 140 system/pair_return_test.py ${memberd})
+memberd_add_system_test(agreement 200 system/agreement_test.py ${memberd} ${memberctl})
+# The first of these to begin builds the released versions for all.
 set_tests_properties(system:pair-return system:package-upgrade system:go-released system:agreement PROPERTIES TIMEOUT 2400)
 
 memberd_add_slow_script(mixed-return 2400 slow/mixed_return_test.py ${memberd})
