@@ -73,6 +73,7 @@ std::string unknown_argument_text(const CLI::App& app, const std::string& argume
     for (const CLI::Option* option : app.get_options()) {
         known.push_back(option->get_name());
     }
+    std::erase(known, "--detection");
     const std::string meant = nearest(flag, known);
     return fmt::format("unknown option or argument '{}'{}", argument,
                        meant.empty() ? "" : ", perhaps '" + meant + "'");

@@ -8,9 +8,11 @@ if(TARGET memberd)
   # The service files contain the full path of the program, which is known only now.
   foreach(unit memberd.service ../failover/units/memberd-unit@.service ../failover/store_admin/memberd-store.service)
     get_filename_component(name ${unit} NAME)
-    install(CODE "set(bindir \"\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR}\")
-                  configure_file(\"${CMAKE_CURRENT_LIST_DIR}/${unit}\"
-                                 \"\$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/lib/systemd/system/${name}\" @ONLY)")
+    install(CODE "set(bindir \"\${CMAKE_INSTALL_PREFIX}/\")
+                  cmake_path(APPEND bindir \"${CMAKE_INSTALL_BINDIR}\")  # An absolute one replaces the prefix.
+                  set(unit \"\${CMAKE_INSTALL_PREFIX}/lib/systemd/system/${name}\")
+                  configure_file(\"${CMAKE_CURRENT_LIST_DIR}/${unit}\" \"\$ENV{DESTDIR}\${unit}\" @ONLY)
+                  list(APPEND CMAKE_INSTALL_MANIFEST_FILES \"\${unit}\")")
   endforeach()
   install(FILES ${CMAKE_CURRENT_LIST_DIR}/../failover/units/memberd-standby@.target DESTINATION lib/systemd/system)
   include(${CMAKE_CURRENT_LIST_DIR}/pages.cmake)

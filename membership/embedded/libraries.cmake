@@ -23,16 +23,19 @@ add_library(memberd_join STATIC ${parts} $<$<TARGET_EXISTS:memberd_spdlog>:$<TAR
 add_library(memberd::member ALIAS memberd_join)
 set_target_properties(memberd_join PROPERTIES EXPORT_NAME member LINKER_LANGUAGE CXX)
 add_dependencies(memberd_join memberd_zmq)
-set(add_zmq "addlib ${zmq}\n")
+set(add_zmq "addlib libmemberd_zmq.a\n")
 if(MEMBERD_SANITIZE STREQUAL "thread")
   # This sanitizer sees false races in libzmq, and can ignore only those of a shared library: see tests/tsan.supp.
   target_link_libraries(memberd_join PUBLIC zmq)
   set(add_zmq "")
 endif()
-set(archive $<TARGET_FILE:memberd_join>)
-file(GENERATE OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/add_zmq CONTENT "create ${archive}.new\naddlib ${archive}\n${add_zmq}save\nend\n")
-add_custom_command(TARGET memberd_join POST_BUILD COMMAND ${CMAKE_AR} -M < ${CMAKE_CURRENT_BINARY_DIR}/add_zmq
-                   COMMAND ${CMAKE_COMMAND} -E rename ${archive}.new ${archive})
+# A script of ar can't quote a path, such as one with a space. So it names only files in its own folder.
+file(CONFIGURE OUTPUT add_zmq CONTENT "create with_zmq.a\naddlib without_zmq.a\n${add_zmq}save\nend\n")
+add_custom_command(TARGET memberd_join POST_BUILD VERBATIM
+                   COMMAND mv $<TARGET_FILE:memberd_join> without_zmq.a
+                   COMMAND ${CMAKE_AR} -M < add_zmq
+                   COMMAND mv with_zmq.a $<TARGET_FILE:memberd_join>
+                   COMMAND rm without_zmq.a)
 target_link_libraries(memberd_join PUBLIC memberd_client norm pgm sodium gssapi_krb5 bsd)
 if(MEMBERD_SHARED_SPDLOG)
   target_link_libraries(memberd_join PUBLIC spdlog fmt)

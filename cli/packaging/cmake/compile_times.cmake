@@ -9,9 +9,14 @@ else()
   set(CMAKE_UNITY_BUILD_BATCH_SIZE 10)
 endif()
 
-# A level in CXXFLAGS, or one above -O1 in the build type's flags, is the user's choice for all of the product.
+# A level in CXXFLAGS is the user's choice for all of the product. So is one in the build type's flags, unless our presets use it there.
+string(REPLACE " -O1 " " " other_flags "${MEMBERD_GIVEN_FLAGS}")
+if(CMAKE_BUILD_TYPE STREQUAL "Debug")
+  string(REGEX REPLACE " -O[0g] " " " other_flags "${other_flags}")
+endif()
+string(REGEX MATCH " -O" MEMBERD_HAS_USERS_LEVEL " ${CMAKE_CXX_FLAGS} ${other_flags}")
 function(memberd_optimise target level)
-  if(NOT PROJECT_IS_TOP_LEVEL OR NOT (CMAKE_CXX_FLAGS MATCHES "(^| )-O" OR MEMBERD_GIVEN_FLAGS MATCHES " -O[^01g]"))
+  if(NOT (PROJECT_IS_TOP_LEVEL AND MEMBERD_HAS_USERS_LEVEL))
     target_compile_options(${target} PRIVATE ${level})
   endif()
 endfunction()

@@ -32,11 +32,16 @@ if(jobs EQUAL 0)
 endif()
 
 if(CMAKE_GENERATOR MATCHES "Ninja")
-  if(NOT CMAKE_JOB_POOLS)  # the user's own
-    set_property(GLOBAL APPEND PROPERTY JOB_POOLS compilers=${jobs})
-    set(CMAKE_JOB_POOL_COMPILE compilers)
-    set(CMAKE_JOB_POOL_LINK compilers)
+  get_property(pools GLOBAL PROPERTY JOB_POOLS)
+  if(NOT pools)  # The property hides the user's variable.
+    set(pools ${CMAKE_JOB_POOLS})
   endif()
+  set_property(GLOBAL PROPERTY JOB_POOLS ${pools} compilers=${jobs})
+  foreach(pool CMAKE_JOB_POOL_COMPILE CMAKE_JOB_POOL_LINK)
+    if(NOT DEFINED ${pool})
+      set(${pool} compilers)
+    endif()
+  endforeach()
 else()
   # Make has no job pools, and with a bare -j it doesn't count the cores either.
   include(ProcessorCount)

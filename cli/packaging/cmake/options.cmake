@@ -28,7 +28,7 @@ if(PROJECT_IS_TOP_LEVEL AND CMAKE_BUILD_TYPE MATCHES "Rel" AND NOT MEMBERD_SANIT
   memberd_add_options_unless(cf-protection $<$<STREQUAL:${CMAKE_SYSTEM_PROCESSOR},x86_64>:-fcf-protection>)
   memberd_add_options_unless(branch-protection $<$<STREQUAL:${CMAKE_SYSTEM_PROCESSOR},aarch64>:-mbranch-protection=standard>)
   memberd_add_options_unless("_FORTIFY_SOURCE| -O0 " -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2)
-  target_link_options(memberd_options INTERFACE -Wl,-z,relro -Wl,-z,now)
+  string(PREPEND CMAKE_EXE_LINKER_FLAGS "-Wl,-z,relro -Wl,-z,now ")
 endif()
 if(MEMBERD_WERROR)
   target_compile_options(memberd_options INTERFACE -Werror)

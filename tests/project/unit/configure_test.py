@@ -60,6 +60,13 @@ class Configure(unittest.TestCase):
         must(*self.cmake, "-DCMAKE_BUILD_TYPE=Debug", "-DCMAKE_UNITY_BUILD=OFF")
         self.assertTrue(all(" -g " in line and "/Unity/" not in line for line in self.compilations("all")))
 
+    def test_a_link_pool_and_a_type_in_lower_case_cost_no_protection(self):
+        must(
+            *self.cmake, NO_TESTS, "-DCMAKE_JOB_POOLS=one=1", "-DCMAKE_JOB_POOL_LINK=one", "-DCMAKE_BUILD_TYPE=release"
+        )
+        self.assertLess({"one", "compilers"}, set(re.findall("pool = (.*)", (self.build / "build.ninja").read_text())))
+        self.assertTrue(all("-fstack-protector-strong" in line for line in self.compilations("memberd")))
+
     def test_the_other_tests_and_their_programs_come_on_request(self):
         tests, programs = {"net:kv", "net:pip", "system:invite", "system:handoff-model"}, {"handoff_model", "kv_store"}
         must(*self.cmake)
