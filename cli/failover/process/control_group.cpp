@@ -189,6 +189,24 @@ bool ControlGroup::end() const {
     return false;
 }
 
+bool ControlGroup::end_except(const FindSpared& find_spared) const {
+    // kill_one_by_one() may have frozen the group, and a spared process must be able to run.
+    write_group_file(folder_.get(), "cgroup.freeze", '0');
+    if (is_empty()) {
+        return true;
+    }
+    std::vector<pid_t> others = processes();
+    const std::set<pid_t> spared = find_spared(others);
+    if (spared.empty()) {
+        return end();
+    }
+    std::erase_if(others, [&spared](pid_t pid) { return spared.contains(pid); });
+    for (const pid_t pid : others) {
+        ::kill(pid, SIGKILL);
+    }
+    return others.empty();
+}
+
 void ControlGroup::kill_one_by_one() const {
     write_group_file(folder_.get(), "cgroup.freeze", '1');
     for (const pid_t pid : processes()) {

@@ -1,6 +1,8 @@
 // A cgroup (v2), whose processes the kernel kills together, including those forked meanwhile.
 #pragma once
 
+#include <functional>
+#include <set>
 #include <string>
 #include <sys/types.h>
 #include <utility>
@@ -23,6 +25,10 @@ class ControlGroup {
     // Kills all processes in the group and below it. Call it again until it returns true: then the
     // kernel has confirmed that the group is empty. Never waits.
     [[nodiscard]] bool end() const;
+
+    // Like end(), but spares the processes that `find_spared` picks. True if no other one is left.
+    using FindSpared = std::function<std::set<pid_t>(const std::vector<pid_t>& processes)>;
+    [[nodiscard]] bool end_except(const FindSpared& find_spared) const;
 
     // Freezes the group, so that no process can fork, and kills its processes one by one. end()
     // falls back to this on Linux before 5.14, which can't kill a group.

@@ -14,6 +14,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "cli/failover/units/unmounts.hpp"
 #include "membership/os/atomic_file.hpp"
 
 namespace memberd::units {
@@ -57,14 +58,22 @@ bool needs_stop(const Unit* unit) {
     return !unit->has_ended() && !unit->is_stop_queued;
 }
 
+// Leaves out umount and its helpers, which may open the mount point too.
+std::vector<pid_t> users_to_kill(const std::string& mount,
+                                 const UnitState& state,
+                                 const UnitGroups& groups) {
+    std::vector<pid_t> users = mount_users(mount);
+    const std::set<pid_t> unmounts = users.empty() ? std::set<pid_t>() : groups.unmounts(state);
+    std::erase_if(users, [&](pid_t user) { return user == ::getpid() || unmounts.contains(user); });
+    return users;
+}
+
 // Kills all users of the units' mounts, or they could write after the next holder mounts the disk.
-void kill_mount_users(const UnitState& state) {
+void kill_mount_users(const UnitState& state, const UnitGroups& groups) {
     for (const Unit* const unit : state.all()) {
         const std::string mount = unit->has_ended() ? "" : mount_of(unit->id);
-        for (const pid_t user : mount_users(mount)) {
-            if (user != ::getpid()) {
-                ::kill(user, SIGKILL);
-            }
+        for (const pid_t user : users_to_kill(mount, state, groups)) {
+            ::kill(user, SIGKILL);
         }
     }
 }
@@ -276,7 +285,9 @@ std::optional<int> Runner::follow_end(Instant now, Stopping& stopping) {
                                       [](const Unit* unit) { return unit->has_ended(); });
     stopping.busy_at = mount.empty() || !is_alone ? now + kBusyMount : stopping.busy_at;
     if (now >= stopping.busy_at) {
-        say(name + " is in use, so its users are killed: " + names_of(mount_users(mount)));
+        const std::vector<pid_t> users = users_to_kill(mount, unit_state, groups_);
+        say(users.empty() ? name + " is not unmounted yet"
+                          : name + " is in use, so its users are killed: " + names_of(users));
         return stopping.status;
     }
     if (now >= stopping.repeat_at) {  // systemd forgets a stop if the unit restarts.
@@ -352,8 +363,8 @@ bool Runner::kill(Instant now) {
     if (!systemd_->is_fresh()) {
         return false;
     }
-    if (has_live_units()) {
-        kill_mount_users(systemd_->unit_state());
+    if (has_live_units() || !groups_.unmounts(systemd_->unit_state()).empty()) {
+        kill_mount_users(systemd_->unit_state(), groups_);
         if (killing.may_repeat(now)) {
             repeat_stops(systemd_->unit_state().all());
         }
@@ -398,6 +409,10 @@ std::string Runner::spared() const {
     for (const Unit* const unit : systemd_->unit_state().all()) {
         if (unit->ends_by_command() && unit->active == "deactivating") {
             return "the ExecStop= of " + unit->id + " has not finished yet";
+        }
+        if (is_disk_unit(unit->id) && unit->active == "deactivating") {
+            const char* const command = unit->id.ends_with(".swap") ? "swapoff" : "umount";
+            return fmt::format("the {} of {} has not finished yet", command, unit->id);
         }
     }
     return "";

@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include "cli/failover/process/control_group.hpp"
+#include "cli/failover/units/unmounts.hpp"
 #include "membership/os/text_lines.hpp"
 
 namespace memberd::units {
@@ -30,6 +31,17 @@ std::string find_control_group(const std::string& root,
         }
     }
     return "";
+}
+
+// True if no process is left that must be killed.
+bool end_unit_group(const std::string& path) {
+    // Reopen the cgroup for each kill: systemd may have removed it and created another.
+    const auto group = failover::ControlGroup::open(path);
+    if (!group) {
+        return group.error().code == ErrorCode::NotFound;
+    }
+    const auto find_unmounts = [](const std::vector<pid_t>& all) { return unmounts_among(all); };
+    return is_disk_unit(path) ? group->end_except(find_unmounts) : group->end();
 }
 
 }  // namespace
@@ -66,10 +78,7 @@ bool UnitGroups::kill(const UnitState& state, std::set<std::string>& killed_once
                                            killed_once.insert(unit.id).second);
     };
     for (const std::string& path : paths_of(state, may_kill)) {
-        // Reopen the cgroup for each kill: systemd may have removed it and created another.
-        const auto group = failover::ControlGroup::open(root_ + path);
-        const bool is_over = group ? group->end() : group.error().code == ErrorCode::NotFound;
-        is_dead = is_over && is_dead;
+        is_dead = end_unit_group(root_ + path) && is_dead;
     }
     return is_dead;
 }
@@ -105,6 +114,18 @@ std::vector<pid_t> UnitGroups::processes(const UnitState& state) const {
         }
     }
     return left;
+}
+
+std::set<pid_t> UnitGroups::unmounts(const UnitState& state) const {
+    std::set<pid_t> result;
+    const auto is_disk = [](const Unit& unit) { return is_disk_unit(unit.id); };
+    for (const std::string& path : paths_of(state, is_disk)) {
+        const auto group = failover::ControlGroup::open(root_ + path);
+        if (group && is_disk_unit(path)) {
+            result.merge(unmounts_among(group->processes()));
+        }
+    }
+    return result;
 }
 
 }  // namespace memberd::units

@@ -25,10 +25,12 @@ class UnitGroups {
     // Call this with each fresh state.
     void note_units_without_process(const UnitState& state);
 
-    // True if no process was left. `killed_once` has the ids of units whose ExecStop= ends the
-    // rest; the caller keeps it until all units have ended.
+    // True if no process was left but unmounts(). `killed_once` has the ids of units whose
+    // ExecStop= ends the rest; the caller keeps it until all units have ended.
     [[nodiscard]] bool kill(const UnitState& state, std::set<std::string>& killed_once) const;
     [[nodiscard]] std::vector<pid_t> processes(const UnitState& state) const;
+    // systemd's umount and swapoff for these units, with their helpers. kill() spares them.
+    [[nodiscard]] std::set<pid_t> unmounts(const UnitState& state) const;
 
   private:
     [[nodiscard]] std::vector<std::string> paths_of(

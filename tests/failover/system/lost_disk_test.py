@@ -1,0 +1,88 @@
+"""A holder that loses its lease unmounts its disks, also if that is slow or fails at first.
+
+    lost_disk_test.py BIN
+
+Each service has a tmpfs, with helpers for mount(8) and umount(8) as a network file system has. Needs root and the
+Debian packages systemd-container, etcd-server, etcd-client and iproute2.
+"""
+
+import pathlib
+
+from tests.support import unit_pair
+
+# The process that stays in the unit's control group stands for a FUSE daemon.
+MOUNT_HELPER = """#!/bin/sh
+[ $2 != /srv/fuse ] || setsid --fork flock /run/fuse-daemon sleep infinity
+exec mount -i -t tmpfs "$@"
+"""
+UMOUNT_HELPER = """#!/bin/sh
+case $1 in
+/srv/fuse) flock /run/fuse-daemon true ;;
+/srv/*) (cd $1 && sleep $(cat $1.seconds 2>/dev/null || echo 1)) && test ! -e $1.refuses || exit 32 ;;
+esac
+exec umount -i "$@"
+"""
+SLOW_STOP = "ExecStop=/bin/sh -c 'while test -e /srv/stops-hang; do sleep 1; done'\n"
+WITHOUT_PROGRAM = ("fuse", "bare")
+
+
+class LostDisk(unit_pair.UnitPair):
+    units = dict.fromkeys(("slow", "stuck", *WITHOUT_PROGRAM), SLOW_STOP)
+
+    @classmethod
+    def offer(cls, machine, names):
+        for file, text in (("mount.tmpfs", MOUNT_HELPER), ("umount.tmpfs", UMOUNT_HELPER)):
+            (machine.root / "usr/sbin" / file).write_text(text)
+            (machine.root / "usr/sbin" / file).chmod(0o755)
+        (machine.root / "etc/memberd/services").mkdir(exist_ok=True)
+        for name in names:
+            (machine.root / f"etc/systemd/system/srv-{name}.mount").write_text(
+                f"[Mount]\nWhat={name}\nWhere=/srv/{name}\nType=tmpfs\n"
+            )
+            units = [f"srv-{name}.mount"] + ([] if name in WITHOUT_PROGRAM else [name])
+            (machine.root / f"etc/memberd/services/{name}.toml").write_text(
+                f'service = "{name}"\nunit = {units}\nactive = 1\n'
+            )
+        machine.must("systemctl", "daemon-reload")
+        machine.must("systemctl", "reload", "memberd")
+
+    @staticmethod
+    def is_mounted(machine, name):
+        return f" /srv/{name} " in pathlib.Path(f"/proc/{machine.init}/mountinfo").read_text()
+
+    def expect_unmounted(self, machine, name):
+        self.expect(name, f"{machine.name} unmounts it", lambda: not self.is_mounted(machine, name), 40)
+
+    def step_a_lost_lease_kills_a_stop_command_and_a_daemon_but_no_umount(self):
+        for file in ("stops-hang", "stuck.refuses", "bare.refuses"):
+            (self.ash.root / "srv" / file).touch()
+        self.assertEqual(self.ash.run("flock", "--nonblock", "/run/fuse-daemon", "true")[0], 1, "the daemon runs")
+
+        self.ash.must("ip", "link", "set", "host0", "down")
+
+        for name in ("slow", "fuse"):
+            self.expect_unmounted(self.ash, name)
+            self.assertNotIn("Mount process exited", self.ash.log(f"srv-{name}.mount"))
+        for name in self.units:
+            self.expect_on(self.elm, name)
+        self.ash.must("ip", "link", "set", "host0", "up")
+
+    def step_a_failed_unmount_is_repeated(self):
+        for name in ("stuck", "bare"):
+            self.assertTrue(self.is_mounted(self.ash, name))
+            (self.ash.root / f"srv/{name}.refuses").unlink()
+            self.expect_unmounted(self.ash, name)
+
+    def step_a_move_waits_for_a_slow_unmount(self):
+        self.expect_standby(self.ash, "slow")
+        (self.elm.root / "srv/slow.seconds").write_text("7")  # After 5 s, the holder kills the disk's users.
+
+        self.elm.must("memberctl", "move", "slow", "--to", "ash")
+
+        self.expect("slow", "ash mounts it", lambda: self.is_mounted(self.ash, "slow"))
+        self.assertFalse(self.is_mounted(self.elm, "slow"))
+        self.assertNotIn("Mount process exited", self.elm.log("srv-slow.mount"))
+
+
+if __name__ == "__main__":
+    unit_pair.main()
