@@ -207,6 +207,7 @@ void Systemd::stop(const std::string& unit) {
 
 void Systemd::forget_failure(const std::string& unit) {
     if (bus_ != nullptr) {
+        ++request_count_;
         sd_bus_call_method_async(bus_, nullptr, kSystemd, kManagerPath, kManager, "ResetFailedUnit",
                                  nullptr, nullptr, "s", unit.c_str());
     }

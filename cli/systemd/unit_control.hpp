@@ -25,7 +25,8 @@ class UnitControl {
     // the next fresh state shows the result.
     virtual void start(const std::string& unit) = 0;
     virtual void stop(const std::string& unit) = 0;
-    // As `systemctl reset-failed`.
+    // As `systemctl reset-failed`. Call close() only after the next fresh state: systemd refuses
+    // a request whose sender has left the bus, because it can't check that sender's rights.
     virtual void forget_failure(const std::string& unit) = 0;
 
     // systemd's reason for refusing the latest start or stop of this unit. Empty: no refusal.

@@ -16,6 +16,7 @@
 
 #include "cli/failover/units/unmounts.hpp"
 #include "membership/os/atomic_file.hpp"
+#include "membership/os/text_lines.hpp"
 
 namespace memberd::units {
 namespace {
@@ -40,6 +41,12 @@ void say(const std::string& sentence) {
 // have ended, because the watchdog or the supervisor may be killed while it ends them.
 std::string revoked(const std::string& permission) {
     return permission + '~';
+}
+
+// Lists Runner::stopped_units_ for the runner that finishes the kill of a killed watchdog. That
+// runner finds the units failed already, and couldn't tell a kill from a crash.
+std::string stopped_units_file(const std::string& permission) {
+    return permission + "~stopped";
 }
 
 // False if there was no permission file left to revoke.
@@ -127,6 +134,7 @@ void Runner::start(Instant now) {
     runs_ = Runs();
     have_run_.clear();
     stopped_units_.clear();
+    ::unlink(stopped_units_file(names_.permission).c_str());
     crashes_ = Crashes();
     systemd_->work(now);
     if (names_.standby_target.empty()) {
@@ -323,7 +331,7 @@ bool Runner::Killing::may_repeat(Instant now) {
         return false;
     }
     repeat_at = now + kKillOrderAgain;
-    is_target_started = false;
+    is_target_started = are_failures_reset = false;
     return true;
 }
 
@@ -370,6 +378,14 @@ bool Runner::kill(Instant now) {
         }
         return false;
     }
+    return finish_kill(now, killing);
+}
+
+// The units have ended.
+bool Runner::finish_kill(Instant now, Killing& killing) {
+    if (!std::exchange(killing.are_failures_reset, true)) {
+        forget_failures();
+    }
     if (!disks_->free(now, say)) {
         return false;
     }
@@ -380,24 +396,43 @@ bool Runner::kill(Instant now) {
         systemd_->work(now);
         return false;
     }
-    forget_failures();
+    if (!systemd_->is_fresh()) {
+        return false;  // systemd has yet to reset the failures.
+    }
     systemd_->close();
+    stopped_units_.clear();
+    ::unlink(stopped_units_file(names_.permission).c_str());
     state_ = Idle{};
     on_term_ended();
     return true;
 }
 
+// systemd's answer may be late, so an inactive or unknown unit may run too.
 void Runner::note_living() {
+    if (systemd_->unit_state().units.empty()) {
+        for (const std::string& id : names_.ids) {
+            note_stopped(id);
+        }
+    }
     for (const Unit* const unit : systemd_->unit_state().all()) {
-        if (unit->active != "inactive" && unit->active != "failed") {
-            stopped_units_.insert(unit->id);
+        if (unit->active != "failed") {
+            note_stopped(unit->id);
         }
     }
 }
 
+void Runner::note_stopped(const std::string& id) {
+    if (stopped_units_.insert(id).second) {
+        std::ofstream(stopped_units_file(names_.permission), std::ios::app) << id << '\n';
+    }
+}
+
 // systemd marks a unit as failed if it was killed, or if it exits with 143 on SIGTERM, as Java
-// does. A unit that this runner stopped had no fault, so its failure is reset.
+// does. A unit that a runner stopped had no fault, so its failure is reset.
 void Runner::forget_failures() {
+    for (const TextLine& line : text_lines_of_file(stopped_units_file(names_.permission))) {
+        stopped_units_.insert(line.text);
+    }
     for (const Unit* const unit : systemd_->unit_state().all()) {
         if (unit->has_failed() && stopped_units_.contains(unit->id)) {
             systemd_->forget_failure(unit->id);

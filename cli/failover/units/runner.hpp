@@ -90,6 +90,7 @@ class Runner final : public failover::OutsideCommand {
         std::set<std::string> killed_once = {};  // see UnitGroups::kill()
         bool is_stop_ordered = false;            // since no process was left
         bool is_target_started = false;          // again, since the units have ended
+        bool are_failures_reset = false;         // likewise
     };
 
     [[nodiscard]] bool is_withdrawn() const;
@@ -102,7 +103,9 @@ class Runner final : public failover::OutsideCommand {
     void stop_all();
     [[nodiscard]] bool has_dead_disk(Instant now);
     [[nodiscard]] bool has_live_units() const;
+    bool finish_kill(Instant now, Killing& killing);
     void note_living();
+    void note_stopped(const std::string& id);
     void forget_failures();
 
     UnitNames names_;
@@ -115,7 +118,7 @@ class Runner final : public failover::OutsideCommand {
     Crashes crashes_;
     failover::DiskWaits disk_waits_;
     Instant poll_waits_at_;
-    std::set<std::string> stopped_units_;  // ids of the units that lived at the stop
+    std::set<std::string> stopped_units_;  // ids of the units that hadn't failed at the stop
 };
 
 // The watchdog's command for a service that is only a virtual IP: no process, and ends at stop().

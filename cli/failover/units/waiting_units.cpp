@@ -88,6 +88,7 @@ bool WaitingUnits::is_withdrawn() const {
 
 std::string WaitingUnits::find_obstacle(Instant now, Lease lease) {
     systemd_.work(now);
+    forget_ended_strays();
     if (const auto changed = find_changed_policy(now); changed || must_restart_) {
         must_restart_ = must_restart_ || (changed->is_hot && known_.policy.is_hot &&
                                           changed->units == known_.policy.units);
@@ -133,9 +134,22 @@ void WaitingUnits::stop_strays(Instant now, Lease lease) {
                 lease == Lease::Off ? "it is switched off" : "another machine holds the lease");
             stop_at_ = now + kStopAgain;
             systemd_.stop(unit->id);
+            strays_.insert(unit->id);
             if (!standby_target().empty()) {
                 systemd_.start(standby_target());  // This stop is no operator's.
             }
+        }
+    }
+}
+
+// systemd calls a mount failed even if only its first umount has failed. That is no lasting fault.
+void WaitingUnits::forget_ended_strays() {
+    if (!systemd_.is_fresh()) {
+        return;
+    }
+    for (const Unit* const unit : systemd_.unit_state().all_own()) {
+        if (unit->has_ended() && strays_.erase(unit->id) > 0 && unit->has_failed()) {
+            systemd_.forget_failure(unit->id);
         }
     }
 }
@@ -184,6 +198,7 @@ services::CheckState WaitingUnits::find_check_state(Instant now, Phase phase) {
     const bool is_waiting = phase != Phase::Term;
     if (std::exchange(phase_, phase) != phase) {
         checks_.forget(now);
+        strays_.clear();
         if (is_waiting && !standby_target().empty()) {
             systemd_.start(standby_target());  // Also refreshes the units' state after the term.
         }

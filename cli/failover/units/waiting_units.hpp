@@ -80,13 +80,15 @@ class WaitingUnits {
     std::optional<services::FailoverPolicy> find_changed_policy(Instant now);
     [[nodiscard]] bool has_new_parts();
     void stop_strays(Instant now, Lease lease);
+    void forget_ended_strays();
     std::string find_hang(Instant now);
     std::string find_port_conflict(Instant now);
 
     services::ServiceFile known_;
     std::string path_;
     Systemd systemd_;
-    std::set<std::string> ids_;  // of the units that a term starts, as first seen
+    std::set<std::string> ids_;     // of the units that a term starts, as first seen
+    std::set<std::string> strays_;  // ids of the units that stop_strays() is stopping
     Instant read_at_;
     Instant stop_at_;
     Instant poll_port_at_;

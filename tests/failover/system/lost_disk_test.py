@@ -9,6 +9,7 @@ Debian packages systemd-container, etcd-server, etcd-client and iproute2.
 import pathlib
 
 from tests.support import unit_pair
+from tests.support.machines import until
 
 # The process that stays in the unit's control group stands for a FUSE daemon.
 MOUNT_HELPER = """#!/bin/sh
@@ -53,6 +54,11 @@ class LostDisk(unit_pair.UnitPair):
     def expect_unmounted(self, machine, name):
         self.expect(name, f"{machine.name} unmounts it", lambda: not self.is_mounted(machine, name), 40)
 
+    def expect_all_well(self):
+        for name in self.units:
+            self.expect(name, "no unit has failed", lambda: name not in self.ash.must("systemctl", "--failed"), 30)
+        until(lambda: self.elm.run("memberctl")[0] == 0, lambda: self.elm.run("memberctl")[1], 90)
+
     def step_a_lost_lease_kills_a_stop_command_and_a_daemon_but_no_umount(self):
         for file in ("stops-hang", "stuck.refuses", "bare.refuses"):
             (self.ash.root / "srv" / file).touch()
@@ -72,6 +78,9 @@ class LostDisk(unit_pair.UnitPair):
             self.assertTrue(self.is_mounted(self.ash, name))
             (self.ash.root / f"srv/{name}.refuses").unlink()
             self.expect_unmounted(self.ash, name)
+
+    def step_killed_units_leave_no_warning(self):
+        self.expect_all_well()
 
     def step_a_move_waits_for_a_slow_unmount(self):
         self.expect_standby(self.ash, "slow")

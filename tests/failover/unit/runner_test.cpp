@@ -39,7 +39,7 @@ class FakeUnits final : public UnitControl {
 
     void stop(const std::string& unit) override { hear("stop " + unit); }
 
-    void forget_failure(const std::string& unit) override { orders_.push_back("forget " + unit); }
+    void forget_failure(const std::string& unit) override { hear("forget " + unit); }
 
     [[nodiscard]] std::string refusal(const std::string& /*unit*/) const override { return ""; }
 
@@ -239,8 +239,26 @@ TEST_F(RunnerTest, TheEndNeedsAnEmptyGroupAndThenTheWordOfSystemd) {
     EXPECT_FALSE(kill()) << "no answer is no end";
     systemd_->take_orders();
     systemd_->says({db("failed")});
-    EXPECT_TRUE(kill());
+    EXPECT_FALSE(kill()) << "systemd would refuse the reset after a disconnect";
     EXPECT_THAT(systemd_->take_orders(), ElementsAre("forget db.service")) << "it was well";
+    systemd_->says({db("failed")});
+    EXPECT_TRUE(kill()) << "a refused reset holds up no successor";
+}
+
+TEST_F(RunnerTest, ResetsAUnitThatAnEarlierRunnerHasKilled) {
+    auto first_systemd = std::make_unique<FakeUnits>();
+    first_systemd->says({db("active")});
+    Runner first({{kDb}, permission_}, std::move(first_systemd), group_.root());
+    first.start(now_);
+    EXPECT_FALSE(first.kill(now_));
+
+    group_.say_populated(false);
+    for (int i = 0; i < 2; ++i) {
+        systemd_->says({db("failed")});
+        EXPECT_FALSE(kill());
+    }
+
+    EXPECT_THAT(systemd_->take_orders(), testing::Contains("forget db.service"));
 }
 
 TEST_F(RunnerTest, AUnitThatHadFailedBeforeItWasKilledStaysSo) {
