@@ -82,12 +82,17 @@ void follow_units(const Options& options,
         return waiting->find_check_state(os_now(), supervisor.is_waiting() ? waits : Phase::Term);
     };
     executor.note_wait = [waiting, known = units::wait_note(service_file_name(options))](
+                             const failover::Supervisor& supervisor,
                              const std::string& reason) mutable {
         units::WaitNote note = known;
         note.reason = reason;
         const std::string failure = waiting->find_failure(os_now());  // also notes restarts
         note.failure = reason.empty() ? "" : failure;
         note.log_line = note.failure.empty() ? "" : waiting->last_log_line();
+        using Ending = units::WaitingUnits::Ending;
+        const bool is_lost = supervisor.is_killing_without_lease(os_now());
+        note.disk_fault =
+            waiting->find_disk_fault(os_now(), is_lost ? Ending::All : Ending::Strays);
         if (note != known) {
             known = std::move(note);
             units::write_wait_note(known);

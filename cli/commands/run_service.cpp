@@ -557,7 +557,7 @@ int run_service_files(Session& session) {
                                    find_socket(session, "services.sock"),
                                    [](const auto& name) -> services::LocalRole {
                                        const units::WaitNote note = units::wait_note(name);
-                                       return {note.is_active(), note.failure};
+                                       return {note.is_active(), note.failure, note.disk_fault};
                                    });
     return kExitDone;
 }

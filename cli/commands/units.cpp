@@ -82,6 +82,9 @@ bool end_units(Session& session,
         }
         if (os_now() >= look_at) {
             look_at = os_now() + kLookAtSurvivors;
+            const std::string disk = disks->find_mounted(left.unit_state());
+            units::note_disk_fault(
+                name, disk.empty() ? "" : disk + " is still mounted without its supervisor");
             const failover::Survivors survivors = failover::find_survivors(left.processes());
             if (!survivors.text.empty()) {
                 session.console().print_error("memberctl units: " + survivors.text + ".");
@@ -195,6 +198,7 @@ int run_units_end(Session& session) {
     if (is_fenced) {
         units::DiskRecords(name).clear();
         units::note_failure(name);
+        units::note_disk_fault(name, "");
     }
     const std::string result = environment_variable("SERVICE_RESULT");
     if (!file && (!fs::exists(path) || services::load_service_file(path))) {

@@ -75,8 +75,9 @@ bool ServiceProgram::set_process(Instant now,
         }
         presence_.set_standby(now, is_standby && found.runs());
     }
+    const std::string absence = is_standby ? "it is a standby" : role_.disk_fault;
     const units::ProcessState state =
-        is_standby ? units::ProcessState{0, false, "it is a standby"} : found;
+        absence.empty() ? found : units::ProcessState{0, false, absence};
     // While systemd doesn't answer, keep the unit's last known pid: the agent itself sees it exit.
     const bool is_same = state == state_ || (!state.is_known && state_ && state_->runs());
     const bool did_run = !state_ || state_->runs();
@@ -127,7 +128,8 @@ void ServiceProgram::set_role(Instant now, const LocalRole& role) {
 void ServiceProgram::tell_failure(Instant now) {
     const bool is_late =
         role_.is_active && state_->is_known && now >= absent_since_ + kStartsWithin;
-    const std::string& failure = is_late ? state_->problem : role_.failure;
+    const std::string& failure =
+        is_late || !role_.disk_fault.empty() ? state_->problem : role_.failure;
     AgentLink& agent_link = presence_.agent_link();
     if (failure.empty()) {
         agent_link.end();

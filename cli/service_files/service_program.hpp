@@ -18,6 +18,7 @@ namespace memberd::services {
 struct LocalRole {
     bool is_active = false;  // This machine is the holder, and a hot standby has been promoted.
     std::string failure;     // why the program can't run here, without a full stop; or empty
+    std::string disk_fault = {};  // which disk should be unmounted, and isn't; or empty
 };
 
 class ServiceProgram {

@@ -43,6 +43,10 @@ struct Unit {
 
     [[nodiscard]] bool has_failed() const { return job == 0 && active == "failed"; }
 
+    [[nodiscard]] bool is_mounted() const {
+        return id.ends_with(".mount") && (active == "active" || active == "deactivating");
+    }
+
     // The unit has failed, and systemd is about to restart it.
     [[nodiscard]] bool restarts_soon() const {
         return active == "activating" && !result.empty() && result != "success";

@@ -47,7 +47,8 @@ class Executor {
             const Health health = find_health();
             const Actions actions = supervisor_.work(os_now(), health);
             if (options_.note_wait && !supervisor_.is_waiting()) {
-                options_.note_wait(reason_to_wait());  // A term's note precedes its address.
+                // A term's note precedes its address.
+                options_.note_wait(supervisor_, reason_to_wait());
             }
             for (const Action& action : actions) {
                 std::visit([this](const auto& one) { carry_out(one); }, action);
@@ -59,7 +60,7 @@ class Executor {
                                                            : addresses_.report());
             report_hook_error(health);
             if (options_.note_wait && supervisor_.is_waiting()) {
-                options_.note_wait(reason_to_wait());
+                options_.note_wait(supervisor_, reason_to_wait());
             }
             // systemd already limits the stop of the supervised units, so memberd-unit@ asks it to
             // extend its own stop timeout.

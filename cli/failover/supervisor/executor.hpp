@@ -24,7 +24,7 @@ struct ExecutorOptions {
     // What the checks say about the standby while this machine waits, else about the command.
     std::function<services::CheckState(const Supervisor& supervisor)> find_check_state;
     // Optional. Each iteration passes the reason why this machine waits, or "" if it serves.
-    std::function<void(const std::string& reason)> note_wait;
+    std::function<void(const Supervisor& supervisor, const std::string& reason)> note_wait;
     // Optional. Changes before each start of a unit; see units::announce_run_command().
     std::function<std::string()> find_run;
     // What else the user should know, once each. May be empty.

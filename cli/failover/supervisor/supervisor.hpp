@@ -106,6 +106,12 @@ class Supervisor {
         return !holders.empty() && holders != name_in_store(options_.lease.member);
     }
 
+    // A kill is still under way, and no lease keeps candidates from taking over.
+    [[nodiscard]] bool is_killing_without_lease(Instant now) const {
+        return is_killing() &&
+               (!lease_.is_held() || (now >= lease_.kill_at(now) && !lease_.has_written_stuck()));
+    }
+
     // Set when the supervisor may exit: no program runs, and the lease is released. After a stop
     // signal, it is enough that the lease store records the lease as stuck.
     [[nodiscard]] const std::optional<Outcome>& outcome() const { return outcome_; }

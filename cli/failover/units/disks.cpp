@@ -426,6 +426,16 @@ std::string Disks::unit_in_use() const {
     return disks_.empty() ? "" : disks_.front()->unit();
 }
 
+std::string Disks::find_mounted(const UnitState& state) {
+    for (const Unit* const unit : state.all()) {
+        if (unit->is_mounted()) {
+            return unit->id;
+        }
+    }
+    forget_gone();
+    return unit_in_use();
+}
+
 void Disks::note(Instant now, const Unit& unit) {
     const std::string path = mount_of(unit.id);
     if (path.empty()) {

@@ -51,6 +51,9 @@ class Disks {
     // The mount unit of a file system that hasn't ended yet. Empty: there is none.
     [[nodiscard]] std::string unit_in_use() const;
 
+    // One of these units that is mounted, or whose file system outlives it. Empty: there is none.
+    [[nodiscard]] std::string find_mounted(const UnitState& state);
+
     // Records a running mount unit's file system; call this repeatedly, as a restart mounts a new
     // one. Skips a file system that is also mounted elsewhere, so that free() never evicts `/`.
     void note(Instant now, const Unit& unit);

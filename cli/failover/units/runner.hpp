@@ -66,6 +66,8 @@ class Runner final : public failover::OutsideCommand {
     [[nodiscard]] std::vector<pid_t> processes() const override;
     [[nodiscard]] std::string spared() const override;
 
+    [[nodiscard]] const UnitState& unit_state() const { return systemd_->unit_state(); }
+
   private:
     struct Idle {};
 

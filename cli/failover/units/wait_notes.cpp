@@ -30,6 +30,7 @@ WaitNote wait_note(const std::string& name) {
     std::getline(file, note.service);
     std::getline(file, note.reason);
     std::getline(file, note.failure);
+    std::getline(file, note.disk_fault);
     if (!note.failure.empty()) {
         std::ifstream log_line(std::filesystem::path(kLogLineFolder) / note.name);
         std::getline(log_line, note.log_line);
@@ -62,9 +63,9 @@ void write_wait_note(const WaitNote& note) {
     // doesn't wait for a standby to catch up.
     [[maybe_unused]] const Status logged =
         replace_file(std::string(kLogLineFolder) + '/' + note.name, note.log_line + '\n', 0600);
-    [[maybe_unused]] const Status written =
-        replace_file(std::string(kFolder) + '/' + note.name,
-                     note.service + '\n' + note.reason + '\n' + note.failure + '\n');
+    [[maybe_unused]] const Status written = replace_file(
+        std::string(kFolder) + '/' + note.name,
+        note.service + '\n' + note.reason + '\n' + note.failure + '\n' + note.disk_fault + '\n');
 }
 
 std::vector<WaitNote> wait_notes() {
@@ -87,6 +88,13 @@ std::string reason_here(const std::string& service) {
 void note_failure(const std::string& name) {
     if (WaitNote note = wait_note(name); note.is_in_term()) {
         note.reason = wording_of(ReasonCode::SupervisorFailed);
+        write_wait_note(note);
+    }
+}
+
+void note_disk_fault(const std::string& name, const std::string& fault) {
+    if (WaitNote note = wait_note(name); !note.service.empty() && note.disk_fault != fault) {
+        note.disk_fault = fault;
         write_wait_note(note);
     }
 }

@@ -18,6 +18,8 @@ struct WaitNote {
     std::string failure = {};
     // The failed unit's last log line. The line may hold a secret, so it is empty except for root.
     std::string log_line = {};
+    // Which disk memberd has failed to unmount so far; announced like `failure`. Empty: none.
+    std::string disk_fault = {};
 
     bool operator==(const WaitNote&) const = default;
 
@@ -65,6 +67,8 @@ std::string reason_here(const std::string& service);
 void note_stop(const std::string& name);
 // memberd-unit@NAME has failed, and its term is over.
 void note_failure(const std::string& name);
+// Sets WaitNote::disk_fault while no supervisor runs.
+void note_disk_fault(const std::string& name, const std::string& fault);
 void remove_wait_note(const std::string& name);
 
 }  // namespace memberd::units

@@ -25,6 +25,8 @@ constexpr Duration kStopAgain = std::chrono::seconds(10);
 constexpr std::chrono::seconds kRestartLimit{60};
 constexpr std::chrono::seconds kTargetStartLimit{5};
 constexpr Duration kReadFileAgain = std::chrono::seconds(1);
+// An unmount that ends within this time raises no fault in the status.
+constexpr Duration kUnmountsWithin = std::chrono::seconds(2);
 constexpr Duration kPollPortOwner = std::chrono::seconds(5);
 
 std::set<std::string> own_ids(const UnitState& unit_state) {
@@ -176,6 +178,22 @@ std::string WaitingUnits::find_port_conflict(Instant now) {
 std::string WaitingUnits::find_failure(Instant now) {
     systemd_.work(now);
     return failure_.find(now, systemd_.is_recent() ? &systemd_.unit_state() : nullptr);
+}
+
+std::string WaitingUnits::find_disk_fault(Instant now, Ending ending) {
+    if (known_.policy.is_hot) {
+        return "";  // A hot standby has a disk of its own, which needs no lease.
+    }
+    std::string disk = ending == Ending::All ? disks_->find_mounted(systemd_.unit_state()) : "";
+    for (const Unit* const unit : systemd_.unit_state().all_own()) {
+        if (unit->is_mounted() && strays_.contains(unit->id)) {
+            disk = unit->id;
+        }
+    }
+    mounted_since_ = disk.empty() ? kNever : std::min(mounted_since_, now);
+    return !disk.empty() && now >= mounted_since_ + kUnmountsWithin
+               ? disk + " is still mounted without the lease"
+               : "";
 }
 
 std::string WaitingUnits::find_hang(Instant now) {

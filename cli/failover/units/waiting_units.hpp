@@ -59,6 +59,15 @@ class WaitingUnits {
     // The failed unit's last log line, which only root may see, like the journal itself.
     [[nodiscard]] const std::string& last_log_line() const { return failure_.last_log_line(); }
 
+    // The units that memberd is ending without the lease.
+    enum class Ending : std::uint8_t {
+        Strays,  // those that find_obstacle() has told to stop, if any
+        All
+    };
+
+    // After find_failure(): which of their disks stays mounted, without a full stop; or empty.
+    std::string find_disk_fault(Instant now, Ending ending);
+
     enum class Phase : std::uint8_t {
         Waiting,
         HotStandby,
@@ -98,6 +107,7 @@ class WaitingUnits {
     AgentChecks checks_;
     std::shared_ptr<Disks> disks_;
     Instant hangs_since_ = kNever;
+    Instant mounted_since_ = kNever;  // without the lease
     std::string message_;
     Phase phase_ = Phase::Waiting;
     bool must_restart_ = false;

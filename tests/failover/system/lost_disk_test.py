@@ -54,6 +54,13 @@ class LostDisk(unit_pair.UnitPair):
     def expect_unmounted(self, machine, name):
         self.expect(name, f"{machine.name} unmounts it", lambda: not self.is_mounted(machine, name), 40)
 
+    def expect_fault(self, name, words):
+        def is_shown(machine):
+            return f"on ash: srv-{name}.mount {words}" in " ".join(machine.run("memberctl")[1].split())
+
+        self.expect(name, f"the status says that it {words}", lambda: is_shown(self.elm) and is_shown(self.ash), 60)
+        self.assertNotEqual(self.elm.run("memberctl")[0], 0)
+
     def expect_all_well(self):
         for name in self.units:
             self.expect(name, "no unit has failed", lambda: name not in self.ash.must("systemctl", "--failed"), 30)
@@ -73,6 +80,16 @@ class LostDisk(unit_pair.UnitPair):
             self.expect_on(self.elm, name)
         self.ash.must("ip", "link", "set", "host0", "up")
 
+    def step_a_disk_that_stays_mounted_is_a_fault(self):
+        for name in ("stuck", "bare"):
+            self.expect_fault(name, "is still mounted without the lease")
+            self.expect_on(self.elm, name)
+
+    def step_the_fault_outlasts_a_killed_supervisor(self):
+        self.ash.must("systemctl", "kill", "--signal=KILL", "memberd-unit@stuck")
+
+        self.expect_fault("stuck", "is still mounted without its supervisor")
+
     def step_a_failed_unmount_is_repeated(self):
         for name in ("stuck", "bare"):
             self.assertTrue(self.is_mounted(self.ash, name))
@@ -80,6 +97,23 @@ class LostDisk(unit_pair.UnitPair):
             self.expect_unmounted(self.ash, name)
 
     def step_killed_units_leave_no_warning(self):
+        self.expect_all_well()
+
+    def step_a_standby_reports_only_a_disk_that_it_must_unmount(self):
+        self.ash.must("systemctl", "stop", "memberd-unit@stuck")
+        (self.ash.root / "srv/bare.refuses").touch()
+        for name in ("stuck", "own", "bare"):
+            self.ash.must("mount", "--mkdir", "-t", "tmpfs", name, f"/srv/{name}")
+
+        self.expect_fault("bare", "is still mounted without the lease")
+        (self.ash.root / "srv/bare.refuses").unlink()
+        self.expect_unmounted(self.ash, "bare")
+
+        for name in ("stuck", "own"):
+            self.assertTrue(self.is_mounted(self.ash, name))
+            self.assertNotIn(f"srv-{name}.mount", self.elm.run("memberctl")[1])
+            self.ash.must("umount", f"/srv/{name}")
+        self.ash.must("systemctl", "start", "memberd-unit@stuck")
         self.expect_all_well()
 
     def step_a_move_waits_for_a_slow_unmount(self):
