@@ -232,7 +232,7 @@ class Disks(unittest.TestCase):
                 lambda: f"the lease is stuck\n{self.ash.log(f'memberd-unit@{name}')}",
                 60,
             )
-            self.assertNotIn(f"/srv/{name}", self.mounts())
+            until(lambda: f"/srv/{name}" not in self.mounts(), "the unit is unmounted", 30)
 
         self.ash.must("systemctl", "stop", *names)
         until(lambda: self.holds("serving"), "the next supervisor acquires the lease", 60)
