@@ -87,7 +87,9 @@ bool end_units(Session& session,
                 name, disk.empty() ? "" : disk + " is still mounted without its supervisor");
             const failover::Survivors survivors = failover::find_survivors(left.processes());
             if (!survivors.text.empty()) {
-                session.console().print_error("memberctl units: " + survivors.text + ".");
+                const std::string spared = survivors.is_blocked ? "" : left.spared();
+                session.console().print_error(
+                    "memberctl units: " + (spared.empty() ? survivors.text : spared) + ".");
             }
             if (survivors.is_blocked) {
                 return false;

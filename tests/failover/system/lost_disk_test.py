@@ -89,6 +89,7 @@ class LostDisk(unit_pair.UnitPair):
         self.ash.must("systemctl", "kill", "--signal=KILL", "memberd-unit@stuck")
 
         self.expect_fault("stuck", "is still mounted without its supervisor")
+        self.assertNotIn("No standby takes over", self.ash.log("memberd-unit@stuck"))
 
     def step_a_failed_unmount_is_repeated(self):
         for name in ("stuck", "bare"):
