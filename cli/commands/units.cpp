@@ -20,6 +20,7 @@
 #include "cli/service_files/service_file.hpp"
 #include "cli/systemd/systemd.hpp"
 #include "cli/terminal/session.hpp"
+#include "membership/local_api/reason_codes.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/spawn.hpp"
 
@@ -84,7 +85,8 @@ bool end_units(Session& session,
             look_at = os_now() + kLookAtSurvivors;
             const std::string disk = disks->find_mounted(left.unit_state());
             units::note_disk_fault(
-                name, disk.empty() ? "" : disk + " is still mounted without its supervisor");
+                name,
+                disk.empty() ? "" : disk + wording_of(ReasonCode::StillMounted) + "its supervisor");
             const failover::Survivors survivors = failover::find_survivors(left.processes());
             if (!survivors.text.empty()) {
                 const std::string spared = survivors.is_blocked ? "" : left.spared();

@@ -17,6 +17,7 @@ namespace memberd {
 enum class ReasonField {
     Instance,  // `reason` or `problem` of an instance
     Stop,      // `reason` of a draining instance
+    Disk,      // `reason` of an unhealthy instance
     Outage,    // `outage` of a report, which members announce as a FailureTag
     Grammar,   // a reason that the status puts into a longer sentence
     Check,     // `reason` of a health check
@@ -36,6 +37,7 @@ enum class ReasonCode {
     Outlier,
     SlowStop,
     Unkillable,
+    StillMounted,
     CheckOutage,
     UnitOutage,
     AboutService,
@@ -84,6 +86,7 @@ inline constexpr std::array<ReasonWording, static_cast<std::size_t>(ReasonCode::
     {ReasonField::Instance, ReasonCode::Outlier, "requests from *"},
     {ReasonField::Stop, ReasonCode::SlowStop, "* has not ended"},
     {ReasonField::Stop, ReasonCode::Unkillable, "* can't be killed*"},
+    {ReasonField::Disk, ReasonCode::StillMounted, "* is still mounted without *"},
     {ReasonField::Outage, ReasonCode::CheckOutage, "its check*"},
     {ReasonField::Outage, ReasonCode::UnitOutage, "its unit*"},
     {ReasonField::Grammar, ReasonCode::AboutService, "it *"},

@@ -33,7 +33,7 @@ memberd_add_system_test(unit-failover 400 system/unit_failover_test.py ${program
 memberd_add_system_test(unhealthy-units 150 system/unhealthy_units_test.py ${programs})
 memberd_add_system_test(unit-actions 80 system/unit_actions_test.py ${programs})
 memberd_add_system_test(mount-units 100 system/mount_units_test.py ${programs})
-memberd_add_system_test(lost-disk 120 system/lost_disk_test.py ${programs})
+memberd_add_system_test(lost-disk 140 system/lost_disk_test.py ${programs})
 memberd_add_system_test(hot-units 300 system/hot_units_test.py ${programs})
 memberd_add_system_test(redis-history 180 system/redis_history_test.py ${programs} 13228 237 1652)
 memberd_add_system_test(sentinel 200 system/sentinel_test.py ${programs})

@@ -11,6 +11,7 @@
 #include "cli/checks/schedule.hpp"
 #include "cli/failover/units/drop_ins.hpp"
 #include "cli/service_files/listening.hpp"
+#include "membership/local_api/reason_codes.hpp"
 #include "membership/os/child.hpp"
 #include "membership/os/os_clock.hpp"
 
@@ -192,7 +193,7 @@ std::string WaitingUnits::find_disk_fault(Instant now, Ending ending) {
     }
     mounted_since_ = disk.empty() ? kNever : std::min(mounted_since_, now);
     return !disk.empty() && now >= mounted_since_ + kUnmountsWithin
-               ? disk + " is still mounted without the lease"
+               ? disk + wording_of(ReasonCode::StillMounted) + "the lease"
                : "";
 }
 

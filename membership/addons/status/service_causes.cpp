@@ -42,4 +42,19 @@ std::vector<std::string> causes_of_unhealthy(const std::vector<ServiceStatus::Tr
     return causes;
 }
 
+void add_mounted_disks(const std::string& service,
+                       const ServiceStatus& status,
+                       std::vector<Fault>& faults) {
+    for (const auto& [member, reason] : status.unhealthy) {
+        if (reason_code(ReasonField::Disk, reason) == ReasonCode::StillMounted) {
+            faults.push_back({FaultLevel::Warning,
+                              fmt::format("{} doesn't run on {}: {}.", service, member,
+                                          without_wording(ReasonCode::DoesNotRun, reason)),
+                              "memberctl services " + shell_word(service),
+                              service,
+                              {member}});
+        }
+    }
+}
+
 }  // namespace memberd

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "membership/addons/status/fault.hpp"
 #include "membership/addons/status/service_status.hpp"
 
 namespace memberd {
@@ -17,5 +18,10 @@ std::string cause_text(std::string_view reason,
 
 // One for each reason, with the members that have it. The most common reason comes first.
 std::vector<std::string> causes_of_unhealthy(const std::vector<ServiceStatus::Trouble>& troubles);
+
+// Adds a warning for each member that has failed to unmount the service's disk.
+void add_mounted_disks(const std::string& service,
+                       const ServiceStatus& status,
+                       std::vector<Fault>& faults);
 
 }  // namespace memberd

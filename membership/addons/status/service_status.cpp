@@ -540,8 +540,12 @@ std::vector<Fault> find_degradation(const std::string& service,
              "memberctl why " + shell_word(holders.front()), service, holders});
     }
     if (!service_status.is_served()) {
+        if (find_outage(service, service_status, now)) {
+            return faults;
+        }
+        add_mounted_disks(service, service_status, faults);
         // The grace period of a move hides no unfit standby.
-        if (!service_status.is_switched_off && !find_outage(service, service_status, now)) {
+        if (!service_status.is_switched_off) {
             find_unfit_standbys(service, service_status, faults);
         }
         return faults;

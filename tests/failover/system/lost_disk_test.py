@@ -7,6 +7,7 @@ Debian packages systemd-container, etcd-server, etcd-client and iproute2.
 """
 
 import pathlib
+import time
 
 from tests.support import unit_pair
 from tests.support.machines import until
@@ -107,8 +108,12 @@ class LostDisk(unit_pair.UnitPair):
             self.ash.must("mount", "--mkdir", "-t", "tmpfs", name, f"/srv/{name}")
 
         self.expect_fault("bare", "is still mounted without the lease")
+        self.elm.must("memberctl", "stop", "bare")
+        time.sleep(3)  # Both members must have learnt that it is switched off.
+        self.expect_fault("bare", "is still mounted without the lease")
         (self.ash.root / "srv/bare.refuses").unlink()
         self.expect_unmounted(self.ash, "bare")
+        self.elm.must("memberctl", "start", "bare")
 
         for name in ("stuck", "own"):
             self.assertTrue(self.is_mounted(self.ash, name))
