@@ -16,6 +16,9 @@ void FailureDetector::update_local_health(Instant sent) {
     last_answer_ = now_;
     peers_.measure_answer(peers_.running_time(now_, sent));
     if (health_.on_answer(now_, now_ - sent) && !has_few_answers_) {
+        if (peer_count_ > 1) {
+            unlearn_own_absence();
+        }
         drop_all_suspicions();
     }
 }
@@ -52,9 +55,9 @@ Instant FailureDetector::pair_wait_ends_at() const {
     }
     for (const Peer& peer : peers_) {
         if (peer.is_subject && peer.suspicion) {
-            return std::max(
-                peers_.evidence_at(now_, peer, kDeclare),
-                health_.waiting_since() + timing_.silence_min + peers_.spare_time(peer));
+            return std::max(peers_.evidence_at(now_, peer, kDeclare),
+                            health_.waiting_since() + timing_.silence_min +
+                                peers_.spare_time(peer) + peers_.extra_time(now_, peer));
         }
     }
     return kNever;
@@ -64,6 +67,7 @@ Instant FailureDetector::pair_wait_ends_at() const {
 // So the member pings anew. The silences so far still count.
 void FailureDetector::on_resume(Instant now, Duration gap) {
     now_ = withdrawn_at_ = now;
+    peers_.pauses().on_own_absence(now);
     health_.on_stall(now, peers_.add_stall(now, gap), DoubtReason::Pause);
     for (Peer& peer : peers_) {
         peer.excused_at = std::max(peer.excused_at, now);
@@ -95,6 +99,7 @@ void FailureDetector::set_removal_state(Instant now, bool is_held, std::uint64_t
     now_ = now;
     const bool has_returned = std::exchange(returns_, returns) != returns;
     if (std::exchange(is_held_back_, is_held) != is_held || has_returned) {
+        unlearn_own_absence();
         drop_all_suspicions();
     }
 }

@@ -17,12 +17,15 @@ double phi(Duration elapsed, const RoundTrips& history) {
     return phi(seconds(elapsed), seconds(history.mean()), seconds(history.sd()));
 }
 
-Duration silence_for_phi(double threshold, const RoundTrips& history) {
+Duration silence_for_phi(double threshold, Duration mean, Duration sd) {
     MEMBERD_CHECK(threshold >= 0, "phi is never negative");
-    const double silence =
-        seconds(history.mean()) + seconds(history.sd()) * (threshold * std::numbers::ln10 - 1);
+    const double silence = seconds(mean) + seconds(sd) * (threshold * std::numbers::ln10 - 1);
     // The conversion rounds down. Add 1 ns, so that phi has reached the threshold at the result.
     return std::max(Duration::zero(), from_seconds(silence) + Duration(1));
+}
+
+Duration silence_for_phi(double threshold, const RoundTrips& history) {
+    return silence_for_phi(threshold, history.mean(), history.sd());
 }
 
 Duration required_silence(Duration p,

@@ -32,6 +32,8 @@ double phi(Duration elapsed, const RoundTrips& history);
 
 // The shortest silence at which phi is at least `threshold` (to a nanosecond):
 // m + s (threshold ln 10 - 1). For threshold = 8 it is m + 17.42 s. Requires threshold >= 0.
+Duration silence_for_phi(double threshold, Duration mean, Duration sd);
+
 Duration silence_for_phi(double threshold, const RoundTrips& history);
 
 // The silence that a death needs: long enough for phi to reach the threshold, within [p, cap]. The

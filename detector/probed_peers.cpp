@@ -17,12 +17,18 @@ Duration handshake_at(Duration distance, const Timing& timing) {
                     timing.handshake_max);
 }
 
+// The longest silence that is worth learning: what phi can tolerate, and the time for a refutation.
+Duration longest_pause(const Timing& timing) {
+    return timing.silence_max + 4 * timing.period;
+}
+
 }  // namespace
 
 ProbedPeers::ProbedPeers(const Timing& timing, Instant now)
     : timing_(timing),
       meter_(timing.load, now),
-      timeouts_(timeouts_under(timing, meter_.load())) {}
+      timeouts_(timeouts_under(timing, meter_.load())),
+      pauses_(longest_pause(timing)) {}
 
 ProbedPeer* ProbedPeers::find(MemberId member) {
     return const_cast<Peer*>(std::as_const(*this).find(member));
@@ -111,6 +117,21 @@ Duration ProbedPeers::spare_time(const Peer& peer) const {
            timing_.silence_min;
 }
 
+// A death needs a silence of at least two probe timeouts, to leave time for indirect probes.
+Duration ProbedPeers::usual_silence(const Peer& peer) const {
+    return std::max(timing_.silence_min + spare_time(peer), timeout(peer) * 2);
+}
+
+Duration ProbedPeers::extra_time(Instant now, const Peer& peer) const {
+    // A pause doesn't fade during a silence, so that the deadline stays where its timer is.
+    const Duration deviation =
+        pauses_.of(peer.member).deviation(std::min(now, peer.silent_since()));
+    const Duration learned =
+        std::min(silence_for_phi(timing_.phi_threshold, peer.round_trips.mean(), deviation),
+                 timeouts_.silence_max);
+    return std::max(learned - usual_silence(peer), Duration::zero());
+}
+
 // Estimates the time to connect to a peer from its fastest round trip: loss inflates the mean, and
 // a lossy peer must not earn longer timeouts. A lone sample is ignored, as it includes a handshake.
 Duration ProbedPeers::handshake_with(const Peer& peer) const {
@@ -185,9 +206,9 @@ Instant ProbedPeers::evidence_at(Instant now, const Peer& peer, int fifths) cons
     if (peer.pings.empty()) {
         return kNever;
     }
-    // A death needs a silence of at least two probe timeouts, to leave time for indirect probes.
-    const Duration limit = timeout(peer);
-    const Duration depth = std::max(timing_.silence_min + spare_time(peer), limit * 2);
+    const Duration extra =
+        fifths == kDeclare && !is_refused(now, peer) ? extra_time(now, peer) : Duration::zero();
+    const Duration depth = usual_silence(peer) + extra;
     // If a ping had to open a connection, the time that the handshake needs beyond the usual ack
     // timeout doesn't count as silence. The observer would otherwise accuse healthy distant peers.
     const Duration handshake =
@@ -195,7 +216,7 @@ Instant ProbedPeers::evidence_at(Instant now, const Peer& peer, int fifths) cons
     // However long a peer has been silent, the observer waits between suspecting it and accusing it
     // or declaring it dead: indirect probes begin only with the suspicion, and need time. Only
     // refused connections, below, can shorten that wait.
-    const Duration for_helpers = fifths == kAccuse ? timing_.probe_timeout_min : limit;
+    const Duration for_helpers = fifths == kAccuse ? timing_.probe_timeout_min : timeout(peer);
     // This member's own stalls postpone the verdict, but not beyond `silence_ceiling`, or a member
     // that always stalls would find no death. In any case it must have run for the base silence.
     const auto part = [fifths](Duration whole) { return whole * fifths / kDeclare; };
@@ -220,7 +241,8 @@ std::int64_t ProbedPeers::waived_accusers(Instant now,
                                           const Peer& accused,
                                           std::uint32_t peer_count) const {
     const std::uint32_t recruits = peer_count - std::min(peer_count, timing_.ring_count);
-    const Duration in_vain = silence(now, accused) - recruits * timeouts_.accusation_resend;
+    const Duration extra = is_refused(now, accused) ? Duration::zero() : extra_time(now, accused);
+    const Duration in_vain = silence(now, accused) - extra - recruits * timeouts_.accusation_resend;
     return std::max<std::int64_t>(0, in_vain / (timing_.silence_min + spare_time(accused)) - 1);
 }
 

@@ -5,6 +5,7 @@
 // which this process didn't run.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <vector>
@@ -12,6 +13,7 @@
 #include "detector/accusations.hpp"
 #include "detector/base/time.hpp"
 #include "detector/load_meter.hpp"
+#include "detector/pause_history.hpp"
 #include "detector/round_trip.hpp"
 #include "detector/stalls.hpp"
 #include "detector/timing.hpp"
@@ -64,6 +66,9 @@ struct ProbedPeer {
     [[nodiscard]] Duration ping_age(Instant now) const {
         return pings.empty() ? Duration::zero() : now - silent_since();
     }
+
+    // When the peer's silence began for this member or, if earlier, for an accuser.
+    [[nodiscard]] Instant paused_since() const { return std::min(silent_since(), accused_since); }
 
     [[nodiscard]] bool is_answering() const { return is_connected && pings.empty(); }
 
@@ -121,6 +126,11 @@ struct ProbedPeer {
     // a late ack resets it, because the network has carried that ack. And it stays when this member
     // drops its suspicions after doubting its own health.
     Instant unheard_since = kNever;
+    // The earliest beginning of a silence that an accuser has reported since the last proof of
+    // life.
+    Instant accused_since = kNever;
+    // When the peer last ended a pause for which it had extra time.
+    Instant resumed_at = Instant::min();
 
     // When the present series of refused connections began. While this is kNever, the next two
     // fields have no meaning.
@@ -137,8 +147,8 @@ struct ProbedPeer {
     std::optional<Suspicion> suspicion;
 };
 
-// An observer accuses a peer after three fifths of the required silence, and may declare it dead
-// after five fifths.
+// An observer accuses a peer after three fifths of the usual silence, and may declare it dead
+// after five fifths and the peer's extra time.
 inline constexpr int kAccuse = 3;
 inline constexpr int kDeclare = 5;
 
@@ -179,6 +189,8 @@ class ProbedPeers {
     // covered.
     Duration add_stall(Instant now, Duration gap) { return stalls_.add(now, gap); }
 
+    [[nodiscard]] PauseHistory& pauses() { return pauses_; }
+
     [[nodiscard]] const Load& load() const { return meter_.load(); }
 
     [[nodiscard]] const Timeouts& timeouts() const { return timeouts_; }
@@ -199,6 +211,10 @@ class ProbedPeers {
     // How much longer than Timing::silence_min the peer may stay silent before its death, because
     // of load or its own slow acks.
     [[nodiscard]] Duration spare_time(const Peer& peer) const;
+    // The silence that a death needs by the load and the peer's round trips. It times accusations.
+    [[nodiscard]] Duration usual_silence(const Peer& peer) const;
+    // What the peer's pauses add to usual_silence(). It delays nothing but the death.
+    [[nodiscard]] Duration extra_time(Instant now, const Peer& peer) const;
     [[nodiscard]] Duration handshake_time(const Peer& peer) const;
     [[nodiscard]] Duration first_ack_limit(const Peer& peer) const;
     // How long a new connection to the most distant peer takes until its first ack.
@@ -243,6 +259,7 @@ class ProbedPeers {
     LoadMeter meter_;
     Timeouts timeouts_;
     Stalls stalls_;
+    PauseHistory pauses_;
     std::vector<Peer> peers_;
 };
 

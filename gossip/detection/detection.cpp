@@ -5,8 +5,6 @@
 #include <string>
 #include <utility>
 
-#include "detector/phi.hpp"
-
 namespace memberd {
 namespace {
 
@@ -50,7 +48,15 @@ void Detection::forget(Row member) {
 void Detection::on_event(const MembershipEvent& event) {
     switch (event.kind) {
         case MembershipEventKind::Arrived:
+            detector_.on_arrival(core_.now, event.member,
+                                 core_.table.profile(event.member).instance);
+            forget(event.member);
+            return;
         case MembershipEventKind::Departed:
+            if (core_.table[event.member].state == MemberState::Dead) {
+                detector_.on_death(core_.now, event.member,
+                                   core_.table.profile(event.member).instance);
+            }
             forget(event.member);
             return;
         case MembershipEventKind::Renewed:
@@ -540,7 +546,9 @@ void Detection::declare_dead(const detector::Action& action) {
         core_.note_evidence(EvidenceKind::DeclaredDead, action.subject, accuser, action.age,
                             phi_of(core_.now, action.subject));
     }
-    note_stretch(action.subject, action.age);
+    if (const ProbedPeer* const peer = detector_.peers().find(action.subject)) {
+        note_stretch(action.subject, action.age - detector_.peers().extra_time(core_.now, *peer));
+    }
     claims_.declare_dead(action.subject, keys);
     // The observer sends the death to the accused before any other member, so that a live accused
     // can refute it as early as possible (PROTOCOL.md, "Detecting a failure").
@@ -568,26 +576,6 @@ void Detection::show_suspected(Row member, bool is_suspected) {
     if (core_.view.shown_state(member) != previous) {
         core_.view.note_change(ChangeKind::State, member, previous);
     }
-}
-
-double Detection::phi_of(Instant now, Row member) const {
-    const ProbedPeer* peer = detector_.peers().find(member);
-    const Duration silence = detector_.silence(now, member);
-    return silence == Duration::zero() ? 0.0 : phi(silence, peer->round_trips);
-}
-
-std::optional<Observation> Detection::observation(Instant now, Row member) const {
-    const ProbedPeer* peer = detector_.peers().find(member);
-    if (peer == nullptr) {
-        return std::nullopt;
-    }
-    Observation seen;
-    seen.phi = phi_of(now, member);
-    seen.answers = peer->round_trips.count();
-    if (seen.answers > 0) {
-        seen.round_trip = peer->round_trips.smoothed();
-    }
-    return seen;
 }
 
 }  // namespace memberd

@@ -24,6 +24,7 @@ namespace memberd {
 
 // Invariant: when a member arrives, restarts or departs, every part here forgets its row. So
 // evidence about one run never counts against another run, or against a member that reuses the row.
+// Only the member's pauses outlast a death, and only if the same run returns.
 class Detection {
   public:
     Detection(Core& core,

@@ -9,6 +9,7 @@ namespace memberd {
 void Detection::on_contact(Row sender) {
     if (sender != kNoRow) {
         roll_call_.on_message(sender);
+        detector_.on_live_sender(core_.now, sender);
     }
     if (isolation_.on_message(sender)) {
         for (const Row member : subjects_.regular()) {
@@ -87,6 +88,7 @@ void Detection::show_missing_if_due() {
     links_.drop_unwatched();
     for (Row row = 0; row < core_.table.row_count(); ++row) {
         if (core_.table[row].is_missing) {
+            detector_.on_death(core_.now, row, core_.table.profile(row).instance);
             forget(row);
         }
     }

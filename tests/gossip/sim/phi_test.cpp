@@ -1,0 +1,168 @@
+// Phi in a cluster: what observers learn from a member's pauses, and when they declare it dead.
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include <gtest/gtest.h>
+
+#include "tests/support/sim/cluster_case.hpp"
+
+namespace memberd::sim {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr Member kErratic = 1;
+// The required silence, and a probe period until the first ping.
+constexpr double kSteadyFoundS = 4.0;
+constexpr double kErraticFoundS = 7.2;
+// The first ack after a return can be slow. That sample fades in this time, but a pause doesn't.
+constexpr Duration kSlowAckFades = 2min;
+
+ClusterOptions phi_options(std::size_t n) {
+    ClusterOptions options = options_of(n);
+    options.timing = timing_of(n == 2 ? TimingProfile::Pair : TimingProfile::Lan);
+    return options;
+}
+
+// One letter for each pause: D if any member has shown a death, else a dot.
+std::string deaths_in_pauses(Cluster& cluster, int count, Duration length, Duration gap = 20s) {
+    std::string letters;
+    for (int i = 0; i < count; ++i) {
+        const std::size_t before = cluster.deaths().size();
+        cluster.pause(kErratic);
+        cluster.run_for(length);
+        cluster.resume(kErratic);
+        cluster.run_for(gap + 370ms);  // not a multiple of the probe period
+        letters += cluster.deaths().size() > before ? 'D' : '.';
+    }
+    return letters;
+}
+
+double seconds_until_any_shows(Cluster& cluster, Member member, MemberState state) {
+    const Instant begin = cluster.now();
+    const std::vector<Member> up = cluster.up();
+    const auto shows = [&](Member each) { return cluster.state(each, member) == state; };
+    cluster.run_until([&] { return std::ranges::any_of(up, shows); }, 60s);
+    return seconds(cluster.now() - begin);
+}
+
+double seconds_to_find_lost(Cluster& cluster, Member member) {
+    cluster.power_off(member);
+    return seconds_until_any_shows(cluster, member, MemberState::Dead);
+}
+
+class ErraticMember : public Sizes {
+  protected:
+    ErraticMember() { cluster_.run_for(15s); }
+
+    CheckedCluster cluster_{phi_options(GetParam())};
+};
+
+INSTANTIATE_TEST_SUITE_P(Phi, ErraticMember, ::testing::Values(2U, 3U, 12U));
+
+TEST_P(ErraticMember, DiesOnlyInItsFirstPauseAndDelaysNoOtherDeath) {
+    EXPECT_EQ(deaths_in_pauses(cluster_, 5, 4s), "D....");
+    EXPECT_EQ(deaths_in_pauses(cluster_, 5, 5s), ".....");
+
+    EXPECT_LE(seconds_to_find_lost(cluster_, 0), kSteadyFoundS);
+}
+
+TEST_P(ErraticMember, IsRememberedWhileItPausesEveryFiveMinutesAndForgottenWithinAnHour) {
+    EXPECT_EQ(deaths_in_pauses(cluster_, 11, 5s, 5min), "D..........");
+
+    cluster_.run_for(50min);
+
+    EXPECT_LE(seconds_to_find_lost(cluster_, kErratic), kSteadyFoundS);
+}
+
+TEST_P(ErraticMember, IsSuspectedAsSoonAsEverAndDeadWithinTheUpperBound) {
+    ASSERT_EQ(deaths_in_pauses(cluster_, 1, 4s), "D");
+    for (int i = 0; i < 8; ++i) {  // Unlike a pause, this delivers the late acks.
+        cluster_.block(kErratic);
+        cluster_.run_for(4s);
+        cluster_.unblock(kErratic);
+        cluster_.run_for(20370ms);
+    }
+
+    cluster_.power_off(kErratic);
+
+    const double suspected = seconds_until_any_shows(cluster_, kErratic, MemberState::Suspect);
+    const double dead = suspected + seconds_until_any_shows(cluster_, kErratic, MemberState::Dead);
+    EXPECT_LE(suspected, 2.75);
+    EXPECT_GE(dead, 5.0);
+    EXPECT_LE(dead, kErraticFoundS);
+}
+
+TEST_P(ErraticMember, IsFoundAsQuicklyAsEverWhenItIsKilled) {
+    ASSERT_EQ(deaths_in_pauses(cluster_, 2, 4s), "D.");
+
+    cluster_.kill(kErratic);
+
+    EXPECT_TRUE(
+        cluster_.expect_everywhere(kErratic, MemberState::Dead, GetParam() == 2 ? 3500ms : 1500ms));
+}
+
+TEST_P(ErraticMember, IsSteadyAgainAfterItsRestart) {
+    ASSERT_EQ(deaths_in_pauses(cluster_, 2, 4s), "D.");
+
+    ASSERT_LE(seconds_to_find_lost(cluster_, kErratic), kErraticFoundS);
+    cluster_.restart(kErratic);
+    cluster_.run_for(kSlowAckFades);
+
+    EXPECT_LE(seconds_to_find_lost(cluster_, kErratic), kSteadyFoundS);
+}
+
+TEST_P(ErraticMember, DiesAtMostOnceMoreAfterTheRestartOfAnObserver) {
+    ASSERT_EQ(deaths_in_pauses(cluster_, 2, 4s), "D.");
+
+    cluster_.announce_restart(0);
+    cluster_.run_for(3s);
+    cluster_.restart(0);
+    cluster_.run_for(20s);
+
+    EXPECT_LE(std::ranges::count(deaths_in_pauses(cluster_, 5, 4s), 'D'), 1);
+}
+
+TEST_P(ErraticMember, GetsNoTimeForALongOutage) {
+    ASSERT_EQ(deaths_in_pauses(cluster_, 1, 12s, kSlowAckFades), "D");
+
+    EXPECT_LE(seconds_to_find_lost(cluster_, kErratic), kSteadyFoundS);
+}
+
+TEST(PhiLearning, HoldsAmongAHundredMembers) {
+    CheckedCluster cluster(phi_options(100));
+    cluster.run_for(15s);
+
+    EXPECT_EQ(deaths_in_pauses(cluster, 5, 5s, 10s), "D....");
+    EXPECT_LE(seconds_to_find_lost(cluster, 0), kSteadyFoundS);
+}
+
+TEST(PhiLearning, TakesNoPartitionForAPauseOfTheOtherSide) {
+    CheckedCluster cluster(phi_options(6));
+    cluster.run_for(15s);
+    cluster.partition({{0, 1, 2}});
+    cluster.run_for(7s);
+    ASSERT_EQ(cluster.state(0, 3), MemberState::Dead);
+    cluster.heal();
+    cluster.run_for(30s);
+
+    cluster.leave(4);  // Only members of the other side remain to observe member 3.
+    cluster.leave(5);
+    cluster.run_for(15s);
+
+    EXPECT_LE(seconds_to_find_lost(cluster, 3), kSteadyFoundS);
+}
+
+TEST(PhiLearning, StillRemovesAMemberThatLosesMostPackets) {
+    CheckedCluster cluster(phi_options(8));
+    cluster.run_for(15s);
+    ASSERT_EQ(deaths_in_pauses(cluster, 2, 4s), "D.");
+
+    cluster.lose_egress(kErratic, 0.8);
+
+    EXPECT_TRUE(cluster.expect_everywhere(kErratic, MemberState::Dead, 60s));
+}
+
+}  // namespace
+}  // namespace memberd::sim
