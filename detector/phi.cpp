@@ -28,6 +28,13 @@ Duration silence_for_phi(double threshold, const RoundTrips& history) {
     return silence_for_phi(threshold, history.mean(), history.sd());
 }
 
+double bounded_phi(Duration elapsed, Duration mean, Duration required, double threshold) {
+    // The required silence has a cap, so the mean needs one too, or no deviation would be left.
+    const double bounded_mean = seconds(std::min(mean, required / 2));
+    const double sd = (seconds(required) - bounded_mean) / (threshold * std::numbers::ln10 - 1);
+    return phi(seconds(elapsed), bounded_mean, sd);
+}
+
 Duration required_silence(Duration p,
                           Duration cap,
                           double phi_threshold,

@@ -36,6 +36,11 @@ Duration silence_for_phi(double threshold, Duration mean, Duration sd);
 
 Duration silence_for_phi(double threshold, const RoundTrips& history);
 
+// The phi that decides, and that users see. A bound of the required silence is a bound of the
+// model's deviation, like Akka's min-std-deviation: this uses the deviation at which phi reaches
+// `threshold` after just `required`. Requires required > 0 and threshold >= 1.
+double bounded_phi(Duration elapsed, Duration mean, Duration required, double threshold);
+
 // The silence that a death needs: long enough for phi to reach the threshold, within [p, cap]. The
 // cap ensures that even a peer with very erratic response times is declared dead in the end.
 Duration required_silence(Duration p,

@@ -202,10 +202,8 @@ bool ProbedPeers::may_be_partitioned(Instant now, MemberId member) const {
            std::max(timeouts_.partition_silence, 2 * handshake);
 }
 
-Instant ProbedPeers::evidence_at(Instant now, const Peer& peer, int fifths) const {
-    if (peer.pings.empty()) {
-        return kNever;
-    }
+// `fifths` of the silence that the peer's death needs, in this member's running time.
+Duration ProbedPeers::silence_for(Instant now, const Peer& peer, int fifths) const {
     const Duration extra =
         fifths == kDeclare && !is_refused(now, peer) ? extra_time(now, peer) : Duration::zero();
     const Duration depth = usual_silence(peer) + extra;
@@ -213,21 +211,41 @@ Instant ProbedPeers::evidence_at(Instant now, const Peer& peer, int fifths) cons
     // timeout doesn't count as silence. The observer would otherwise accuse healthy distant peers.
     const Duration handshake =
         peer.began_unconnected ? first_ack_limit(peer) - timeouts_.ack_limit : Duration::zero();
-    // However long a peer has been silent, the observer waits between suspecting it and accusing it
-    // or declaring it dead: indirect probes begin only with the suspicion, and need time. Only
-    // refused connections, below, can shorten that wait.
-    const Duration for_helpers = fifths == kAccuse ? timing_.probe_timeout_min : timeout(peer);
     // This member's own stalls postpone the verdict, but not beyond `silence_ceiling`, or a member
     // that always stalls would find no death. In any case it must have run for the base silence.
     const auto part = [fifths](Duration whole) { return whole * fifths / kDeclare; };
     const Duration stalled = stalls_.since(peer.silent_since());
-    const Duration wait =
-        std::max(std::min(stalled + handshake + part(depth), part(timing_.silence_ceiling)),
-                 stalled + part(timing_.silence_min));
+    return std::max(std::min(handshake + part(depth), part(timing_.silence_ceiling) - stalled),
+                    part(timing_.silence_min));
+}
+
+double ProbedPeers::phi_of(Instant now, const Peer& peer) const {
+    const Duration elapsed = silence(now, peer);
+    return elapsed == Duration::zero()
+               ? 0.0
+               : bounded_phi(elapsed, peer.round_trips.mean(), silence_for(now, peer, kDeclare),
+                             timing_.phi_threshold);
+}
+
+RequiredSilence ProbedPeers::required_of(Instant now, MemberId member) const {
+    const Peer* const peer = find(member);
+    return {peer == nullptr ? timeouts_.silence : usual_silence(*peer) + extra_time(now, *peer)};
+}
+
+Instant ProbedPeers::evidence_at(Instant now, const Peer& peer, int fifths) const {
+    if (peer.pings.empty()) {
+        return kNever;
+    }
+    // However long a peer has been silent, the observer waits between suspecting it and accusing it
+    // or declaring it dead: indirect probes begin only with the suspicion, and need time. Only
+    // refused connections, below, can shorten that wait.
+    const Duration for_helpers = fifths == kAccuse ? timing_.probe_timeout_min : timeout(peer);
+    const Duration wait = stalls_.since(peer.silent_since()) + silence_for(now, peer, fifths);
     const Instant silent =
         std::max(peer.silent_since() + wait, peer.suspicion->opened_at + for_helpers);
-    return is_refused(now, peer) ? std::min(silent, peer.refused_since + part(peer.refused_for))
-                                 : silent;
+    return is_refused(now, peer)
+               ? std::min(silent, peer.refused_since + peer.refused_for * fifths / kDeclare)
+               : silent;
 }
 
 // By how many accusers the quorum falls after a long silence. A member that stalls answers pings,

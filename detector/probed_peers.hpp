@@ -241,6 +241,9 @@ class ProbedPeers {
     // When the peer reaches `fifths` of the silence, or of the refusals, that its death needs.
     // Requires an open suspicion.
     [[nodiscard]] Instant evidence_at(Instant now, const Peer& peer, int fifths) const;
+    // Reaches Timing::phi_threshold just when the peer's silence suffices for its death.
+    [[nodiscard]] double phi_of(Instant now, const Peer& peer) const;
+    [[nodiscard]] RequiredSilence required_of(Instant now, MemberId member) const;
     // How many accusers the death needs now. `peer_count` is the number of live peers.
     [[nodiscard]] std::size_t accuser_quorum(Instant now,
                                              const Peer& accused,
@@ -250,6 +253,7 @@ class ProbedPeers {
     [[nodiscard]] std::vector<MemberId> unfit_helpers(Instant now, MemberId subject) const;
 
   private:
+    [[nodiscard]] Duration silence_for(Instant now, const Peer& peer, int fifths) const;
     [[nodiscard]] Duration handshake_with(const Peer& peer) const;
     [[nodiscard]] std::int64_t waived_accusers(Instant now,
                                                const Peer& accused,

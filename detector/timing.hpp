@@ -194,6 +194,11 @@ struct Timeouts {
     Duration observer_lateness{};  // an observer whose ping is this late counts as missing
 };
 
+// The silence that an observer requires at present for the death of one member.
+struct RequiredSilence {
+    Duration total{};
+};
+
 // The only function that turns load into timeouts. Each timeout grows with the load, continuously
 // and up to a bound.
 Timeouts timeouts_under(const Timing& timing, const Load& load);

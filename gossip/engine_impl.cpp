@@ -337,7 +337,11 @@ void EngineImpl::dispatch(const Message& message, ReplyToken token, Row sender) 
             },
             [&](const Leave& leave) { leaving.on_leave(leave, token); },
             [&](const LeaveAck& ack) { leaving.on_leave_ack(ack, sender); },
-            [&](const EvidenceRequest& body) { evidence.on_evidence_request(body, token, sender); },
+            [&](const EvidenceRequest& body) {
+                const Row subject = core.table.find(body.subject);
+                evidence.on_evidence_request(body, detection.required_of(core.now, subject), token,
+                                             sender);
+            },
             [&](const Evidence& answer) { evidence.on_evidence(answer, sender); },
             [&](const ServiceNews& news) { services.on_service_news(news, sender); },
             [&](const FailoverQuestion& body) { on_failover_question(body, token, sender); },

@@ -23,7 +23,7 @@ Columns
   CAUSE        why it failed. "process ended": its connections closed or were refused. "no answer":
                none closed, so it is frozen, overloaded or partitioned. Empty if unknown
   VERSION      of its memberd; unknown for 0.8.0 and older
-  PHI          phi-accrual suspicion level; 0 is normal, and above 8 the member has probably failed
+  PHI          phi-accrual suspicion level; below 1 is normal, and at 8 a silence suffices for a death
   RTT          average round trip
   "-"          this agent doesn't probe this member; other observers do
 

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <limits>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -44,6 +45,9 @@ enum class EvidenceKind : std::uint8_t {
 inline constexpr std::uint32_t kEvidenceKindCount = 22;
 
 std::string_view to_string(EvidenceKind kind);
+
+// Users get nil for a phi that isn't finite.
+inline constexpr double kUnknownPhi = std::numeric_limits<double>::quiet_NaN();
 
 struct EvidenceEntry {
     Instant at;

@@ -70,7 +70,7 @@ struct MemberView {
 
 // What the engine has measured about a member that it pings.
 struct Observation {
-    double phi = 0.0;
+    double phi = 0.0;                    // may be kUnknownPhi
     std::optional<Duration> round_trip;  // smoothed; empty before the first answer
     std::uint64_t answers = 0;
 };

@@ -71,6 +71,11 @@ class Detection {
 
     [[nodiscard]] std::optional<Observation> observation(Instant now, Row member) const;
 
+    // `member` may be kNoRow.
+    [[nodiscard]] RequiredSilence required_of(Instant now, Row member) const {
+        return detector_.peers().required_of(now, member);
+    }
+
     [[nodiscard]] WatchedLinks& links() { return links_; }
 
     [[nodiscard]] RestartGrace& grace() { return grace_; }

@@ -1,15 +1,21 @@
 // The part of Detection that tells users what the detector has measured of a member.
 #include <optional>
 
-#include "detector/phi.hpp"
 #include "gossip/detection/detection.hpp"
 
 namespace memberd {
 
 double Detection::phi_of(Instant now, Row member) const {
     const ProbedPeer* peer = detector_.peers().find(member);
-    const Duration silence = detector_.silence(now, member);
-    return silence == Duration::zero() ? 0.0 : phi(silence, peer->round_trips);
+    if (peer == nullptr) {
+        return 0.0;
+    }
+    // A member doesn't repeat a lost ping to a peer that it neither observes nor suspects. That
+    // silence decides nothing, and would give a healthy peer an ever higher phi.
+    const ProbedPeers& peers = detector_.peers();
+    const bool is_unknown =
+        !peer->is_subject && !peer->suspicion && peers.silence(now, *peer) > peers.timeout(*peer);
+    return is_unknown ? kUnknownPhi : peers.phi_of(now, *peer);
 }
 
 std::optional<Observation> Detection::observation(Instant now, Row member) const {

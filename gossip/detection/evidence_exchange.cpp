@@ -14,7 +14,7 @@ namespace {
 constexpr std::size_t kNamedAskedMax = 4;
 // Upper bounds for an evidence message's envelope and for one entry. The assertion proves that a
 // message with the most entries stays within the size limit.
-constexpr std::size_t kHeadBytesMax = 160;
+constexpr std::size_t kHeadBytesMax = 192;
 constexpr std::size_t kItemBytesMax = 1 + 5 + 2 + kNameBytesMax + 4 * std::size_t{5};
 static_assert(kHeadBytesMax + kEvidenceCountMax * kItemBytesMax <= kEvidenceBytesMax);
 
@@ -114,13 +114,16 @@ void EvidenceExchange::on_evidence(const Evidence& evidence, Row sender) {
         entry.kind = static_cast<EvidenceKind>(item.kind);
         entry.other = item.other;
         entry.age = std::chrono::milliseconds(item.age_ms);
-        entry.phi = phi_of(item.phi_milli);
+        // The phi of an agent up to 0.11.0 is about 100 at a death, so it would mislead here.
+        const bool has_old_scale = evidence.silence_ms == 0 && item.phi_milli != 0;
+        entry.phi = has_old_scale ? kUnknownPhi : phi_of(item.phi_milli);
         reply.entries.push_back(std::move(entry));
     }
     core_.outbox.output().evidence_replies.push_back(std::move(reply));
 }
 
 void EvidenceExchange::on_evidence_request(const EvidenceRequest& request,
+                                           const RequiredSilence& required,
                                            ReplyToken token,
                                            Row sender) {
     if (sender == kNoRow || token == 0) {
@@ -141,7 +144,8 @@ void EvidenceExchange::on_evidence_request(const EvidenceRequest& request,
                                  wire_phi(entry.phi)});
     }
     const auto count = static_cast<std::uint32_t>(entries.size());
-    core_.outbox.reply(token, Evidence{request.cookie, {encoded, count}});
+    core_.outbox.reply(token,
+                       Evidence{request.cookie, {encoded, count}, to_wire_ms(required.total)});
 }
 
 bool EvidenceExchange::may_answer() {

@@ -28,7 +28,10 @@ class EvidenceExchange {
 
     // `sender` is kNoRow if it is unknown. A member that is considered dead gets an answer too, so
     // that its operator can find out why it was removed.
-    void on_evidence_request(const EvidenceRequest& request, ReplyToken token, Row sender);
+    void on_evidence_request(const EvidenceRequest& request,
+                             const RequiredSilence& required,
+                             ReplyToken token,
+                             Row sender);
     void on_evidence(const Evidence& evidence, Row sender);
 
   private:

@@ -91,6 +91,7 @@ void visit_fields(Is<EvidenceRequest> auto& request, auto& field) {
 void visit_fields(Is<Evidence> auto& evidence, auto& field) {
     field.number(evidence.cookie);
     field.list(evidence.items, kEvidenceCountMax);
+    field.later(evidence.silence_ms);
 }
 
 void visit_fields(Is<EvidenceItem> auto& item, auto& field) {

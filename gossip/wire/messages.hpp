@@ -272,6 +272,8 @@ struct Evidence {
 
     std::uint64_t cookie = 0;
     EncodedList<EvidenceItem> items;  // the latest ones, in order of time
+    // The sender's RequiredSilence for the subject. 0 from agents up to 0.11.0.
+    std::uint64_t silence_ms = 0;
 };
 
 // A change of one instance of a service.

@@ -53,8 +53,9 @@ std::string text_of(const EvidenceEntry& entry, const Pronouns& w) {
             return fmt::format("{} told {} that it had no answer from {} either", other, w.whom,
                                name);
         case EvidenceKind::Suspected:
-            return fmt::format("{} {} {} after {:.2f} s of silence, phi {:.1f}", w.who,
-                               w.verb("suspect", "suspects"), name, age, entry.phi);
+            return fmt::format("{} {} {} after {:.2f} s of silence{}", w.who,
+                               w.verb("suspect", "suspects"), name, age,
+                               std::isnan(entry.phi) ? "" : fmt::format(", phi {:.1f}", entry.phi));
         case EvidenceKind::SuspectedBy:
             return fmt::format("{} suspects {} after {:.2f} s of silence{}", other, name, age,
                                w.told());

@@ -146,5 +146,12 @@ TEST(PhiDeathTest, RefusesAHistoryWithoutDeviation) {
     EXPECT_DEATH(static_cast<void>(phi(1.0, 0.1, 0.0)), "without deviation");
 }
 
+TEST(BoundedPhi, IsThePlainOneBetweenTheBoundsAndReachesTheThresholdAtEachBound) {
+    const RoundTrips trips = history(60ms, 280ms);
+    EXPECT_NEAR(bounded_phi(2s, trips.mean(), silence_for_phi(8, trips), 8), phi(2s, trips), 1e-6);
+    EXPECT_NEAR(bounded_phi(2800ms, 1ms, 2800ms, 8), 8, 1e-9);
+    EXPECT_NEAR(bounded_phi(6s, 9s, 6s, 32), 32, 1e-9);
+}
+
 }  // namespace
 }  // namespace memberd

@@ -164,5 +164,58 @@ TEST(PhiLearning, StillRemovesAMemberThatLosesMostPackets) {
     EXPECT_TRUE(cluster.expect_everywhere(kErratic, MemberState::Dead, 60s));
 }
 
+double highest_phi_shown(const Cluster& cluster, Member member) {
+    double highest = 0;
+    for (const Member each : cluster.up()) {
+        const auto seen = cluster.engine(each).observation(cluster.now(), cluster.name(member));
+        highest = seen && seen->phi > highest ? seen->phi : highest;
+    }
+    return highest;
+}
+
+// Powers the member off, and returns the highest phi that is shown before its first death.
+double phi_at_death(Cluster& cluster, Member member) {
+    const std::size_t before = cluster.death_count(member);
+    double highest = 0;
+    cluster.power_off(member);
+    cluster.run_until(
+        [&] {
+            highest = std::max(highest, highest_phi_shown(cluster, member));
+            return cluster.death_count(member) > before;
+        },
+        60s);
+    return highest;
+}
+
+TEST_P(ErraticMember, DiesWhenItsPhiReachesTheThreshold) {
+    ASSERT_EQ(deaths_in_pauses(cluster_, 2, 4s), "D.");
+
+    EXPECT_NEAR(phi_at_death(cluster_, kErratic), 8, 0.1);
+}
+
+TEST(ShownPhi, ReachesTheThresholdAtTheDeathOfASteadyMemberAlsoUnderLoad) {
+    for (const Duration delay : {0ms, 150ms}) {
+        CheckedCluster cluster(phi_options(5));
+        cluster.run_for(15s);
+        if (delay > 0ms) {
+            cluster.delay(delay, 1ms);
+        }
+        cluster.run_for(30s);
+        const Instant lost = cluster.now();
+
+        EXPECT_NEAR(phi_at_death(cluster, 1), 8, 0.1);
+        EXPECT_EQ(seconds(cluster.now() - lost) > kSteadyFoundS, delay > 0ms);
+    }
+}
+
+TEST(ShownPhi, IsLowAgainAfterAPauseAlsoAtTheHelpers) {
+    CheckedCluster cluster(phi_options(30));
+    cluster.run_for(15s);
+
+    ASSERT_EQ(deaths_in_pauses(cluster, 2, 5s, 10s), "D.");
+
+    EXPECT_LT(highest_phi_shown(cluster, kErratic), 1);
+}
+
 }  // namespace
 }  // namespace memberd::sim

@@ -183,7 +183,7 @@ BODIES = {
     13: ("leave-ack", row(unsigned(32))),
     14: ("evidence-request", row(unsigned(64), name)),
     16: ("service-news", row(listing(lambda entry: changed_service(*entry), 64))),
-    15: ("evidence", row(unsigned(64), listing(entry, 64))),
+    15: ("evidence", lambda value: row(unsigned(64), listing(entry, 64), *[unsigned(64)] * (len(value) - 2))(value)),
     17: ("failover-question", row(unsigned(64), unsigned(32), text(1, 64), text(1, 64), unsigned(64))),
     18: (
         "failover-answer",

@@ -281,14 +281,15 @@ void EngineRig::hear_evidence_request(const Peer& from,
 
 void EngineRig::hear_evidence(const Peer& from,
                               std::uint64_t cookie,
-                              const std::vector<EvidenceItem>& items) {
+                              const std::vector<EvidenceItem>& items,
+                              std::uint64_t silence_ms) {
     std::vector<std::uint8_t> entries;
     for (const EvidenceItem& item : items) {
         Encoder(entries).entry(item);
     }
     std::vector<std::uint8_t> bytes;
     const auto count = static_cast<std::uint32_t>(items.size());
-    Encoder(bytes).message(envelope_of(from), Evidence{cookie, {entries, count}}, 0);
+    Encoder(bytes).message(envelope_of(from), Evidence{cookie, {entries, count}, silence_ms}, 0);
     hear(std::move(bytes));
 }
 

@@ -141,7 +141,8 @@ class EngineRig {
                                ReplyToken token);
     void hear_evidence(const Peer& from,
                        std::uint64_t cookie,
-                       const std::vector<EvidenceItem>& items);
+                       const std::vector<EvidenceItem>& items,
+                       std::uint64_t silence_ms = 2800);
     void hear_leave_ack(const Peer& from, std::uint32_t sequence);
     void hear_refuse(const Refuse& refuse);
     // Reports to the engine that the peer has refused a connection.
