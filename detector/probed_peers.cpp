@@ -19,7 +19,7 @@ Duration handshake_at(Duration distance, const Timing& timing) {
 
 // The longest silence that is worth learning: what phi can tolerate, and the time for a refutation.
 Duration longest_pause(const Timing& timing) {
-    return timing.silence_max + 4 * timing.period;
+    return at_threshold(timing, timing.silence_max) + 4 * timing.period;
 }
 
 }  // namespace
@@ -112,7 +112,7 @@ Instant ProbedPeers::overdue_at(Instant now, const Peer& peer) const {
 }
 
 Duration ProbedPeers::spare_time(const Peer& peer) const {
-    return required_silence(timeouts_.silence, timeouts_.silence_max, timing_.phi_threshold,
+    return required_silence(timeouts_.silence, timeouts_.silence_max, kPhiThresholdDefault,
                             peer.round_trips) -
            timing_.silence_min;
 }
@@ -127,9 +127,10 @@ Duration ProbedPeers::extra_time(Instant now, const Peer& peer) const {
     const Duration deviation =
         pauses_.of(peer.member).deviation(std::min(now, peer.silent_since()));
     const Duration learned =
-        std::min(silence_for_phi(timing_.phi_threshold, peer.round_trips.mean(), deviation),
+        std::min(silence_for_phi(kPhiThresholdDefault, peer.round_trips.mean(), deviation),
                  timeouts_.silence_max);
-    return std::max(learned - usual_silence(peer), Duration::zero());
+    const Duration usual = usual_silence(peer);
+    return std::max(at_threshold(timing_, std::max(learned, usual)) - usual, Duration::zero());
 }
 
 // Estimates the time to connect to a peer from its fastest round trip: loss inflates the mean, and
@@ -170,7 +171,7 @@ Duration ProbedPeers::link_timeout(MemberId member) const {
         return timing_.silence_max;
     }
     const Duration usual = required_silence(Duration::zero(), timing_.silence_max,
-                                            timing_.phi_threshold, peer->round_trips);
+                                            kPhiThresholdDefault, peer->round_trips);
     // The link timeout trusts even a peer's first round trip, which a handshake inflates. Too long
     // a timeout only delays the report of a broken link, never the detection of a death.
     const Duration distance = peer->round_trips.count() > 0 ? peer->fastest : Duration::zero();
@@ -229,7 +230,8 @@ double ProbedPeers::phi_of(Instant now, const Peer& peer) const {
 
 RequiredSilence ProbedPeers::required_of(Instant now, MemberId member) const {
     const Peer* const peer = find(member);
-    return {peer == nullptr ? timeouts_.silence : usual_silence(*peer) + extra_time(now, *peer)};
+    return {peer == nullptr ? at_threshold(timing_, timeouts_.silence)
+                            : usual_silence(*peer) + extra_time(now, *peer)};
 }
 
 Instant ProbedPeers::evidence_at(Instant now, const Peer& peer, int fifths) const {

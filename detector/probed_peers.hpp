@@ -213,7 +213,7 @@ class ProbedPeers {
     [[nodiscard]] Duration spare_time(const Peer& peer) const;
     // The silence that a death needs by the load and the peer's round trips. It times accusations.
     [[nodiscard]] Duration usual_silence(const Peer& peer) const;
-    // What the peer's pauses add to usual_silence(). It delays nothing but the death.
+    // What the peer's pauses and the threshold add to usual_silence(). It delays only the death.
     [[nodiscard]] Duration extra_time(Instant now, const Peer& peer) const;
     [[nodiscard]] Duration handshake_time(const Peer& peer) const;
     [[nodiscard]] Duration first_ack_limit(const Peer& peer) const;

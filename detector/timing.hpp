@@ -24,6 +24,9 @@ enum class TimingProfile : std::uint8_t {
     Pair,   // as Lan, but in a cluster of two, the survivor shows its peer as dead sooner
 };
 
+inline constexpr int kPhiThresholdDefault = 8;  // also the lowest
+inline constexpr int kPhiThresholdMax = 32;
+
 // See flap_damping.hpp.
 struct FlapSettings {
     Duration window{};  // after this long without a removal, the count starts anew
@@ -114,10 +117,13 @@ struct Timing {
     // send requests to a dead member for longer. Lowering it makes members declare healthy peers
     // dead at a lighter load, and the handshakes that follow add to that load.
     Duration silence_ceiling{};
-    // The phi at which a silence is long enough for a death (8). Raising it delays the death of a
-    // peer whose response times vary, up to silence_max. Lowering it by 1 makes such a peer's
-    // harmless silence ten times as likely to count. Steady peers get the base silence either way.
+    // The phi at which a silence is long enough for a death (8); the setting `phi_threshold`.
+    // Raising it delays the death of each silent member in proportion, up to `silence_ceiling`, and
+    // tolerates longer pauses. The other times here and in Timeouts are those of the default
+    // threshold: see at_threshold().
     double phi_threshold = 0;
+    // A pause that causes no death at the default threshold. It leaves time to reconnect.
+    Duration harmless_pause{};
     // The number of observers of a member, and of its subjects (8). Raising it costs connections,
     // and each observer pings less often. Lowering it leaves more members without a live observer
     // in a mass failure. It is part of the protocol: all members must compute the same observers.
@@ -202,6 +208,12 @@ struct RequiredSilence {
 // The only function that turns load into timeouts. Each timeout grows with the load, continuously
 // and up to a bound.
 Timeouts timeouts_under(const Timing& timing, const Load& load);
+
+// What `timing.phi_threshold` makes of a silence that suffices at the default threshold.
+Duration at_threshold(const Timing& timing, Duration silence);
+
+// The longest pause of a steady member that causes no death and empties no cache.
+Duration longest_tolerated_pause(const Timing& timing);
 
 // True if load has lengthened the silence before a death by at least a fifth, which is worth
 // reporting to the operator.

@@ -453,6 +453,9 @@ class JoinBuilder {
     // The timing profile "lan", "local", "wan" or "pair": see DETECTION.md. All members of a
     // cluster need the same. The default is "lan", and so is an empty string.
     MEMBERD_ABI JoinBuilder& profile(std::string name);
+    // From 8, the default, to 32: a higher threshold tolerates longer pauses of other members, but
+    // delays deaths. All members of a cluster need the same.
+    MEMBERD_ABI JoinBuilder& phi_threshold(double threshold);
     // The member's tags, which other programs read with ListedMember::tags(). They are part of the
     // request to join, so the seed never lists this member without them.
     MEMBERD_ABI JoinBuilder& tags(std::map<std::string, std::string> values);
@@ -463,6 +466,7 @@ class JoinBuilder {
   private:
     JoinOptions options_;
     std::string profile_;
+    double phi_threshold_ = 8;
     std::map<std::string, std::string> tags_;
 };
 

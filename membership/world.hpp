@@ -62,6 +62,7 @@ class World {
     // Virtual, so that programs which only join() needn't link this.
     virtual Cluster add(const JoinOptions& options,
                         const std::string& profile,
+                        double phi_threshold,
                         const std::map<std::string, std::string>& tags);
 
     std::unique_ptr<Network> network_;

@@ -262,6 +262,13 @@ std::string info_text(const Document& info, const Look& look) {
     add_cluster(info, facts);
     add_health(info, facts);
     facts.add("profile", text_at(info, "profile"));
+    if (const Document& phi = at(info, "phi"); phi.is_object()) {
+        const auto number = [&phi](const char* key) { return number_at(phi, key).value_or(0); };
+        facts.add("phi", fmt::format("threshold {:g}: tolerates a pause of {:.3g} s; a death takes "
+                                     "{:.3g} to {:.3g} s of silence",
+                                     number("threshold"), number("tolerated_pause_s"),
+                                     number("silence_s"), number("silence_max_s")));
+    }
     facts.add("events", fmt::format("{}, epoch {}", count_or_dash(info, "seq"),
                                     count_or_dash(info, "epoch")));
     facts.add("runtime dir", text_at(info, "runtime_dir"));

@@ -263,6 +263,8 @@ int run_export(Session& session) {
     }
     ClusterExport exported{text_at(own->info, "cluster"), *seeds, text_at(own->info, "profile"),
                            own->files, text_at(own->info, "store")};
+    exported.phi_threshold =
+        number_at(at(own->info, "phi"), "threshold").value_or(kPhiThresholdDefault);
     if (const Status complete = read_store_files(exported); !complete) {
         return session.fail(complete.error());
     }

@@ -38,6 +38,7 @@ Result<ClusterExport> find_export(std::string_view whole) {
                            text_at(document, "profile"),
                            {},
                            text_at(document, "store")};
+    exported.phi_threshold = number_at(document, "phi_threshold").value_or(kPhiThresholdDefault);
     const Document& files = at(document, "store_files");
     for (const auto& [name, text] : files.items()) {
         exported.store_files.emplace(name, text_at(files, name));
@@ -112,13 +113,16 @@ std::optional<Result<JoinSecret>> secret_in_argument(const std::string& argument
 }  // namespace
 
 std::string to_text(const ClusterExport& exported) {
-    const Document document{{"version", kExportVersion},
-                            {"cluster", exported.cluster},
-                            {"seeds", exported.seeds},
-                            {"profile", exported.profile},
-                            {"keys", exported.keys},
-                            {"store", exported.store},
-                            {"store_files", exported.store_files}};
+    Document document{{"version", kExportVersion},
+                      {"cluster", exported.cluster},
+                      {"seeds", exported.seeds},
+                      {"profile", exported.profile},
+                      {"keys", exported.keys},
+                      {"store", exported.store},
+                      {"store_files", exported.store_files}};
+    if (exported.phi_threshold > kPhiThresholdDefault) {
+        document["phi_threshold"] = exported.phi_threshold;  // Versions up to 0.11.0 ignore it.
+    }
     return std::string(kExportBegin) + to_checked_word(json_line(document));
 }
 

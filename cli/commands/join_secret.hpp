@@ -12,6 +12,7 @@
 #include "cli/commands/invitation.hpp"
 #include "cli/failover/store/store_address.hpp"
 #include "detector/base/result.hpp"
+#include "detector/timing.hpp"
 #include "membership/addons/keys/files/key_files.hpp"
 
 namespace memberd::ctl {
@@ -27,6 +28,7 @@ struct ClusterExport {
     std::string store = {};  // the setting; empty with the built-in lease store
     // The contents of the files that `store` names; see files_of().
     std::map<std::string, std::string> store_files = {};
+    double phi_threshold = kPhiThresholdDefault;  // the setting
 
     bool operator==(const ClusterExport&) const = default;
 };

@@ -209,6 +209,9 @@ class Setup {
         if (!present_.profile && !exported_->profile.empty() && exported_->profile != "lan") {
             set("profile", toml_text(exported_->profile));
         }
+        if (!present_.phi_threshold && exported_->phi_threshold > kPhiThresholdDefault) {
+            set("phi_threshold", fmt::format("{}", exported_->phi_threshold));
+        }
         // Ansible runs the same command on the seeds too. The first member may be the only one.
         const std::vector<OwnAddress> own = own_addresses();
         const auto bind = parse_endpoint(present_.bind.value_or(""));

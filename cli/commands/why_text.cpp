@@ -14,6 +14,7 @@
 #include "cli/commands/members.hpp"
 #include "cli/commands/setup_start.hpp"
 #include "cli/commands/why.hpp"
+#include "cli/commands/why_phi.hpp"
 #include "cli/terminal/format.hpp"
 #include "cli/terminal/text.hpp"
 #include "gossip/detection/incidents.hpp"
@@ -566,6 +567,9 @@ std::string why_text(const Case& about, bool is_verbose, WallTime now, const Loo
              impact_of(name, about.overview, about.history, trouble.value_or(WallTime::max()))) {
             add_fact(text, "Impact", impact, look);
         }
+    } else {
+        const Document& info = at(about.overview, "info");
+        add_fact(text, "Tuning", threshold_advice(evidence.pieces, latest, info), look);
     }
     const bool is_holding_back = has_held_back_since(latest, evidence, name);
     add_fact(text, "Next", next_text(cause, is_holding_back, state, member), look);

@@ -23,7 +23,8 @@ Columns
   CAUSE        why it failed. "process ended": its connections closed or were refused. "no answer":
                none closed, so it is frozen, overloaded or partitioned. Empty if unknown
   VERSION      of its memberd; unknown for 0.8.0 and older
-  PHI          phi-accrual suspicion level; below 1 is normal, and at 8 a silence suffices for a death
+  PHI          phi-accrual suspicion level; below 1 is normal. At phi_threshold, by default 8,
+               a silence suffices for a death
   RTT          average round trip
   "-"          this agent doesn't probe this member; other observers do
 
@@ -421,8 +422,9 @@ inline constexpr std::string_view kExport =
     R"(Usage: memberctl export [OPTION]...
 
 Prints one secret with which any number of machines can join: the cluster's name, its seeds, its
-timing profile, its encryption keys and the credentials for its lease store. It works until the next
-key rotation. `memberctl setup --join` reads it from a file or from standard input. Needs root.
+timing profile and phi_threshold, its encryption keys and the credentials for its lease store. It
+works until the next key rotation. `memberctl setup --join` reads it from a file or from standard
+input. Needs root.
 
 {export}
 

@@ -23,7 +23,7 @@ Duration observer_cycle(const Core& core) {
 // dead before this member spends handshakes on counting the peers that reach it.
 Instant missing_before(const Core& core) {
     return core.now - observer_cycle(core) - core.timeouts.observer_lateness -
-           core.timing.silence_max;
+           at_threshold(core.timing, core.timing.silence_max);
 }
 
 }  // namespace

@@ -263,7 +263,8 @@ std::vector<Row> RollCall::responders_to_ask() {
     std::vector<Row> asked;
     std::vector<Row> lost;
     for (Responder& responder : tally_->responders) {
-        if (responder.asked_since < core_.now - core_.timeouts.silence_max) {
+        if (responder.asked_since <
+            core_.now - at_threshold(core_.timing, core_.timeouts.silence_max)) {
             lost.push_back(responder.member);
         } else if (core_.now >= responder.next_question) {
             responder.asked_since = std::min(responder.asked_since, core_.now);

@@ -9,6 +9,7 @@
 
 #include <fmt/format.h>
 
+#include "detector/base/number.hpp"
 #include "gossip/wire/messages.hpp"
 #include "gossip/wire/msgpack.hpp"
 #include "membership/config/duration.hpp"
@@ -247,6 +248,13 @@ Status read_timing(const AgentOptions& options, AgentConfig& config) {
         }
         config.profile = *profile;
     }
+    if (options.phi_threshold) {
+        const auto threshold = parse_phi_threshold(*options.phi_threshold);
+        if (!threshold) {
+            return threshold.error();
+        }
+        config.phi_threshold = *threshold;
+    }
     config.leave_on_term = options.leave_on_term;
     config.restart_grace = timing_of(config.profile).membership.restart_grace;
     if (options.restart_grace_s) {
@@ -436,6 +444,15 @@ Status check_tags(std::span<const std::pair<std::string, std::string>> tags) {
                                  kTagsBytesMax, bytes)};
     }
     return Status();
+}
+
+Result<double> parse_phi_threshold(std::string_view text) {
+    const double threshold = parse_number<double>(text).value_or(0);
+    if (threshold >= kPhiThresholdDefault && threshold <= kPhiThresholdMax) {
+        return threshold;
+    }
+    return bad(fmt::format("phi_threshold must be a number from {} to {}, not \"{}\"",
+                           kPhiThresholdDefault, kPhiThresholdMax, text));
 }
 
 std::optional<LogLevel> parse_log_level(std::string_view text) {

@@ -48,6 +48,7 @@ struct AgentConfig {
     std::vector<HostPort> seeds;
     Attributes attributes;
     TimingProfile profile = TimingProfile::Lan;
+    double phi_threshold = kPhiThresholdDefault;
     std::string runtime_dir;
     std::optional<std::string> data_dir;
     // Set if a program has started this agent, as join() does in Python: see os/lifeline.hpp.
@@ -117,6 +118,8 @@ std::optional<Endpoint> global_address(std::span<const Endpoint> addresses, cons
 Status check_tags(std::span<const std::pair<std::string, std::string>> tags);
 // Checks a name, a zone or a cluster name. `what` is the beginning of the error message.
 Status check_text(std::string_view what, std::string_view text, std::size_t bytes_max);
+
+Result<double> parse_phi_threshold(std::string_view text);
 
 std::optional<LogLevel> parse_log_level(std::string_view text);
 

@@ -58,8 +58,9 @@ class OptionsReader {
             option = toml_.texts(key, value, setting.elements);
         } else if constexpr (std::is_same_v<Option, std::map<std::string, std::string>>) {
             option = toml_.tags(key, value);
-        } else if (setting.name == "weight" && !value.is_string()) {
-            // config.cpp checks the weights of files and flags alike, as text.
+        } else if ((setting.name == "weight" || setting.name == "phi_threshold") &&
+                   !value.is_string()) {
+            // config.cpp checks these numbers of files and flags alike, as text.
             option = fmt::format("{}", toml_.number(key, value));
         } else {
             option = toml_.text(key, value);

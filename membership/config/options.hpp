@@ -25,6 +25,7 @@ struct AgentOptions {
     std::optional<std::string> weight;
     std::map<std::string, std::string> tags;
     std::optional<std::string> profile;
+    std::optional<std::string> phi_threshold;
     std::optional<std::string> runtime_dir;
     std::optional<std::string> data_dir;
     std::optional<std::string> keys;

@@ -34,6 +34,9 @@ constexpr std::array kSettings{
             "a tag that applications can read; may be repeated"},
     Setting{"profile", &Options::profile, keep<&Config::profile>, "--profile", "PROFILE",
             "tunes failure detection: lan (default), wan, local or pair"},
+    Setting{"phi_threshold", &Options::phi_threshold, keep<&Config::phi_threshold>,
+            "--phi-threshold", "PHI",
+            "8 (default) to 32; a higher one tolerates longer pauses, but delays deaths"},
     Setting{"ephemeral", &Options::ephemeral, nullptr, "--ephemeral", "TIME",
             "the cluster forgets this member once it has left, or has been dead for this time, "
             "such as 5m"},

@@ -5,6 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include <fmt/format.h>
+
 #include "membership/addons/keys/files/key_files.hpp"
 #include "membership/client/subscription/cluster_core.hpp"
 #include "membership/cluster.hpp"
@@ -78,6 +80,11 @@ JoinBuilder& JoinBuilder::profile(std::string name) {
     return *this;
 }
 
+JoinBuilder& JoinBuilder::phi_threshold(double threshold) {
+    phi_threshold_ = threshold;
+    return *this;
+}
+
 JoinBuilder& JoinBuilder::tags(std::map<std::string, std::string> values) {
     tags_ = std::move(values);
     return *this;
@@ -87,10 +94,12 @@ JoinBuilder& JoinBuilder::tags(std::map<std::string, std::string> values) {
 __attribute__((no_sanitize("vptr"))) Cluster JoinBuilder::join() const {
     check_member_tags(tags_);
     const std::string chosen(profile_.empty() ? to_string(AgentConfig().profile) : profile_);
+    const double threshold = value_or_throw(parse_phi_threshold(fmt::format("{}", phi_threshold_)));
     if (options_.world != nullptr) {
-        return options_.world->add(options_, chosen, tags_);
+        return options_.world->add(options_, chosen, threshold, tags_);
     }
     AgentConfig config = value_or_throw(config_of(options_, chosen, tags_));
+    config.phi_threshold = threshold;
     UsableKeys keys = config.keys ? value_or_throw(load_usable_keys(*config.keys)) : UsableKeys{};
     for (const std::string& reason : keys.left_out) {
         if (options_.on_log) {

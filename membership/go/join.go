@@ -21,6 +21,8 @@ const (
 	nameBytesMax  = 64
 	installAdvice = "install the Debian package memberd, or unpack the tar file and add its memberd/bin to PATH"
 
+	defaultPhiThreshold = 8
+
 	agentStartTimeout = 30 * time.Second
 	seedTimeout       = 3 * time.Second
 	joinPollInterval  = 20 * time.Millisecond
@@ -81,7 +83,36 @@ func Join(ctx context.Context, cluster string, options JoinOptions) (*Cluster, e
 
 // JoinWithTags is [Join] for a [Member] with tags, such as the port of its program. They are part of
 // the request to join, so the seed never lists this member without them.
-func JoinWithTags(ctx context.Context, cluster string, options JoinOptions, tags map[string]string) (_ *Cluster, err error) {
+func JoinWithTags(ctx context.Context, cluster string, options JoinOptions, tags map[string]string) (*Cluster, error) {
+	return JoinWith(ctx, cluster, options, WithTags(tags))
+}
+
+// A JoinSetting is a setting of [JoinWith]. [JoinOptions] can gain no field without breaking
+// programs that list its fields by position.
+type JoinSetting func(*joinSettings)
+
+type joinSettings struct {
+	tags         map[string]string
+	phiThreshold float64
+}
+
+// WithTags sets the member's tags, as [JoinWithTags] does.
+func WithTags(tags map[string]string) JoinSetting {
+	return func(s *joinSettings) { s.tags = tags }
+}
+
+// WithPhiThreshold sets phi_threshold, from 8, the default, to 32. A higher one tolerates longer
+// pauses of other members, but delays deaths. All members of a cluster need the same.
+func WithPhiThreshold(threshold float64) JoinSetting {
+	return func(s *joinSettings) { s.phiThreshold = threshold }
+}
+
+// JoinWith is [Join] with further settings.
+func JoinWith(ctx context.Context, cluster string, options JoinOptions, settings ...JoinSetting) (_ *Cluster, err error) {
+	chosen := joinSettings{phiThreshold: defaultPhiThreshold}
+	for _, set := range settings {
+		set(&chosen)
+	}
 	options.Listen, options.Logger = cmp.Or(options.Listen, defaultListen), cmp.Or(options.Logger, slog.Default())
 	reserved, err := options.completePorts()
 	if err != nil {
@@ -92,9 +123,12 @@ func JoinWithTags(ctx context.Context, cluster string, options JoinOptions, tags
 			reserved.Close()
 		}
 	}()
-	arguments, err := options.arguments(cluster, tags)
+	arguments, err := options.arguments(cluster, chosen.tags)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+	if chosen.phiThreshold != defaultPhiThreshold { // An agent up to 0.11.0 lacks the flag.
+		arguments = append(arguments, fmt.Sprint("--phi-threshold=", chosen.phiThreshold))
 	}
 	dir, err := claimAgentDir(ctx, cluster, options.Listen)
 	if err != nil {

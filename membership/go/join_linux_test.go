@@ -36,6 +36,14 @@ func tryJoinWithTags(ctx context.Context, t *testing.T, options JoinOptions, tag
 	return cluster, err
 }
 
+func TestJoinWithPassesThePhiThresholdToTheAgent(t *testing.T) {
+	t.Parallel()
+	ctx, options := context.Background(), JoinOptions{Listen: "127.0.0.1:0", Insecure: true, Logger: quiet}
+	must(JoinWith(ctx, "test", options, WithPhiThreshold(12.5))).Close()
+	_, err := JoinWith(ctx, "test", options, WithPhiThreshold(33))
+	expectError(t, err, ErrRefused, "phi_threshold must be a number from 8 to 32")
+}
+
 func join(t *testing.T, options JoinOptions) *Cluster {
 	t.Helper()
 	cluster, err := tryJoin(context.Background(), t, options)

@@ -15,6 +15,8 @@ if(NOT MEMBERD_SANITIZE)
 endif()
 
 memberd_add_script(net silent-peer net/silent_peer_test.py ${memberd})
+memberd_add_script(net phi net/phi_test.py ${memberd} ${memberctl})
+memberd_mark_long(net:phi)
 memberd_add_script(net malformed-watch net/malformed_watch_test.py ${memberd})
 
 memberd_add_ci_system_test(links 40 system/links_test.py ${memberd} ${memberctl})

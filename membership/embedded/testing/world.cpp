@@ -452,10 +452,12 @@ World::~World() = default;
 
 Cluster World::add(const JoinOptions& options,
                    const std::string& profile,
+                   double phi_threshold,
                    const std::map<std::string, std::string>& tags) {
     Network& network = *network_;
     const std::size_t index = network.nodes.size();
     AgentConfig config = simulated_config(profile, options, index);
+    config.phi_threshold = phi_threshold;
     config.attributes.tags.assign(tags.begin(), tags.end());
     const auto advertised = parse_endpoint(options.advertise);
     if (!options.advertise.empty() && !split_host_port(options.advertise)) {

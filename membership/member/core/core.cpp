@@ -33,6 +33,7 @@ std::size_t connections_max(const Timing& timing) {
 EngineConfig engine_config(const AgentConfig& config) {
     EngineConfig engine;
     engine.timing = timing_of(config.profile);
+    engine.timing.phi_threshold = config.phi_threshold;
     engine.timing.membership.restart_grace = config.restart_grace;
     engine.cluster = config.cluster;
     return engine;

@@ -76,8 +76,8 @@ void SelfCheck::tick() {
 // The load varies from second to second. So the log has its beginning, each doubling of the
 // silence, and its end.
 void SelfCheck::log_load() {
-    const Duration usual = core_.timing.silence_min;
-    const Duration silence = core_.engine.timeouts().silence;
+    const Duration usual = at_threshold(core_.timing, core_.timing.silence_min);
+    const Duration silence = at_threshold(core_.timing, core_.engine.timeouts().silence);
     if (is_notably_stretched(core_.timing, core_.engine.timeouts())) {
         loaded_at_ = core_.now;
         if (silence >= 2 * logged_silence_) {
@@ -200,12 +200,18 @@ void SelfCheck::add_to(Document& info) const {
     const Load& load = core_.engine.load();
     const Timeouts& timeouts = core_.engine.timeouts();
     const bool is_notable = is_notably_stretched(core_.timing, timeouts);
-    info["load"] =
-        Document{{"ack_delay_s", seconds(load.ack_delay)},
-                 {"timer_delay_s", seconds(load.timer_delay)},
-                 {"silence_s", seconds(timeouts.silence)},
-                 {"stretch", seconds(timeouts.silence) / seconds(core_.timing.silence_min)},
-                 {"cause", is_notable ? Document(load_text(load)) : Document()}};
+    const Duration usual = at_threshold(core_.timing, core_.timing.silence_min);
+    const Duration silence = at_threshold(core_.timing, timeouts.silence);
+    info["phi"] =
+        Document{{"threshold", core_.timing.phi_threshold},
+                 {"silence_s", seconds(usual)},
+                 {"silence_max_s", seconds(at_threshold(core_.timing, core_.timing.silence_max))},
+                 {"tolerated_pause_s", seconds(longest_tolerated_pause(core_.timing))}};
+    info["load"] = Document{{"ack_delay_s", seconds(load.ack_delay)},
+                            {"timer_delay_s", seconds(load.timer_delay)},
+                            {"silence_s", seconds(silence)},
+                            {"stretch", seconds(silence) / seconds(usual)},
+                            {"cause", is_notable ? Document(load_text(load)) : Document()}};
     info["majority"] = Document();
     if (const QuorumCount count = majority(); count.state != Majority::NotSet) {
         info["majority"] = Document{{"state", to_string(count.state)},

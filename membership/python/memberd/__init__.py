@@ -537,6 +537,7 @@ def join(
     zone: str = "",
     http: str | None = None,
     profile: str | None = None,
+    phi_threshold: float | None = None,
     tags: dict[str, str] | None = None,
 ) -> Cluster:
     """Joins the cluster of this name without an installed agent: starts the wheel's agent, and connects to it.
@@ -554,6 +555,7 @@ def join(
     zone       the failure domain, such as a data centre.
     http       "ADDRESS:PORT" for the web page, the metrics and /readyz. Any host that reaches it can read them.
     profile    the timing profile: "lan" (the default), "local", "wan" or "pair". All members need the same.
+    phi_threshold  8 (the default) to 32, the same on all members. A higher one tolerates longer pauses.
     tags       of this member, such as {"port": "7000"}. Other programs read them as in cluster.owner(key).tags.
 
     Returns when a seed has let this member in, or after 3 s: then the agent keeps trying, and `problem.kind` is
@@ -563,9 +565,8 @@ def join(
     Any of them starts it again if it dies. It leaves the cluster when the last one has ended or called close(). Its
     warnings go to the logger "memberd". lease() isn't available, and `check` needs the program memberctl.
     """
-    options = join_options(
-        cluster, seeds, keys, tags, name=name, listen=listen, advertise=advertise, zone=zone, http=http, profile=profile
-    )
+    texts = {"name": name, "listen": listen, "advertise": advertise, "zone": zone, "http": http, "profile": profile}
+    options = join_options(cluster, seeds, keys, tags, phi_threshold, **texts)
     release_agents_at_sigterm()
     agent, joined = SharedAgent(options), None
     try:

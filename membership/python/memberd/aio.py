@@ -497,6 +497,7 @@ def join(
     zone: str = "",
     http: str | None = None,
     profile: str | None = None,
+    phi_threshold: float | None = None,
     tags: dict[str, str] | None = None,
 ) -> Opening[Cluster]:
     """Joins a cluster without an installed agent: see memberd.join(). For `async with`, or `await`."""
@@ -515,6 +516,7 @@ def join(
                 zone=zone,
                 http=http,
                 profile=profile,
+                phi_threshold=phi_threshold,
                 tags=tags,
                 undo=memberd.Cluster.close,
             )

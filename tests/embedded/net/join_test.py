@@ -335,6 +335,17 @@ class Join(JoinCase):
         self.until(lambda: set(agents_in(cluster.runtime_dir)) - {killed})
         self.assertEqual(profile_of(cluster), "wan")
 
+    def test_the_agent_gets_the_phi_threshold_and_is_shared_only_with_the_same(self) -> None:
+        async def join_with_asyncio() -> None:
+            await memberd.aio.join("game", listen=self.address(), phi_threshold=0)
+
+        with self.assertRaisesRegex(memberd.Error, 'phi_threshold must be a number from 8 to 32, not "0"'):
+            asyncio.run(join_with_asyncio())
+        self.assertIn("phi_threshold must be a number, not '16'", self.refusal(phi_threshold="16"))
+        cluster = self.join(phi_threshold=16)
+        self.assertEqual(self.join(phi_threshold=16.0).runtime_dir, cluster.runtime_dir)
+        self.assertIn("phi_threshold=16, not 8", self.refusal())
+
     @needs_history("0.6.0")
     def test_the_agent_of_an_older_library_is_shared_only_with_the_default_profile(self):
         extract("0.6.0", self.root, "membership/python")

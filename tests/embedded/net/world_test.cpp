@@ -377,6 +377,25 @@ TEST_F(WorldTest, TheProfilePairFindsTheDeathOfTheOnlyPeerWithinSeconds) {
     EXPECT_TRUE(world.run_until(is_dead, 2s));
 }
 
+TEST_F(WorldTest, TheObserverWithTheLowestPhiThresholdDecides) {
+    JoinBuilder builder({.seeds = {"member-0"}, .world = &world});
+    const Cluster first = builder.join();
+    const Cluster second = builder.phi_threshold(32).join();
+    const Cluster third = builder.join();
+    const auto dies_in_pause = [&](const std::string& name) {
+        world.run_for(20s);
+        world.freeze(name);
+        const bool has_died = world.run_until(
+            [&] { return third.view().find(name)->state == MemberState::Dead; }, 10s);
+        world.heal();
+        return has_died;
+    };
+
+    EXPECT_FALSE(dies_in_pause("member-0"));
+    EXPECT_TRUE(dies_in_pause("member-1"));
+    EXPECT_THROW(static_cast<void>(builder.phi_threshold(7).join()), ClusterError);
+}
+
 TEST_F(WorldTest, ASlowMemberHearsLater) {
     add_many(5);
     ASSERT_TRUE(world.run_until([&] { return all_see(5); }, 5s));

@@ -349,7 +349,7 @@ def test_an_export_lets_machines_in_and_never_replaces_working_keys(town):
     memberctl("keys", "generate", town.folder / "keys")
     (town.folder / "password").write_text("sesame\n")
     store = f"etcd://memberd@127.0.0.1:{town.ports.pop()}?password="
-    settings = f'keys = "{town.folder}/keys"\nstore = "{store}{town.folder}/password"\n'
+    settings = f'keys = "{town.folder}/keys"\nstore = "{store}{town.folder}/password"\nphi_threshold = 12.5\n'
     [ash] = town.machines("ash", settings=lambda machine: settings)
     old = export()
     assert set_up("birch", old[:-9].encode())[0] == 2 and not (town.folder / "birch/keys").exists()
@@ -369,6 +369,7 @@ def test_an_export_lets_machines_in_and_never_replaces_working_keys(town):
     folder = town.folder / "birch"
     password = folder / "store-password"
     assert f'store = "{store}{password}"' in (folder / "memberd.toml").read_text()
+    assert "\nphi_threshold = 12.5\n" in (folder / "memberd.toml").read_text()
     assert (password.read_text(), password.stat().st_mode & 0o777) == ("sesame\n", 0o640)
     command = [
         MEMBERD,

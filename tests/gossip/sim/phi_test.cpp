@@ -217,5 +217,61 @@ TEST(ShownPhi, IsLowAgainAfterAPauseAlsoAtTheHelpers) {
     EXPECT_LT(highest_phi_shown(cluster, kErratic), 1);
 }
 
+ClusterOptions threshold_options(std::size_t n, TimingProfile profile, double threshold) {
+    ClusterOptions options = options_of(n);
+    options.timing = timing_of(profile);
+    options.timing.phi_threshold = threshold;
+    return options;
+}
+
+class HighThreshold : public Sizes {};
+
+INSTANTIATE_TEST_SUITE_P(Phi, HighThreshold, ::testing::Values(2U, 3U, 20U));
+
+TEST_P(HighThreshold, CarriesAMemberThroughThePauseThatInfoNames) {
+    for (const TimingProfile profile :
+         {TimingProfile::Lan, TimingProfile::Pair, TimingProfile::Local, TimingProfile::Wan}) {
+        for (const double threshold : {13, 32}) {
+            SCOPED_TRACE(::testing::Message() << to_string(profile) << ' ' << threshold);
+            CheckedCluster cluster(threshold_options(GetParam(), profile, threshold));
+            cluster.run_for(15s);
+
+            EXPECT_EQ(
+                deaths_in_pauses(cluster, 2, longest_tolerated_pause(cluster.options().timing)),
+                "..");
+            EXPECT_EQ(cluster.history().needless_returns, 0U) << "a cache was emptied";
+            EXPECT_EQ(cluster.history().links_called_broken, 0U);
+        }
+    }
+}
+
+TEST_P(HighThreshold, DelaysTheDeathInProportionButNotTheSuspicion) {
+    CheckedCluster cluster(threshold_options(GetParam(), TimingProfile::Pair, 32));
+    cluster.run_for(15s);
+    const Instant lost = cluster.now();
+    cluster.pause(1);
+
+    EXPECT_LE(seconds_until_any_shows(cluster, 1, MemberState::Suspect), 2.75);
+    EXPECT_NEAR(phi_at_death(cluster, 1), 32, 0.1);
+    EXPECT_NEAR(seconds(cluster.now() - lost), 11.7, 0.55);
+}
+
+TEST_P(HighThreshold, FindsAKilledAgentAsQuicklyAsEver) {
+    CheckedCluster cluster(threshold_options(GetParam(), TimingProfile::Lan, 32));
+    cluster.run_for(15s);
+
+    cluster.kill(1);
+
+    EXPECT_TRUE(cluster.expect_everywhere(1, MemberState::Dead, GetParam() == 2 ? 3500ms : 1500ms));
+}
+
+TEST_P(HighThreshold, GivesAnErraticMemberNoMoreThanTheCeiling) {
+    CheckedCluster cluster(threshold_options(GetParam(), TimingProfile::Lan, 32));
+    cluster.run_for(15s);
+    ASSERT_EQ(deaths_in_pauses(cluster, 1, 10s), ".");
+
+    EXPECT_LE(seconds_to_find_lost(cluster, kErratic), GetParam() == 2 ? 14 : 16.2);
+}
+
 }  // namespace
 }  // namespace memberd::sim

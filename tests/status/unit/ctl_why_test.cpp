@@ -1,4 +1,5 @@
 // What `memberctl why` says about a member, for the evidence that several members have recorded.
+#include <algorithm>
 #include <cstdlib>
 #include <string>
 #include <vector>
@@ -149,6 +150,24 @@ TEST_F(CtlWhy, SaysByHowMuchLoadHasDelayedADeath) {
 
     EXPECT_NE(text(oak("dead", rows)).find("  Load    the accusers waited up to 2.4 s longer"),
               std::string::npos);
+}
+
+TEST_F(CtlWhy, NamesTheThresholdThatWouldHaveToleratedAShortSilence) {
+    const auto advice = [&](const char* own_report, double age_ms) {
+        Case about = oak("alive", {{"10.300", "ash", "ping-unanswered", "", 300},
+                                   {"12.800", "ash", "declared-dead", "elm", 2800},
+                                   {"15.000", "oak", own_report, "", age_ms},
+                                   {"17.000", "ash", "returned"}});
+        about.overview["info"] = {{"profile", "lan"}, {"phi", {{"threshold", 8}}}};
+        const std::string all = text(about);
+        return all.substr(std::min(all.find("phi_threshold"), all.size()), 18);
+    };
+
+    EXPECT_EQ(advice("stood-still", 4000), "phi_threshold = 16");
+    EXPECT_EQ(advice("stood-still", 10'000), "phi_threshold = 32");
+    EXPECT_EQ(advice("stood-still", 11'000), "");
+    EXPECT_EQ(advice("cut-off", 0), "phi_threshold = 24");
+    EXPECT_EQ(advice("link-lost", 0), "");
 }
 
 TEST_F(CtlWhy, SaysHowAMemberThatStaysAwayReturnsAtOnce) {

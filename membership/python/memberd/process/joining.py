@@ -42,7 +42,7 @@ from ..base.threads import start_own_thread
 from ..ring import key_hash
 from .shutdown import agent_releases, end_after_exit_handlers
 
-LISTEN_DEFAULT, PROFILE_DEFAULT = ":7748", "lan"
+LISTEN_DEFAULT, PROFILE_DEFAULT, PHI_THRESHOLD_DEFAULT = ":7748", "lan", 8
 NAME_BYTES_MAX = 64
 FOLDER_BYTES_MAX = 107 - len("/services.sock")  # The path of a Unix socket has at most 107.
 PIPE_BYTES = 65_536
@@ -113,7 +113,7 @@ def member_tags(given: Any) -> dict[str, str]:
     return tags
 
 
-def join_options(cluster: Any, seeds: Any, keys: Any, tags: Any, **others: Any) -> Options:
+def join_options(cluster: Any, seeds: Any, keys: Any, tags: Any, phi_threshold: Any, **others: Any) -> Options:
     """Refuses what no command line can hold, and what the folder's name needs.
 
     The agent refuses all else that is wrong.
@@ -126,6 +126,8 @@ def join_options(cluster: Any, seeds: Any, keys: Any, tags: Any, **others: Any) 
     ]:
         if not isinstance(value, str) or "\0" in value:
             raise Error(f"{name} must be a string, not {value!r}")
+    if phi_threshold is not None and not isinstance(phi_threshold, (int, float)):
+        raise Error(f"phi_threshold must be a number, not {phi_threshold!r}")
     if not cluster:
         raise Error(
             "the cluster needs a name: it keeps two clusters apart when one gets an address that the other has used"
@@ -143,6 +145,7 @@ def join_options(cluster: Any, seeds: Any, keys: Any, tags: Any, **others: Any) 
         **{name: value or None for name, value in options.items()},
         "seeds": sorted({seed_with_port(seed.strip(), port_of(options)) for seed in seeds}),
         "tags": member_tags(tags),
+        "phi_threshold": PHI_THRESHOLD_DEFAULT if phi_threshold is None else phi_threshold,
     }
 
 
@@ -157,6 +160,8 @@ def agent_arguments(options: Options, folder: str) -> list[str]:
         f"{FLAGS[option]}={value}" for option, value in {**options, "name": name}.items() if option in FLAGS and value
     ]
     words += [word for seed in options["seeds"] for word in ("--join", seed)]
+    if options["phi_threshold"] != PHI_THRESHOLD_DEFAULT:  # An agent up to 0.11.0 lacks the flag.
+        words.append(f"--phi-threshold={options['phi_threshold']}")
     # The agent needs UTF-8, whatever this program's locale is.
     words += [os.fsdecode(f"--tag={tag}={value}".encode()) for tag, value in options["tags"].items()]
     words += ["--http-public"] * bool(options["http"]) + ["--insecure"] * (not options["keys"])
@@ -491,8 +496,9 @@ class SharedAgent:
             with contextlib.suppress(FileExistsError):
                 os.mkfifo(path, 0o600)
         if has_writer(lifeline):
-            # 0.6.0 wrote no profile, and 0.10.0 no tags.
-            theirs = {"profile": PROFILE_DEFAULT, "tags": {}, **json.loads(options.read_text(encoding="utf-8") or "{}")}
+            # 0.6.0 wrote no profile, 0.10.0 no tags, and 0.11.0 no threshold.
+            defaults = {"profile": PROFILE_DEFAULT, "tags": {}, "phi_threshold": PHI_THRESHOLD_DEFAULT}
+            theirs = {**defaults, **json.loads(options.read_text(encoding="utf-8") or "{}")}
             if different := [
                 f"{name}={theirs[name]!r}, not {value!r}"
                 for name, value in self._options.items()

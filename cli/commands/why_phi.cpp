@@ -1,0 +1,64 @@
+#include "cli/commands/why_phi.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "detector/timing.hpp"
+
+namespace memberd::ctl {
+namespace {
+
+// The time from the first unanswered ping to the first return; zero if either is unknown.
+Duration observed_silence(std::span<const SourcedEvidence> evidence) {
+    Instant began = kNever;
+    for (const auto& [source, entry] : evidence) {
+        if (entry.at == kUnknownTime) {
+            continue;
+        }
+        if (entry.kind == EvidenceKind::PingUnanswered) {
+            began =
+                std::min(began, entry.at - std::min<Duration>(entry.age, std::chrono::hours(1)));
+        } else if (entry.kind == EvidenceKind::Returned && began != kNever) {
+            return entry.at - began;
+        }
+    }
+    return Duration::zero();
+}
+
+}  // namespace
+
+std::string threshold_advice(std::span<const SourcedEvidence> evidence,
+                             const Incident& incident,
+                             const Document& info) {
+    const Findings found = findings_of(evidence, incident);
+    const auto profile = parse_timing_profile(text_at(info, "profile"));
+    const auto present = number_at(at(info, "phi"), "threshold");
+    // Only the run that was silent can report its own pause or partition. No threshold helps
+    // against refused connections.
+    const bool has_paused = found.stood_still > Duration::zero();
+    const bool was_cut_off = found.was_partitioned && cause_of(found) == Cause::NoAnswer;
+    if (!profile || !present || !found.has_died || !(has_paused || was_cut_off)) {
+        return "";
+    }
+    const Duration silence =
+        has_paused
+            ? found.stood_still
+            : observed_silence(evidence.subspan(incident.first, incident.end - incident.first));
+    // Either measurement can begin up to a probe period after the silence.
+    Timing timing = timing_of(*profile);
+    while (timing.phi_threshold < kPhiThresholdMax &&
+           longest_tolerated_pause(timing) < silence + timing.period / 2) {
+        ++timing.phi_threshold;
+    }
+    if (silence <= timing.harmless_pause ||
+        silence > longest_tolerated_pause(timing) + timing.period / 4) {
+        return "";
+    }
+    return fmt::format(
+        "phi_threshold = {:g} on every member would have tolerated this silence{}",
+        timing.phi_threshold,
+        timing.phi_threshold > *present ? "" : fmt::format("; this agent has {:g}", *present));
+}
+
+}  // namespace memberd::ctl

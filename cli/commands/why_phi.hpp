@@ -1,0 +1,18 @@
+// What `why NAME` says about phi. Each text is empty if it doesn't apply.
+#pragma once
+
+#include <span>
+#include <string>
+
+#include "cli/terminal/document.hpp"
+#include "gossip/detection/incidents.hpp"
+
+namespace memberd::ctl {
+
+// Names the phi_threshold that would have prevented the death in this incident, if the same run of
+// the member has returned. `info` is the agent's answer to that request.
+std::string threshold_advice(std::span<const SourcedEvidence> evidence,
+                             const Incident& incident,
+                             const Document& info);
+
+}  // namespace memberd::ctl
