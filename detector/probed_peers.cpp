@@ -229,9 +229,19 @@ double ProbedPeers::phi_of(Instant now, const Peer& peer) const {
 }
 
 RequiredSilence ProbedPeers::required_of(Instant now, MemberId member) const {
+    const Duration steady = at_threshold(timing_, timeouts_.silence);
     const Peer* const peer = find(member);
-    return {peer == nullptr ? at_threshold(timing_, timeouts_.silence)
-                            : usual_silence(*peer) + extra_time(now, *peer)};
+    if (peer == nullptr || !peer->is_subject) {
+        return {steady};
+    }
+    const Duration usual = usual_silence(*peer);
+    const Duration total = usual + extra_time(now, *peer);
+    if (total > std::max(usual, at_threshold(timing_, usual))) {
+        return {total, total - steady, pauses_.of(member).length};
+    }
+    // This leaves out what a new connection adds for a moment, which says nothing about the peer.
+    const Duration by_answers = at_threshold(timing_, timing_.silence_min + spare_time(*peer));
+    return {by_answers, by_answers - steady};
 }
 
 Instant ProbedPeers::evidence_at(Instant now, const Peer& peer, int fifths) const {

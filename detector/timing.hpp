@@ -203,6 +203,8 @@ struct Timeouts {
 // The silence that an observer requires at present for the death of one member.
 struct RequiredSilence {
     Duration total{};
+    Duration gained{};  // how much more that is than for a steady member
+    Duration pause{};   // the pause that has earned `gained`; zero if slow answers have
 };
 
 // The only function that turns load into timeouts. Each timeout grows with the load, continuously

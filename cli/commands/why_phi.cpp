@@ -4,6 +4,8 @@
 
 #include <fmt/format.h>
 
+#include "cli/terminal/format.hpp"
+#include "cli/terminal/text.hpp"
 #include "detector/timing.hpp"
 
 namespace memberd::ctl {
@@ -27,6 +29,30 @@ Duration observed_silence(std::span<const SourcedEvidence> evidence) {
 }
 
 }  // namespace
+
+std::string more_time_text(const Document& why) {
+    const Document& observers = array_at(why, "more_time");
+    if (observers.empty()) {
+        return "";
+    }
+    const auto seconds_at = [](const Document& observer, const char* key) {
+        return number_at(observer, key).value_or(0) / 1000;
+    };
+    // The least patient observer decides.
+    const Document& least = *std::min_element(
+        observers.begin(), observers.end(), [&](const Document& a, const Document& b) {
+            return seconds_at(a, "silence_ms") < seconds_at(b, "silence_ms");
+        });
+    const double silence = seconds_at(least, "silence_ms");
+    const double pause = seconds_at(least, "pause_ms");
+    return fmt::format(
+        "It gets more time from {}: {:.1f} s of silence before a death instead of {:.1f} s, "
+        "because {}.",
+        count_text(observers.size(), "observer"), silence, silence - seconds_at(least, "gained_ms"),
+        pause > 0
+            ? fmt::format("it came back from a silence of {:.1f} s within the last hour", pause)
+            : "some of its recent answers were slow");
+}
 
 std::string threshold_advice(std::span<const SourcedEvidence> evidence,
                              const Incident& incident,

@@ -9,6 +9,9 @@
 
 namespace memberd::ctl {
 
+// Says how much more time observers give the member than a steady one, and for what reason.
+std::string more_time_text(const Document& why);
+
 // Names the phi_threshold that would have prevented the death in this incident, if the same run of
 // the member has returned. `info` is the agent's answer to that request.
 std::string threshold_advice(std::span<const SourcedEvidence> evidence,

@@ -501,6 +501,9 @@ std::string present_text(const Case& about,
     if (!trouble.empty() && trouble != kCauseRestarting) {
         text += "It " + printable(trouble) + ".\n";
     }
+    if (const std::string more_time = more_time_text(about.why); !more_time.empty()) {
+        text += wrapped(more_time, 0, look.columns) + '\n';
+    }
     if (const std::string evened = evened_text(name, about.history);
         state == "alive" && !evened.empty()) {
         text += wrapped(evened, 0, look.columns) + '\n';

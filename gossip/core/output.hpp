@@ -11,6 +11,7 @@
 
 #include "detector/base/time.hpp"
 #include "detector/local_health.hpp"
+#include "detector/timing.hpp"
 #include "gossip/core/flight_recorder.hpp"
 #include "gossip/members/member.hpp"
 #include "gossip/members/service_instance.hpp"
@@ -73,6 +74,7 @@ struct Observation {
     double phi = 0.0;                    // may be kUnknownPhi
     std::optional<Duration> round_trip;  // smoothed; empty before the first answer
     std::uint64_t answers = 0;
+    RequiredSilence required{};
 };
 
 enum class ChangeKind : std::uint8_t {
@@ -152,6 +154,7 @@ struct EvidenceReply {
     // The entries have no subject, because the cookie identifies it. `at` is in this member's time,
     // and is late by the answer's transit time.
     std::vector<EvidenceEntry> entries;
+    RequiredSilence required{};
 };
 
 // What agents ask each other about a lease; see FailoverQuestion.

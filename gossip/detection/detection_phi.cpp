@@ -25,6 +25,7 @@ std::optional<Observation> Detection::observation(Instant now, Row member) const
     }
     Observation seen;
     seen.phi = phi_of(now, member);
+    seen.required = required_of(now, member);
     seen.answers = peer->round_trips.count();
     if (seen.answers > 0) {
         seen.round_trip = peer->round_trips.smoothed();

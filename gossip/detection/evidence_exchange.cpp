@@ -1,5 +1,6 @@
 #include "gossip/detection/evidence_exchange.hpp"
 
+#include <algorithm>
 #include <cmath>
 #include <limits>
 #include <utility>
@@ -26,6 +27,12 @@ std::uint32_t wire_phi(double phi) {
 
 double phi_of(std::uint32_t milli) {
     return milli == kPhiMilliInfinite ? std::numeric_limits<double>::infinity() : milli / 1000.0;
+}
+
+// The limit keeps any number from the wire within the range of Duration.
+Duration reported_time(std::uint64_t ms) {
+    return std::chrono::milliseconds(
+        std::min<std::uint64_t>(ms, std::numeric_limits<std::uint32_t>::max()));
 }
 
 // True if this kind of log entry names a peer that accused a member or reported its death.
@@ -104,6 +111,8 @@ void EvidenceExchange::on_evidence(const Evidence& evidence, Row sender) {
     EvidenceReply reply;
     reply.cookie = evidence.cookie;
     reply.source = core_.name_of(sender);
+    reply.required = {reported_time(evidence.silence_ms), reported_time(evidence.gained_ms),
+                      reported_time(evidence.pause_ms)};
     EvidenceItem item;
     for (ListCursor<EvidenceItem> cursor(evidence.items); cursor.next(item);) {
         if (item.kind >= kEvidenceKindCount) {
@@ -144,8 +153,11 @@ void EvidenceExchange::on_evidence_request(const EvidenceRequest& request,
                                  wire_phi(entry.phi)});
     }
     const auto count = static_cast<std::uint32_t>(entries.size());
-    core_.outbox.reply(token,
-                       Evidence{request.cookie, {encoded, count}, to_wire_ms(required.total)});
+    core_.outbox.reply(token, Evidence{request.cookie,
+                                       {encoded, count},
+                                       to_wire_ms(required.total),
+                                       to_wire_ms(required.gained),
+                                       to_wire_ms(required.pause)});
 }
 
 bool EvidenceExchange::may_answer() {

@@ -91,7 +91,7 @@ void visit_fields(Is<EvidenceRequest> auto& request, auto& field) {
 void visit_fields(Is<Evidence> auto& evidence, auto& field) {
     field.number(evidence.cookie);
     field.list(evidence.items, kEvidenceCountMax);
-    field.later(evidence.silence_ms);
+    field.later(evidence.silence_ms, evidence.gained_ms, evidence.pause_ms);
 }
 
 void visit_fields(Is<EvidenceItem> auto& item, auto& field) {

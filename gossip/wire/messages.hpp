@@ -274,6 +274,8 @@ struct Evidence {
     EncodedList<EvidenceItem> items;  // the latest ones, in order of time
     // The sender's RequiredSilence for the subject. 0 from agents up to 0.11.0.
     std::uint64_t silence_ms = 0;
+    std::uint64_t gained_ms = 0;
+    std::uint64_t pause_ms = 0;
 };
 
 // A change of one instance of a service.

@@ -143,6 +143,20 @@ Document entry_document(const SourcedEvidence& evidence,
                     {"text", evidence_text(evidence, agent)}};
 }
 
+Document more_time_document(const WhyAnswer& answer) {
+    constexpr Duration kNotableGain = std::chrono::milliseconds(100);
+    Document observers = Document::array();
+    for (const auto& [source, required] : answer.required) {
+        if (required.gained >= kNotableGain) {
+            observers.push_back(Document{{"source", source},
+                                         {"silence_ms", std::round(milliseconds(required.total))},
+                                         {"gained_ms", std::round(milliseconds(required.gained))},
+                                         {"pause_ms", std::round(milliseconds(required.pause))}});
+        }
+    }
+    return observers;
+}
+
 }  // namespace
 
 std::string evidence_text(const SourcedEvidence& evidence, std::string_view agent) {
@@ -161,12 +175,14 @@ Document to_document(WhyAnswer answer, Instant now, WallTime wall) {
     for (const SourcedEvidence& each : answer.evidence) {
         evidence.push_back(entry_document(each, answer.agent, now, wall));
     }
+    Document more_time = more_time_document(answer);
     return Document{{"name", std::move(answer.name)},
                     {"agent", std::move(answer.agent)},
                     {"state", answer.state ? Document(to_string(*answer.state)) : Document()},
                     {"cause", has_left ? "" : to_string(cause_of(found, answer.cause))},
                     {"asked", std::move(answer.asked)},
                     {"answered", std::move(answer.answered)},
+                    {"more_time", std::move(more_time)},
                     {"evidence", std::move(evidence)}};
 }
 

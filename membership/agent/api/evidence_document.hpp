@@ -2,12 +2,14 @@
 // several members have recorded, each entry with a readable sentence.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "detector/base/time.hpp"
+#include "detector/timing.hpp"
 #include "gossip/detection/incidents.hpp"
 #include "gossip/members/member.hpp"
 #include "membership/local_protocol.hpp"
@@ -23,6 +25,7 @@ struct WhyAnswer {
     std::vector<SourcedEvidence> evidence;
     std::vector<std::string> asked;     // other members that were asked for evidence
     std::vector<std::string> answered;  // those that answered in time
+    std::map<std::string, RequiredSilence> required{};  // by the member that requires it
 };
 
 Document to_document(WhyAnswer answer, Instant now, WallTime wall);

@@ -62,6 +62,7 @@ void WhyRequests::on_evidence(EvidenceReply reply) {
         question->evidence.push_back({reply.source, std::move(entry)});
     }
     question->answered.push_back(reply.source);
+    question->required[reply.source] = reply.required;
     const auto left = question->asked.size() - question->answered.size();
     const bool is_subject_left =
         contains(question->asked, question->name) && !contains(question->answered, question->name);
@@ -90,6 +91,10 @@ void WhyRequests::answer(const Question& question) {
     answer.evidence = question.evidence;
     answer.asked = question.asked;
     answer.answered = question.answered;
+    answer.required = question.required;
+    if (const auto seen = core_.engine.observation(core_.now, question.name)) {
+        answer.required[core_.config.name] = seen->required;
+    }
     for (EvidenceEntry& entry : core_.engine.flight_recorder().about(question.name)) {
         answer.evidence.push_back({core_.config.name, std::move(entry)});
     }

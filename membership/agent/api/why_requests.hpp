@@ -1,6 +1,7 @@
 // The request `why`: collects evidence about a member from this agent and from others.
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -32,6 +33,7 @@ class WhyRequests {
         std::vector<std::string> asked;
         std::vector<std::string> answered;
         std::vector<SourcedEvidence> evidence;  // from other members
+        std::map<std::string, RequiredSilence> required{};
     };
 
     void answer(const Question& question);

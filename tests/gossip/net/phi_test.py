@@ -78,6 +78,7 @@ class Phi(unittest.TestCase):
 
         for node in ash, birch:
             why = prose(node, "why", "birch")
+            self.assertRegex(why, r"more time from . observers?: 6.0 s .* because it came back from a silence")
             self.assertRegex(why, r"phi_threshold = \d\d on every member would have tolerated")
 
     def test_a_threshold_outside_its_range_is_refused(self) -> None:

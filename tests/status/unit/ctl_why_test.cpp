@@ -170,6 +170,18 @@ TEST_F(CtlWhy, NamesTheThresholdThatWouldHaveToleratedAShortSilence) {
     EXPECT_EQ(advice("link-lost", 0), "");
 }
 
+TEST_F(CtlWhy, SaysHowMuchMoreTimeTheLeastPatientObserverGivesAndWhy) {
+    Case about = oak("alive", {});
+    Document& observers = about.why["more_time"];
+    observers.push_back({{"silence_ms", 6000}, {"gained_ms", 3200}, {"pause_ms", 4100}});
+    EXPECT_NE(text(about).find("more time from 1 observer: 6.0 s"), std::string::npos);
+    EXPECT_NE(text(about).find("4.1"), std::string::npos);
+
+    observers.push_back({{"silence_ms", 3500}, {"gained_ms", 700}, {"pause_ms", 0}});
+    EXPECT_NE(text(about).find("more time from 2 observers: 3.5 s"), std::string::npos);
+    EXPECT_NE(text(about).find("slow."), std::string::npos);
+}
+
 TEST_F(CtlWhy, SaysHowAMemberThatStaysAwayReturnsAtOnce) {
     std::vector<EventRow> rows = killed_;
     rows.push_back({"22.000", "oak", "held-back", "", 60'000});

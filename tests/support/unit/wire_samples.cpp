@@ -181,7 +181,7 @@ void add_others(std::vector<Sample>& samples) {
         e.message(from, Evidence{4715, {found, 3}}, 0);
     }));
     samples.push_back(sample("evidence-with-silence", [&](Encoder& e) {
-        e.message(from, Evidence{4715, {}, 6000}, 0);
+        e.message(from, Evidence{4715, {}, 6000, 3200, 4000}, 0);
     }));
     samples.push_back(sample("failover-question", [&](Encoder& e) {
         e.message(from, FailoverQuestion{4716, 1, "db", "slot/000", 1766423041}, 0);
