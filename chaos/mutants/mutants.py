@@ -161,6 +161,8 @@ DETECTION = (
            ("detector/failure_detector.cpp",
             "    if (now_ >= peers_.evidence_at(now_, peer, kDeclare) &&",
             "    if (now_ >= peers_.evidence_at(now_, peer, kAccuse) &&")),
+    mutant("phi-ignores-pauses", "phi gives a member that pauses more time",
+           ("detector/probed_peers.cpp", "std::max(learned, usual)", "std::max(learned * 0, usual)")),
     mutant("suspicion-never-ends", "a suspicion ends if nobody repeats it",
            ("detector/accusations.cpp",
             "return accusation.expires_at <= now; });",

@@ -435,6 +435,9 @@ Plan generate_plan(std::uint64_t seed, std::size_t n_max) {
     if (Random holds = stream(seed, "hold"); holds.chance(0.5)) {
         plan.hold = std::chrono::seconds(40 + holds.below(260));
     }
+    if (Random thresholds = stream(seed, "threshold"); thresholds.chance(0.25)) {
+        plan.timing["phi_threshold"] = static_cast<double>(16 + 8 * thresholds.below(3));
+    }
     Random values = stream(seed, "values");
     if (is_everyday) {
         add_values(plan, values);

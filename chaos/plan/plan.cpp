@@ -34,6 +34,8 @@ constexpr std::array kTimingConstants{
                    [](Timing& t, double v) { t.membership.gossip_delay = from_seconds(v / 1000); }},
     TimingConstant{"left_window_s", 60, 3'600,
                    [](Timing& t, double v) { t.membership.tombstone_window = from_seconds(v); }},
+    TimingConstant{"phi_threshold", kPhiThresholdDefault, kPhiThresholdMax,
+                   [](Timing& t, double v) { t.phi_threshold = v; }},
     TimingConstant{"ring_count", 2, 16,
                    [](Timing& t, double v) { t.ring_count = static_cast<std::uint32_t>(v); }},
 };

@@ -62,9 +62,46 @@ void pauses(Trial& trial) {
     }
     trial.expect_whole("whole_again_s", 5s);
     // The longest pause that must never count as a failure.
-    trial.expect(length > trial->options().timing.silence_min * 4 / 5 || trial->deaths().empty(),
-                 "a member was declared dead after a short pause");
+    const Timing& timing = trial->options().timing;
+    trial.expect(
+        length > at_threshold(timing, timing.silence_min) * 4 / 5 || trial->deaths().empty(),
+        "a member was declared dead after a short pause");
     trial.expect(trial->history().false_deaths() == 0, "a healthy member was declared dead");
+}
+
+constexpr std::array kErraticSettings{
+    Setting{"pause_s", 4, 3600, "how long each pause lasts"},
+    Setting{"gap_s", 20, 3600, "the time between two pauses"},
+    Setting{"repeats", 10, 100'000, "number of pauses, all of the same member"},
+};
+
+// No fixed timeout passes this: it would have to be longer than the pauses of the erratic member,
+// and shorter for the steady one.
+void erratic(Trial& trial) {
+    constexpr std::array<Member, 1> kSteady{0};
+    trial.settle();
+    int fatal_count = 0;
+    for (std::size_t i = 0; i < trial.count("repeats"); ++i) {
+        const std::size_t before = trial->deaths().size();
+        trial->pause(1);
+        trial.run_for(trial.duration("pause_s"));
+        trial->resume(1);
+        trial.run_for(trial.duration("gap_s") + 370ms);  // not a multiple of the probe period
+        fatal_count += trial->deaths().size() > before ? 1 : 0;
+    }
+    trial.add("fatal_pauses", fatal_count);
+    trial.expect(fatal_count <= 1, "the erratic member was declared dead in several pauses");
+
+    const Timing& timing = trial->options().timing;
+    const Duration limit = trial->size() == 2 && !timing.pair_skips_wait
+                               ? detection_limit(trial->options())
+                               : at_threshold(timing, timing.silence_min) + timing.period * 17 / 10;
+    const Instant lost = trial->now();
+    trial->power_off(kSteady[0]);
+    trial.expect(trial->run_until([&] { return trial->death_count(kSteady[0]) > 0; }, limit),
+                 "the steady member was found late");
+    trial.expect_whole("whole_again_s", 5s);
+    trial.add_deaths(kSteady, lost);
 }
 
 constexpr std::array kRestartSettings{
@@ -298,6 +335,9 @@ constexpr std::array kMemberScenarios{
              crash},
     Scenario{"orders", "members are taken out of service, and others fail: how soon do all obey?",
              50, kCordonSettings, cordons},
+    Scenario{"erratic",
+             "one member pauses again and again: it dies once, and a steady one as soon as ever",
+             100, kErraticSettings, erratic},
     Scenario{"pauses", "one member after the other is paused for 2 s: nobody is declared dead", 100,
              kPauseSettings, pauses},
     Scenario{"restart", "members restart within half a second: nobody is declared dead", 100,

@@ -101,6 +101,10 @@ Status ScenarioOptions::set(std::string_view setting) {
         cluster.network.loss = number;
         return {};
     }
+    if (key == "phi_threshold" && number >= kPhiThresholdDefault && number <= kPhiThresholdMax) {
+        cluster.timing.phi_threshold = number;
+        return {};
+    }
     if (key == "silence_ms" && number >= 1000.0 && number <= 10'000.0) {
         set_silence(cluster.timing, from_seconds(number / 1000.0));
         return {};
@@ -232,7 +236,7 @@ Duration detection_limit(const ClusterOptions& options, std::size_t victim_count
     const Timing& timing = options.timing;
     const auto doublings = static_cast<int>(std::bit_width(options.n - 1));
     const bool is_alone = victim_count + 1 >= options.n;
-    return timing.silence_max + 2 * timing.period +
+    return at_threshold(timing, timing.silence_max) + 2 * timing.period +
            (is_alone ? timing.local_health.doubt_max * doublings : 0s);
 }
 

@@ -70,7 +70,8 @@ struct ScenarioOptions {
 
 inline constexpr std::string_view kCommonSettings =
     "delay_ms, jitter_ms (of every message), loss (share of all messages), transport (stream or "
-    "datagram), checks (on or off), silence_ms (the shortest before a death, 1000 to 10000)";
+    "datagram), checks (on or off), silence_ms (the shortest before a death, 1000 to 10000), "
+    "phi_threshold (8 to 32)";
 
 struct Report {
     std::vector<std::pair<std::string, double>> figures;  // names end in their unit

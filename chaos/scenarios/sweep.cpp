@@ -59,9 +59,10 @@ constexpr std::array kSweptScenarios{
     SweptScenario{"bursts", 3, [](Variation& v) { v.some("victims", 0.1); v.set("duration_s", 90); }},
     SweptScenario{"busy-partition", 6, [](Variation& v) { v.some("small", 0.34); v.pick("message_ms", {1, 4, 8}); }},
     SweptScenario{"churn", 2, [](Variation& v) { v.set("duration_s", 1600); v.set("rate_per_s", 0.05); }},
-    SweptScenario{"crash", 2, [](Variation& v) { v.pick("power", {0, 1}); v.pick("share", {0, 0, 0.33, 0.5, 0.67}); }},
-    SweptScenario{"cut-off", 2, [](Variation& v) { v.some("side", v.run.n % 4 == 0 ? 0.49 : 0.17); v.pick("fault", {0, 0, 1, 2}); }},
+    SweptScenario{"crash", 2, [](Variation& v) { v.pick("power", {0, 1}); v.pick("share", {0, 0, 0.33, 0.5, 0.67}); v.pick("phi_threshold", {8, 8, 16, 32}); }},
+    SweptScenario{"cut-off", 2, [](Variation& v) { v.some("side", v.run.n % 4 == 0 ? 0.49 : 0.17); v.pick("fault", {0, 0, 1, 2}); v.pick("phi_threshold", {8, 8, 16, 32}); }},
     SweptScenario{"delay", 2, [](Variation& v) { v.pick("slow_delay_ms", {50, 150, 300}); v.pick("duration_s", {10, 30}); }},
+    SweptScenario{"erratic", 2, [](Variation& v) { v.pick("pause_s", {3.5, 4, 5}); v.pick("gap_s", {20, v.run.n > 30 ? 20.0 : 300.0}); v.set("repeats", 5); v.pick("phi_threshold", {8, 8, 10, 32}); }},
     SweptScenario{"handover", 2, [](Variation& v) { v.pick("copies", {1, 2}); }},
     SweptScenario{"link-matrix", 3, [](Variation& v) { v.pick("one_way", {0, 1, 2}); }},
     // A pair has no helpers, so it tolerates only the loss that GUARANTEES.md promises.
@@ -71,7 +72,7 @@ constexpr std::array kSweptScenarios{
     SweptScenario{"partition-bridge", 6, [](Variation& v) { v.pick("duration_s", {10, 30}); }},
     SweptScenario{"partition-half", 4, [](Variation& v) { v.pick("duration_s", {3, 4, 5, 20, 20}); }},
     SweptScenario{"partition-ring", 5, [](Variation& v) { v.set("duration_s", 30); }},
-    SweptScenario{"pauses", 2, [](Variation& v) { v.pick("pause_s", {1.5, 2, 2, 6}); v.set("repeats", 4); }},
+    SweptScenario{"pauses", 2, [](Variation& v) { v.pick("pause_s", {1.5, 2, 2, 6}); v.set("repeats", 4); v.pick("phi_threshold", {8, 8, 16, 32}); }},
     // Three victims that confirm each other's life count as a partitioned rack, which isn't damped.
     SweptScenario{"rapid-flipflop", 5, [](Variation& v) { v.set("victims", v.run.n > 8 ? 2 : 1); v.pick("cycles", {2, 5}); }},
     SweptScenario{"rapid-loss80", 5, [](Variation& v) { v.set("duration_s", 60); }},

@@ -85,7 +85,7 @@ TEST(Swarm, ExpectsNoFalsePositivesOnlyForMildFaults) {
             continue;
         }
         ++promised;
-        EXPECT_TRUE(plan.timing.empty());
+        EXPECT_EQ(plan.timing.size(), plan.timing.count("phi_threshold"));
         for (const Operation& of : plan.operations) {
             EXPECT_NE(of.kind, OperationKind::Block);
             EXPECT_NE(of.kind, OperationKind::Partition);

@@ -58,6 +58,7 @@ std::vector<Quick> quick_runs() {
         {"sites", 9, {}},
         {"steady", 16, {"duration_s=20"}},
         {"throttled", 5, {}},
+        {"erratic", 8, {"repeats=4"}},
     };
 }
 
