@@ -47,7 +47,12 @@ class Results(unittest.TestCase):
         """The exit code and the last line."""
         (self.build / "one").write_text(script)
         done = subprocess.run(
-            ["bash", "-c", RUN, RESULTS, may_skip], cwd=self.folder, capture_output=True, text=True, check=False
+            ["bash", "-c", RUN, RESULTS, may_skip],
+            cwd=self.folder,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            check=False,
         )
         return done.returncode, done.stdout.splitlines()[-1]
 
