@@ -121,10 +121,10 @@ TEST_F(HttpServerTest, OneChangeAnswersThousandsOfWaitingRequestsWithoutFurtherT
         ASSERT_LT(os_now() - begun, 30s);
         usleep(10'000);
     }
-    const double took = seconds(os_now() - begun);
+    const std::clock_t cpu_ms = (std::clock() - cpu_begun) * 1000 / CLOCKS_PER_SEC;
     std::printf("%zu waiting requests were answered within %.0f ms (%ld ms of CPU time)\n", count,
-                took * 1000, (std::clock() - cpu_begun) * 1000 / CLOCKS_PER_SEC);
-    EXPECT_LT(took, 5.0);  // 0.15 s on a machine with nothing else to do
+                seconds(os_now() - begun) * 1000, cpu_ms);
+    EXPECT_LT(cpu_ms, 5000);  // The elapsed time would measure the machine's other work.
     for (const OwnedFd& client : clients) {
         ASSERT_THAT(read_some(client), EndsWith("\r\n\r\nsomething"));
     }
