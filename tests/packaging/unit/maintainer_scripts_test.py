@@ -14,7 +14,7 @@ import unittest
 
 SCRIPTS = pathlib.Path(sys.argv.pop(1)).resolve()
 SKIPPED = 77
-COPY = """set -e
+COPY = """set -e; PATH=$PATH:/usr/sbin
 mount -t tmpfs none /mnt; mkdir /mnt/upper /mnt/work /mnt/root
 mount -t overlay none -o lowerdir=/,upperdir=/mnt/upper,workdir=/mnt/work /mnt/root
 mount -t tmpfs none /mnt/root/run; mount -t tmpfs none /mnt/root/tmp
