@@ -104,12 +104,7 @@ EventRecorder::EventRecorder(std::uint64_t epoch, std::string agent)
 }
 
 void EventRecorder::shift_times(Duration change) {
-    const SharedMembers members = view_.members();
-    for (const auto& [name, known] : members) {
-        MemberInfo member = known;
-        member.since = rfc3339(time_after(wall_time_in(member.since), change));
-        view_.amend(member);
-    }
+    view_.shift_times(change);
     shared_view_.reset();
 }
 

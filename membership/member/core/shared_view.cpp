@@ -55,11 +55,29 @@ void SharedView::apply(const Event& event) {
     rest_.apply(event);
     if (event.type == EventType::Forgotten) {
         members_.erase(event.member->name);
+        joined_at_.erase(event.member->name);
     }
     for (auto& [name, member] : rest_.members) {
+        if (member.state == MemberState::Left) {
+            joined_at_.erase(name);
+        } else if (member.is_on_ring() && !joined_at_.contains(name)) {
+            joined_at_.set(name, wall_time_in(member.since));
+        }
         members_.set(name, std::move(member));
     }
     rest_.members.clear();
+}
+
+void SharedView::shift_times(Duration change) {
+    const SharedView before = *this;
+    for (const auto& [name, known] : before.members_) {
+        MemberInfo member = known;
+        member.since = rfc3339(time_after(wall_time_in(member.since), change));
+        members_.set(name, std::move(member));
+    }
+    for (const auto& [name, time] : before.joined_at_) {
+        joined_at_.set(name, time_after(time, change));
+    }
 }
 
 FoundInstance SharedView::find_instance(std::string_view name) const {

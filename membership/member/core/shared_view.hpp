@@ -12,6 +12,7 @@
 #include <string_view>
 #include <utility>
 
+#include "membership/base/wall_time.hpp"
 #include "membership/member/core/shared_map.hpp"
 #include "membership/ring/ring.hpp"
 #include "membership/view.hpp"
@@ -76,14 +77,19 @@ class SharedView {
     // An event about a member ends the life of its record, unless a copy of the view has it.
     void apply(const Event& event);
 
-    // Replaces a member's record without an event.
-    void amend(const MemberInfo& member) { members_.set(member.name, member); }
+    // Call this when the wall clock has been set by `change`. There is no event for it.
+    void shift_times(Duration change);
 
     [[nodiscard]] const SharedMembers& members() const { return members_; }
 
     [[nodiscard]] const MemberInfo* find(std::string_view name) const { return members_.get(name); }
 
     [[nodiscard]] FoundInstance find_instance(std::string_view name) const;
+
+    // When an event first showed the member as live. Null if none has, or if it has left since.
+    [[nodiscard]] const WallTime* joined_at(std::string_view name) const {
+        return joined_at_.get(name);
+    }
 
     [[nodiscard]] std::uint64_t epoch() const { return rest_.epoch(); }
 
@@ -111,6 +117,7 @@ class SharedView {
   private:
     View rest_;  // has no members
     SharedMembers members_;
+    SharedMap<WallTime> joined_at_;
 };
 
 Ring service_ring(const SharedView& view, std::string_view service, const Ring& before = Ring());

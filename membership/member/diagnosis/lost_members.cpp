@@ -8,6 +8,52 @@
 #include "membership/member/diagnosis/quorum.hpp"
 
 namespace memberd {
+namespace {
+
+// The earliest time at which a partition may have caused this death: a minute before it, but not
+// before the member had joined.
+WallTime earliest_cause(const SharedView& view, const LostMember& death) {
+    const WallTime earliest = time_after(death.since, -LossWatch::kWindow);
+    WallTime joined = earliest;
+    if (const WallTime* const seen = view.joined_at(death.name)) {
+        joined = *seen;
+    } else if (const MemberInfo* const member = view.find(death.name)) {
+        // This agent has never seen the member live. A generation is a start time in seconds.
+        const auto started_s = static_cast<std::int64_t>(member->generation);
+        if (started_s <= unix_seconds(death.since)) {  // Otherwise a clock is wrong.
+            joined = WallTime(std::chrono::seconds(started_s));
+        }
+    }
+    return joined > death.since ? earliest : std::max(earliest, joined);
+}
+
+// Those of `dead`, which is oldest first, that may have a cause in common with `least` of them.
+std::vector<LostMember> crowded_deaths(const SharedView& view,
+                                       const std::vector<LostMember>& dead,
+                                       std::size_t least) {
+    std::vector<WallTime> causes;
+    causes.reserve(dead.size());
+    for (const LostMember& death : dead) {
+        causes.push_back(earliest_cause(view, death));
+    }
+    std::vector<WallTime> sorted = causes;
+    std::sort(sorted.begin(), sorted.end());
+    std::vector<LostMember> crowded;
+    WallTime crowded_at = WallTime::min();  // the latest death so far that began such a crowd
+    for (std::size_t i = 0; i < dead.size(); ++i) {
+        // The members that were live at this death, and died within a minute of it.
+        const auto end = std::upper_bound(sorted.begin(), sorted.end(), dead[i].since);
+        if (static_cast<std::size_t>(end - sorted.begin()) - i >= least) {
+            crowded_at = dead[i].since;
+        }
+        if (crowded_at >= causes[i]) {
+            crowded.push_back(dead[i]);
+        }
+    }
+    return crowded;
+}
+
+}  // namespace
 
 std::vector<LostMember> lost_members(const SharedView& view,
                                      WallTime now,
@@ -30,20 +76,7 @@ std::vector<LostMember> lost_members(const SharedView& view,
     if (view.problem().kind == ProblemKind::Minority) {
         return dead;
     }
-    std::vector<LostMember> lost;
-    std::size_t first = 0;  // the oldest death in the minute that ends with `last`
-    std::size_t next = 0;   // the first that may still be added to `lost`
-    for (std::size_t last = 0; last < dead.size(); ++last) {
-        while (time_between(dead[first].since, dead[last].since) > LossWatch::kWindow) {
-            ++first;
-        }
-        if (last - first + 1 >= live) {
-            for (next = std::max(next, first); next <= last; ++next) {
-                lost.push_back(dead[next]);
-            }
-        }
-    }
-    return lost;
+    return crowded_deaths(view, dead, live);
 }
 
 std::size_t count_long_lost(const SharedView& view,

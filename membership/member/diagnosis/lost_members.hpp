@@ -16,10 +16,11 @@
 
 namespace memberd {
 
-// The dead members of each minute in which at least as many have died as are live now, oldest
-// first. Empty unless this may be the smaller side, or one of two equal sides. `remembered`
-// are further deaths, which count unless the view lists their members. While programs are told of a
-// minority, all deaths count. O(1) while most members are live.
+// The members of each group that was live together, has died within a minute, and is at least as
+// large as the live members are now; the oldest death first. Empty unless this may be the smaller
+// side, or one of two equal sides. `remembered` are further deaths, which count unless the view
+// lists their members. While programs are told of a minority, all deaths count. O(1) while most
+// members are live.
 std::vector<LostMember> lost_members(const SharedView& view,
                                      WallTime now,
                                      std::vector<LostMember> remembered = {});

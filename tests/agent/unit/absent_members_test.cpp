@@ -76,6 +76,41 @@ TEST(AbsentMembers, AreLostIfAtLeastHalfDieWithinAMinute) {
     }
 }
 
+TEST(AbsentMembers, AreNotLostIfTheyHaveReplacedEachOther) {
+    AbsenceRig rig;
+    rig.add(1, 3);
+    for (int port = 10; port < 50; ++port) {
+        rig.pass(500ms);
+        rig.add(port, port);
+        rig.lose(port, port, 500ms);
+    }
+    EXPECT_THAT(lost_members(rig.core.recorder.view(), rig.core.wall), IsEmpty());
+
+    // A newcomer has seen none of them live, and has only their generations.
+    Members members = rig.core.recorder.view().copy().members();
+    const auto lost_if_started = [&](Duration before_death) {
+        for (auto& [name, member] : members) {
+            member.generation = static_cast<std::uint64_t>(
+                unix_seconds(time_after(wall_time_in(member.since), -before_death)));
+        }
+        return lost_members(View(1, 0, "", members), rig.core.wall);
+    };
+    EXPECT_THAT(lost_if_started(500ms), IsEmpty());
+    EXPECT_THAT(lost_if_started(1h), SizeIs(40));
+    EXPECT_THAT(lost_if_started(-1h), SizeIs(40)) << "a wrong clock hides no partition";
+}
+
+TEST(AbsentMembers, AreLostAlsoIfOneHasReturnedForAMoment) {
+    AbsenceRig rig;
+    rig.add(1, 3);
+    rig.lose(1, 2, 1s);
+    rig.pass(1s);
+    rig.revive("2");
+    rig.lose(2, 2, 5s);
+
+    EXPECT_THAT(lost_members(rig.core.recorder.view(), rig.core.wall), SizeIs(2));
+}
+
 TEST(AbsentMembers, AreAllLostWhileProgramsAreToldOfAMinority) {
     AbsenceRig rig;
     rig.add(1, 4);
