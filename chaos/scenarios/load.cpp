@@ -44,8 +44,8 @@ constexpr std::array kBusyPartitionSettings{
     Setting{"duration_s", 20, 1e6, "how long the partition lasts"},
 };
 
-// The small side declares members of the large side dead. After the healing, all members are busy
-// with handshakes, so the accused need long to refute.
+// Each side declares members of the other dead. After the healing, all members are busy with
+// handshakes, so the accused need long to refute.
 void busy_partition(Trial& trial) {
     trial.settle();
     for (const Member member : trial->up()) {
@@ -55,16 +55,19 @@ void busy_partition(Trial& trial) {
     trial->partition({first_members(small)});
     trial.run_for(trial.duration("duration_s"));
     trial->heal();
+    const Instant healed = trial->now();
     // No member is well, so the time is that of INSTALL.md, "What an agent needs".
     trial.expect_whole("whole_again_s", 180s);
     trial.run_for(15s);
     const auto is_on_large_side = [small](Member member) { return member == 0 || member > small; };
     for (const Death& death : trial->deaths()) {
-        if (is_on_large_side(death.observer) && is_on_large_side(death.victim)) {
+        const bool is_large = is_on_large_side(death.observer);
+        if (is_large == is_on_large_side(death.victim) && death.observer != death.victim &&
+            (is_large || death.at >= healed)) {
             trial.expect(false,
-                         fmt::format("{} declares {} dead at {:.3f} s, both on the large side",
+                         fmt::format("{} declares {} dead at {:.3f} s, both on the {} side",
                                      name_of(death.observer), name_of(death.victim),
-                                     seconds(death.at - kBeginning)));
+                                     seconds(death.at - kBeginning), is_large ? "large" : "small"));
             return;
         }
     }
@@ -72,7 +75,7 @@ void busy_partition(Trial& trial) {
 
 constexpr std::array kLoadScenarios{
     Scenario{"busy-partition",
-             "a partition heals among busy members: the large side loses none of its own", 100,
+             "a partition heals among busy members: the healing costs no side one of its own", 100,
              kBusyPartitionSettings, busy_partition},
     Scenario{"throttled", "all members have a tight CPU quota: a lost one is dead within 30 s", 5,
              kThrottledSettings, throttled},

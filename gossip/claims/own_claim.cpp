@@ -16,6 +16,9 @@ void OwnClaim::on_update(const Update& update) {
         note_return(claim);
     }
     if (claim.instance == own.instance) {
+        if (claim.state == MemberState::Dead) {
+            partition_.note_own_death(core_.now - std::chrono::seconds(update.age_s));
+        }
         const bool accuses = claim.state != MemberState::Alive;
         const bool needs_refutation = claim.generation > own.generation ||
                                       (claim.generation == own.generation &&

@@ -73,6 +73,7 @@ void PendingDeaths::notify_accused(PendingDeath& pending) {
     // otherwise take the death for a fresh one, and wait for it to spread before refuting.
     core_.add_history(update, pending.since, pending.accuser_keys);
     core_.outbox.request_with(core_.endpoint_of(pending.member), Gossip{}, update);
+    core_.outbox.expect_refusal();
 }
 
 // If the accused refuses a connection, that confirms a death with `has_accusers`. The exception is
@@ -145,11 +146,15 @@ std::optional<PendingDeath> PendingDeaths::on_timer(const Timer& timer) {
         return std::nullopt;
     }
     // A death without two live accusers (one, in a cluster of two) probably comes from beyond a
-    // partition. Unless the accused has refused a connection, it gets all of `refutation_wait` to
-    // refute, because the load of healing can delay a handshake by seconds.
+    // partition. So may any death from a time when this member was cut off: a small side accuses no
+    // peer, so it has considered the accusers live. Unless the accused has refused a connection, it
+    // gets all of `refutation_wait` to refute, because the load of healing can delay a handshake by
+    // seconds.
+    const bool may_be_from_beyond =
+        !found->has_accusers || partition_.was_cut_off_since(found->since);
     const Instant refutable_until =
         found->notified_at.value_or(core_.now) + core_.timeouts.refutation_wait;
-    if (stands && !found->has_accusers && !found->was_refused && core_.now < refutable_until) {
+    if (stands && may_be_from_beyond && !found->was_refused && core_.now < refutable_until) {
         found->next_notification = refutable_until;
         core_.timers.set(refutable_until, TimerKind::PendingDeath, row);
         return std::nullopt;

@@ -53,6 +53,9 @@ class Outbox {
         finish(to, 0, false);
     }
 
+    // Marks the last request as one to a process that has probably ended.
+    void expect_refusal() { out_->sends.back().expects_refusal = true; }
+
     // Sends on the connection that a peer's request came on.
     void reply(ReplyToken token, const auto& body, const EncodedUpdates& updates = {}) {
         write(body, updates.count).raw(updates.bytes);

@@ -59,6 +59,7 @@ struct Send {
     bool fresh = false;        // close the connection first and open a new one (requests only)
     std::uint32_t offset = 0;  // in Output::bytes
     std::uint32_t size = 0;
+    bool expects_refusal = false;  // for Transport::request_to_dead()
 };
 
 // A member as the engine shows it to applications.

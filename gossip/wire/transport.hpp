@@ -54,6 +54,10 @@ class Transport {
     // present connection, drops its queue, and opens a new one.
     virtual void request(const Endpoint& to, Bytes bytes, bool fresh) = 0;
 
+    // The same for a member that is reported dead. Its machine will probably refuse the connection,
+    // so the transport may choose a way to connect that fails more cheaply.
+    virtual void request_to_dead(const Endpoint& to, Bytes bytes) { request(to, bytes, false); }
+
     virtual void reply(ReplyToken to, Bytes bytes) = 0;
 
     // Closes the connection to `peer`, and drops its queue.

@@ -55,6 +55,11 @@ class ConnectProbe {
     // If the peer listens, admitted() returns the last `message` that was given for this test.
     void test_peer(Instant now, const Endpoint& peer, std::uint64_t tag, Bytes message = {});
 
+    // True while a test that isn't needed for evidence leaves room for those that are.
+    [[nodiscard]] bool has_spare_room() const {
+        return pending_.size() + refusals_.size() + admitted_.size() < kPendingMax * 3 / 4;
+    }
+
     // Begins to test whether a peer uses encryption keys. If it does, that is a refusal.
     void test_for_keys(Instant now, const Endpoint& peer) { begin_test(now, {peer, 0, true}, {}); }
 

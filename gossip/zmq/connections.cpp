@@ -85,6 +85,7 @@ void ConnectionTable::note_failure(Connection& connection) {
 }
 
 void ConnectionTable::note_refusal(Instant now, const Endpoint& peer) {
+    last_refusal_ = now;
     if (refusals_.size() >= kRefusalsMax) {
         std::erase_if(refusals_,
                       [now](const auto& old) { return old.second + kRefusalKept <= now; });

@@ -93,6 +93,10 @@ class ConnectionTable {
     // tries each of them several times (PROTOCOL.md, "Detecting a failure").
     [[nodiscard]] bool has_refused(Instant now, const Endpoint& peer) const;
 
+    [[nodiscard]] bool has_any_refused(Instant now) const {
+        return now < last_refusal_ + kRefusalKept;
+    }
+
     // Extends the reply timeout by twice `allowance`. Under load, a new connection would
     // cost a handshake that adds to the load, and then times out too (PROTOCOL.md, "Connections").
     void set_handshake_allowance(Duration allowance) { allowance_ = allowance; }
@@ -110,6 +114,7 @@ class ConnectionTable {
     Duration allowance_{};
     std::uint64_t next_id_ = 1;
     Instant deadline_ = kNever;
+    Instant last_refusal_ = Instant::min();
     std::unordered_map<Endpoint, Connection, EndpointHash> connections_;
     std::unordered_map<std::uint64_t, Connection*> by_id_;          // pointers into connections_
     std::unordered_map<Endpoint, Instant, EndpointHash> refusals_;  // when each peer last refused

@@ -248,6 +248,18 @@ void ZmqTransport::request(const Endpoint& to, Bytes bytes, bool fresh) {
     ++counters_.dropped_unreachable;
 }
 
+// libzmq doesn't say why a connection has failed, so a refusal takes a second attempt, of the TCP
+// probe. While peers refuse connections, the probe therefore goes first. Otherwise it doesn't: in a
+// silent partition it would only time out, and a live peer would get the message later.
+void ZmqTransport::request_to_dead(const Endpoint& to, Bytes bytes) {
+    if (connections_.find(to) == nullptr && connections_.has_any_refused(now_) &&
+        parts_.connect_probe.has_spare_room()) {
+        parts_.connect_probe.test_peer(now_, to, 0, bytes);
+    } else {
+        request(to, bytes, false);
+    }
+}
+
 Sending ZmqTransport::offer(Connection& connection, Bytes bytes) {
     if (!connection.up) {
         // On a new connection, the transport saves a message before sending it, to retry with

@@ -122,6 +122,7 @@ class ZmqTransport final : public Transport {
     ~ZmqTransport() override;
 
     void request(const Endpoint& to, Bytes bytes, bool fresh) override;
+    void request_to_dead(const Endpoint& to, Bytes bytes) override;
     void reply(ReplyToken to, Bytes bytes) override;
     void forget(const Endpoint& peer) override;
 

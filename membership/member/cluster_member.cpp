@@ -151,6 +151,8 @@ void ClusterMember::carry_out() {
         for (const Send& send : core.out.sends) {
             if (send.reply_to != 0) {
                 host.transport->reply(send.reply_to, core.out.bytes_of(send));
+            } else if (send.expects_refusal) {
+                host.transport->request_to_dead(send.to, core.out.bytes_of(send));
             } else {
                 host.transport->request(send.to, core.out.bytes_of(send), send.fresh);
             }

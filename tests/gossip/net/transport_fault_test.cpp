@@ -167,6 +167,24 @@ TEST(TransportFault, WhoeverHasRefusedMustListenBeforeASecondConnectionIsOpened)
     EXPECT_EQ(node.transport().counters().opened, before.opened + 1);
 }
 
+TEST(TransportFault, WhilePeersRefuseARequestToADeadOneOpensAConnectionOnlyIfItListens) {
+    TransportNode node = make_node();
+    TransportNode alive = make_node();
+    const std::uint16_t port = free_port();
+    node.send(loopback(port), "a question");
+    ASSERT_TRUE(run_until({&node}, [&] { return node.transport().counters().refused >= 1; }));
+    const auto opened = node.transport().counters().opened;
+
+    node.transport().request_to_dead(loopback(port, 2), bytes_of("you are dead"));
+    node.transport().request_to_dead(alive.endpoint(), bytes_of("so are you"));
+
+    EXPECT_TRUE(run_until({&node, &alive}, [&] {
+        return node.has_answer("so are you") &&
+               node.event_count(loopback(port, 2), LinkState::Refused) > 0;
+    }));
+    EXPECT_EQ(node.transport().counters().opened, opened + 1);
+}
+
 TEST(TransportFault, SilenceIsNotReportedAsARefusal) {
     const BlackHole hole;
     ASSERT_TRUE(hole.swallows());

@@ -88,6 +88,40 @@ TEST(ReportedDeaths, WaitAfterASuspectHasAnsweredButNotAfterItsAccusationHasExpi
     }
 }
 
+// The large side of a partition has declared this member and 60 of its neighbours dead.
+TEST(ReportedDeaths, WaitLongIfThisMemberWasCutOffTooButNotAfterItsPause) {
+    enum class Absence : std::uint8_t {
+        None,
+        CutOff,
+        Paused
+    };
+    for (const Absence absence : {Absence::None, Absence::CutOff, Absence::Paused}) {
+        EngineRig rig;
+        rig.add_many(90);
+        rig.run_for(30s);
+        std::vector<Said> deaths;
+        for (int number = 10; number < 70; ++number) {
+            deaths.push_back(dead(rig.peer("p" + std::to_string(number)), {"p00", "p02"}, 5));
+        }
+        if (absence == Absence::Paused) {
+            rig.now += 10s;
+            rig.engine.resumed(rig.now, 10s, rig.out);
+            rig.collect();
+        }
+        if (absence != Absence::None) {
+            deaths.push_back(about_self(MemberState::Dead, 0));
+            deaths.back().age_s = 5;
+        }
+
+        rig.hear_sync(rig.peer("p00"), deaths);
+
+        rig.run_for(6s);
+        EXPECT_EQ(rig.engine.status(rig.now).dead, absence == Absence::CutOff ? 0U : 60U);
+        rig.run_for(4s);
+        EXPECT_EQ(rig.engine.status(rig.now).dead, 60U);
+    }
+}
+
 // It learns from the acks whether it was removed.
 TEST_F(Deaths, AreToldToTheDeadMemberInEachAck) {
     x().answers = false;
