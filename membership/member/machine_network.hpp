@@ -40,9 +40,23 @@ class MachineNetwork final : public LoopHooks {
         silent_seeds_.tick(member_.core, member_.bootstrap);
     }
 
-    void end_iteration() override { initial_sync_.advance(); }
+    void end_iteration() override {
+        const bool was_starting = initial_sync_.state() != InitialSyncState::Done;
+        initial_sync_.advance();
+        if (was_starting && initial_sync_.state() == InitialSyncState::Done &&
+            member_.core.engine.list_progress().is_whole) {
+            release_seeds();
+        }
+    }
 
   private:
+    // Each connection costs a seed memory, and a whole cluster may join through one seed.
+    void release_seeds() {
+        for (const Endpoint& seed : member_.bootstrap.spent_seeds()) {
+            transport_.forget(seed);
+        }
+    }
+
     ClusterMember& member_;
     ZmqTransport& transport_;
     InitialSync& initial_sync_;

@@ -93,9 +93,23 @@ void Bootstrap::contact() {
     }
     address_.prepare_for(others);
     unmet_.renew();
-    core_.engine.set_expects_peers(!others.empty() || !obstacle_.empty() || waits_for_seed());
+    // A former peer that is no longer dialled may still run, and own this member's keys.
+    const bool had_peers = !core_.saved.peers.empty() || !core_.saved.lost.empty();
+    core_.engine.set_expects_peers(had_peers || !others.empty() || !obstacle_.empty() ||
+                                   waits_for_seed());
     core_.engine.join(core_.now, others, core_.out);
     was_ready_ = is_ready();  // Every change of the seeds passes here.
+}
+
+std::vector<Endpoint> Bootstrap::spent_seeds() const {
+    std::vector<Endpoint> spent = seeds_.addresses();
+    for (const std::string_view name : core_.engine.subjects()) {
+        if (const auto subject = core_.engine.find(name)) {
+            std::erase(spent, core_.pool[subject->profile].endpoint);
+        }
+    }
+    std::erase_if(spent, [this](const Endpoint& seed) { return !is_member(seed); });
+    return spent;
 }
 
 // Rebuilds the list of seeds. The seeds of `join` requests in progress stay in it.

@@ -91,6 +91,8 @@ class Bootstrap {
 
     // True if a live member has this address. The table of the last run alone doesn't show that.
     [[nodiscard]] bool is_member(const Endpoint& endpoint) const;
+    // The seeds and former peers that are members, and that this member doesn't ping regularly.
+    [[nodiscard]] std::vector<Endpoint> spent_seeds() const;
     [[nodiscard]] Document seeds_document() const;
 
     [[nodiscard]] bool has_seeds() const { return !seeds_.seeds().empty(); }

@@ -11,7 +11,7 @@ import signal
 import sys
 import unittest
 
-from tests.support.agents import NodeWithFiles, agent_folder, free_ports, remove_agent_folder
+from tests.support.agents import Node, NodeWithFiles, agent_command, agent_folder, free_ports, remove_agent_folder
 from tests.support.instances import serve
 from tests.support.queries import ask_http
 from tests.support.waits import wait_until
@@ -155,6 +155,19 @@ class Restart(unittest.TestCase):
         ash.agent.send_signal(signal.SIGCONT)
         wait_until(lambda: cedar.get("/v1/info")["initial_sync"] == "done")
         self.assertIn("ash", cedar.owners()[1])
+
+    def test_newcomers_close_their_connections_to_the_seed_unless_they_ping_it(self):
+        root, (seed_port, *ports) = self.enterContext(agent_folder()), free_ports(32)
+        for port in seed_port, *ports:
+            self.enterContext(Node(f"m{port}", None, agent_command(MEMBERD, root, f"m{port}", port, seed_port)))
+        seed = Node("seed", f"{root}/m{seed_port}", None, MEMBERCTL)
+        wait_until(lambda: len(seed.ask("members")) == 1 + len(ports))
+
+        def connection_count():
+            rows = [line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()]
+            return sum(row[1] == f"0100007F:{seed_port:04X}" and row[3] == "01" for row in rows)
+
+        wait_until(lambda: 0 < connection_count() < len(ports))  # An idle connection would last 60 s.
 
 
 if __name__ == "__main__":
