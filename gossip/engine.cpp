@@ -76,7 +76,6 @@ void Engine::resumed(Instant now, Duration gap, Output& out) {
         impl_->core.note_evidence(EvidenceKind::StoodStill, impl_->core.self, kNoRow, gap);
         impl_->core.open_pings.on_resume();
         impl_->claims.pending_deaths().on_resume(gap);
-        impl_->partition.note_resumed();
         impl_->removal.on_resume(gap);
         impl_->joining.on_resume();
         impl_->detection.on_resume(gap);

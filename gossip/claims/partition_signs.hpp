@@ -14,15 +14,16 @@ class PartitionSigns {
     // A suspect or dead member has proved to be alive, or this member has heard of its own death.
     void note_healed() { healed_at_ = core_.now; }
 
-    // Peers have declared this process dead at `died_at`. Unless a pause explains that, this member
-    // was cut off from them, and so were the members that it has reached all the time.
+    // Call this during a roll call that some members answer, but only few.
+    void note_small_group() { in_small_group_at_ = core_.now; }
+
+    // Peers have declared this process dead at `died_at`. If it has been in a small group since,
+    // they have declared the rest of that group dead too.
     void note_own_death(Instant died_at) {
-        if (resumed_at_ < died_at - timing_.healing_window) {
+        if (in_small_group_at_ > died_at - timing_.healing_window) {
             cut_off_until_ = core_.now + timing_.healing_window;
         }
     }
-
-    void note_resumed() { resumed_at_ = core_.now; }
 
     // Call this when a peer answers after a long silence. That is a sign of a healed partition only
     // if another peer has done so within `healing_window`, or if there is no other live peer.
@@ -81,7 +82,7 @@ class PartitionSigns {
     Instant bridged_at_ = Instant::min();      // the latest sign that this member is a bridge
     Instant few_answers_at_ = Instant::min();  // when this member last seemed to be cut off
     Instant cut_off_until_ = Instant::min();   // deaths before this may be due to its own partition
-    Instant resumed_at_ = Instant::min();      // the end of this process's latest pause
+    Instant in_small_group_at_ = Instant::min();
 };
 
 }  // namespace memberd

@@ -146,10 +146,10 @@ std::optional<PendingDeath> PendingDeaths::on_timer(const Timer& timer) {
         return std::nullopt;
     }
     // A death without two live accusers (one, in a cluster of two) probably comes from beyond a
-    // partition. So may any death from a time when this member was cut off: a small side accuses no
-    // peer, so it has considered the accusers live. Unless the accused has refused a connection, it
-    // gets all of `refutation_wait` to refute, because the load of healing can delay a handshake by
-    // seconds.
+    // partition. So may any death from a time when this member's small group was cut off: it
+    // accuses no peer, so it has considered the accusers live. Unless the accused has refused a
+    // connection, it gets all of `refutation_wait` to refute, because the load of healing can delay
+    // a handshake by seconds.
     const bool may_be_from_beyond =
         !found->has_accusers || partition_.was_cut_off_since(found->since);
     const Instant refutable_until =

@@ -37,6 +37,9 @@ void Detection::call_roll() {
     if (roll_call_.has_few_answers()) {
         partition_.note_few_answers();
     }
+    if (roll_call_.is_calling() && roll_call_.has_responders()) {
+        partition_.note_small_group();
+    }
     send_roll_call_ping(isolation_.advance());
     if (const Row returned = isolation_.take_returned(); returned != kNoRow) {
         for (const Row subject : subjects_.regular()) {

@@ -10,19 +10,24 @@
 namespace memberd {
 namespace {
 
+// When the member's agent has started, by its own clock. Nothing if that clock is plainly wrong.
+std::optional<WallTime> start_of(const MemberInfo& member, WallTime died_at) {
+    constexpr std::int64_t kEarliestStartS = 1'000'000'000;  // An unset clock begins in 1970.
+    const auto start_s = static_cast<std::int64_t>(member.generation);
+    return start_s >= kEarliestStartS && start_s <= unix_seconds(died_at)
+               ? std::optional(WallTime(std::chrono::seconds(start_s)))
+               : std::nullopt;
+}
+
 // The earliest time at which a partition may have caused this death: a minute before it, but not
-// before the member had joined.
+// before the member had joined. Either sign of the join may be late, because this agent or the
+// member may have restarted, so the earlier one counts.
 WallTime earliest_cause(const SharedView& view, const LostMember& death) {
     const WallTime earliest = time_after(death.since, -LossWatch::kWindow);
-    WallTime joined = earliest;
-    if (const WallTime* const seen = view.joined_at(death.name)) {
-        joined = *seen;
-    } else if (const MemberInfo* const member = view.find(death.name)) {
-        // This agent has never seen the member live. A generation is a start time in seconds.
-        const auto started_s = static_cast<std::int64_t>(member->generation);
-        if (started_s <= unix_seconds(death.since)) {  // Otherwise a clock is wrong.
-            joined = WallTime(std::chrono::seconds(started_s));
-        }
+    const WallTime* const seen = view.joined_at(death.name);
+    WallTime joined = seen == nullptr ? WallTime::max() : *seen;
+    if (const MemberInfo* const member = view.find(death.name)) {
+        joined = std::min(joined, start_of(*member, death.since).value_or(joined));
     }
     return joined > death.since ? earliest : std::max(earliest, joined);
 }

@@ -100,6 +100,19 @@ TEST(AbsentMembers, AreNotLostIfTheyHaveReplacedEachOther) {
     EXPECT_THAT(lost_if_started(-1h), SizeIs(40)) << "a wrong clock hides no partition";
 }
 
+TEST(AbsentMembers, AreLostAlsoIfThisAgentHasFirstSeenOneAfterTheDeathOfAnother) {
+    AbsenceRig rig;
+    rig.add(1, 2);
+    rig.lose(1, 1);
+    rig.pass(5s);
+    const auto an_hour_ago = static_cast<std::uint64_t>(unix_seconds(rig.core.wall) - 3600);
+    rig.add_member("3", 3, MemberState::Alive, an_hour_ago);
+
+    rig.lose(3, 3, 5s);
+
+    EXPECT_THAT(lost_members(rig.core.recorder.view(), rig.core.wall), SizeIs(2));
+}
+
 TEST(AbsentMembers, AreLostAlsoIfOneHasReturnedForAMoment) {
     AbsenceRig rig;
     rig.add(1, 3);

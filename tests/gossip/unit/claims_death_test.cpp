@@ -88,35 +88,32 @@ TEST(ReportedDeaths, WaitAfterASuspectHasAnsweredButNotAfterItsAccusationHasExpi
     }
 }
 
-// The large side of a partition has declared this member and 60 of its neighbours dead.
-TEST(ReportedDeaths, WaitLongIfThisMemberWasCutOffTooButNotAfterItsPause) {
-    enum class Absence : std::uint8_t {
-        None,
-        CutOff,
-        Paused
-    };
-    for (const Absence absence : {Absence::None, Absence::CutOff, Absence::Paused}) {
+// The other side of a partition reports 60 deaths, which no accused refutes.
+TEST(ReportedDeaths, WaitLongOnlyIfThisMemberHasDiedInASmallGroup) {
+    for (const auto& [was_cut_off, has_died] :
+         {std::pair(true, true), std::pair(true, false), std::pair(false, true)}) {
         EngineRig rig;
         rig.add_many(90);
         rig.run_for(30s);
+        for (const bool answers : {!was_cut_off, true}) {
+            for (int number = 0; number < 80; ++number) {
+                rig.peer((number < 10 ? "p0" : "p") + std::to_string(number)).answers = answers;
+            }
+            rig.run_for(10s);
+        }
         std::vector<Said> deaths;
-        for (int number = 10; number < 70; ++number) {
-            deaths.push_back(dead(rig.peer("p" + std::to_string(number)), {"p00", "p02"}, 5));
+        for (int number = 30; number < 90; ++number) {
+            deaths.push_back(dead(rig.peer("p" + std::to_string(number)), {"p00", "p02"}, 16));
         }
-        if (absence == Absence::Paused) {
-            rig.now += 10s;
-            rig.engine.resumed(rig.now, 10s, rig.out);
-            rig.collect();
-        }
-        if (absence != Absence::None) {
+        if (has_died) {
             deaths.push_back(about_self(MemberState::Dead, 0));
-            deaths.back().age_s = 5;
+            deaths.back().age_s = 16;
         }
 
         rig.hear_sync(rig.peer("p00"), deaths);
 
         rig.run_for(6s);
-        EXPECT_EQ(rig.engine.status(rig.now).dead, absence == Absence::CutOff ? 0U : 60U);
+        EXPECT_EQ(rig.engine.status(rig.now).dead, was_cut_off && has_died ? 0U : 60U);
         rig.run_for(4s);
         EXPECT_EQ(rig.engine.status(rig.now).dead, 60U);
     }

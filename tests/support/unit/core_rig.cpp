@@ -38,11 +38,14 @@ CoreRig::CoreRig(SavedState saved, const AgentConfig& config)
     show_changes();
 }
 
-void CoreRig::add_member(std::string_view name, std::uint16_t port, MemberState state) {
+void CoreRig::add_member(std::string_view name,
+                         std::uint16_t port,
+                         MemberState state,
+                         std::uint64_t generation) {
     const ProfileId profile = core.pool.acquire(profile_of(name, port, port));
     MemberView member;
     member.profile = profile;
-    member.claim = {port, 1, 0, state};
+    member.claim = {port, generation, 0, state};
     core.engine.restore(core.now, std::span(&member, 1), core.out);
     core.out.changes.push_back({member, ChangeKind::State, true});
     show_changes();
