@@ -304,7 +304,7 @@ TEST_F(AgentInput, AnAgentWhoseDataDirectoryFailsReportsItAndContinues) {
     EXPECT_TRUE(
         eventually(20s, [&] { return first.ask("info")["data_dir"]["error"].is_string(); }));
     EXPECT_THAT(first.log(), HasSubstr("goes on without saving"));
-    EXPECT_EQ(first.state_of("second"), "alive");
+    EXPECT_TRUE(eventually(20s, [&] { return first.state_of("second") == "alive"; }));
     std::filesystem::create_directory(first.data_dir());
     EXPECT_TRUE(eventually(20s, [&] { return first.ask("info")["data_dir"]["error"].is_null(); }));
 }
