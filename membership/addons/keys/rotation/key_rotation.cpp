@@ -58,12 +58,12 @@ bool is_roster_urgent(const std::optional<Roster>& saved,
 // this agent has restarted. `listed` is the number of lost members that the list has.
 std::string KeyRotation::refusal_for_unlisted(std::size_t listed, bool has_leaked) const {
     const SharedView& view = core_.recorder.view();
-    const std::size_t least = view.members().on_ring_count() + (has_leaked ? 0 : 1);
-    const std::size_t forgotten = core_.now < forgets_spread_at_ ? spreading_forgets_ : 0;
+    const std::size_t least = view.members().on_ring_count() + (has_leaked ? 0 : 1) +
+                              (core_.now < forgets_spread_at_ ? spreading_forgets_ : 0);
     const std::size_t own = lost_members(view, core_.wall, core_.saved.lost).size();
-    const std::optional<AnnouncedLoss> loss =
-        own > listed && own >= least ? AnnouncedLoss{core_.config.name, own}
-                                     : announced_loss(view.members(), least + forgotten);
+    const std::optional<AnnouncedLoss> loss = own > listed && own >= least
+                                                  ? AnnouncedLoss{core_.config.name, own}
+                                                  : announced_loss(view.members(), least);
     if (!loss) {
         return "";
     }
