@@ -10,26 +10,28 @@
 namespace memberd {
 namespace {
 
-// When the member's agent has started, by its own clock. Nothing if that clock is plainly wrong.
-std::optional<WallTime> start_of(const MemberInfo& member, WallTime died_at) {
-    constexpr std::int64_t kEarliestStartS = 1'000'000'000;  // An unset clock begins in 1970.
-    const auto start_s = static_cast<std::int64_t>(member.generation);
-    return start_s >= kEarliestStartS && start_s <= unix_seconds(died_at)
-               ? std::optional(WallTime(std::chrono::seconds(start_s)))
-               : std::nullopt;
+// When a dead member has joined, if that is known. A member of this agent's first list may have
+// joined long before, so only its generation tells, which is a start time in seconds.
+std::optional<WallTime> join_time(const SharedView& view, const LostMember& death) {
+    constexpr Duration kFirstListTakes = std::chrono::seconds(3);
+    const WallTime* const seen = view.joined_at(death.name);
+    const WallTime* const own_start = view.joined_at(view.agent());
+    if (seen != nullptr && own_start != nullptr &&
+        time_between(*own_start, *seen) > kFirstListTakes) {
+        return *seen;
+    }
+    const MemberInfo* const member = view.find(death.name);
+    if (member == nullptr || std::cmp_greater(member->generation, unix_seconds(death.since))) {
+        return std::nullopt;  // It is only remembered, or a clock is wrong.
+    }
+    return WallTime(std::chrono::seconds(member->generation));
 }
 
 // The earliest time at which a partition may have caused this death: a minute before it, but not
-// before the member had joined. Either sign of the join may be late, because this agent or the
-// member may have restarted, so the earlier one counts.
+// before the member had joined.
 WallTime earliest_cause(const SharedView& view, const LostMember& death) {
     const WallTime earliest = time_after(death.since, -LossWatch::kWindow);
-    const WallTime* const seen = view.joined_at(death.name);
-    WallTime joined = seen == nullptr ? WallTime::max() : *seen;
-    if (const MemberInfo* const member = view.find(death.name)) {
-        joined = std::min(joined, start_of(*member, death.since).value_or(joined));
-    }
-    return joined > death.since ? earliest : std::max(earliest, joined);
+    return std::clamp(join_time(view, death).value_or(earliest), earliest, death.since);
 }
 
 // Those of `dead`, which is oldest first, that may have a cause in common with `least` of them.

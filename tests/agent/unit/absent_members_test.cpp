@@ -79,6 +79,7 @@ TEST(AbsentMembers, AreLostIfAtLeastHalfDieWithinAMinute) {
 TEST(AbsentMembers, AreNotLostIfTheyHaveReplacedEachOther) {
     AbsenceRig rig;
     rig.add(1, 3);
+    rig.pass(10s);
     for (int port = 10; port < 50; ++port) {
         rig.pass(500ms);
         rig.add(port, port);
@@ -100,13 +101,12 @@ TEST(AbsentMembers, AreNotLostIfTheyHaveReplacedEachOther) {
     EXPECT_THAT(lost_if_started(-1h), SizeIs(40)) << "a wrong clock hides no partition";
 }
 
-TEST(AbsentMembers, AreLostAlsoIfThisAgentHasFirstSeenOneAfterTheDeathOfAnother) {
+TEST(AbsentMembers, AreLostAlsoIfThisAgentsFirstListHasComeBetweenTheDeaths) {
     AbsenceRig rig;
     rig.add(1, 2);
     rig.lose(1, 1);
-    rig.pass(5s);
-    const auto an_hour_ago = static_cast<std::uint64_t>(unix_seconds(rig.core.wall) - 3600);
-    rig.add_member("3", 3, MemberState::Alive, an_hour_ago);
+    rig.pass(1s);
+    rig.add(3, 3);
 
     rig.lose(3, 3, 5s);
 

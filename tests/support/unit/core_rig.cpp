@@ -38,14 +38,11 @@ CoreRig::CoreRig(SavedState saved, const AgentConfig& config)
     show_changes();
 }
 
-void CoreRig::add_member(std::string_view name,
-                         std::uint16_t port,
-                         MemberState state,
-                         std::uint64_t generation) {
+void CoreRig::add_member(std::string_view name, std::uint16_t port, MemberState state) {
     const ProfileId profile = core.pool.acquire(profile_of(name, port, port));
     MemberView member;
     member.profile = profile;
-    member.claim = {port, generation, 0, state};
+    member.claim = {port, 1, 0, state};
     core.engine.restore(core.now, std::span(&member, 1), core.out);
     core.out.changes.push_back({member, ChangeKind::State, true});
     show_changes();

@@ -19,8 +19,7 @@ class CoreRig {
     // Adds a member, as if it had always been there.
     void add_member(std::string_view name,
                     std::uint16_t port,
-                    MemberState state = MemberState::Alive,
-                    std::uint64_t generation = 1);
+                    MemberState state = MemberState::Alive);
 
     // Programs see this member as dead, although the engine does not.
     void kill(std::string_view name) { show_as(name, MemberState::Dead); }
