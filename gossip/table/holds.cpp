@@ -196,7 +196,9 @@ void Holds::follow_list(Row row, Entry& entry) {
                                    row != self_ && change_number(list, instance) <= first});
         }
     }
-    const bool knows_run = list != nullptr && list->has_news_of_run(first);
+    // Single changes don't show what else the list has, as when the member returns from a death
+    // whose record came without its list.
+    const bool knows_run = list != nullptr && list->version() > first;
     for (const Hold& hold : before) {
         const bool is_listed = change_number(list, hold.instance) != 0;
         if (!is_listed && (hold.is_inherited || !knows_run)) {

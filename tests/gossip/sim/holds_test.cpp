@@ -1,4 +1,5 @@
 // All programs agree on the instances that retain their keys after their end, and on how long.
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -89,6 +90,26 @@ TEST_F(AHold, OfADeadMemberEndsAtTheSameTimeOnANewcomer) {
     cluster.add();
     cluster.run_for(500ms);
     expect_end_at(ended + kHold);
+}
+
+TEST_F(AHold, LastsOnANewcomerThatHearsOfAnotherInstanceBeforeTheWholeList) {
+    cluster.pause(kHolder);
+    ASSERT_TRUE(cluster.expect_everywhere(kHolder, MemberState::Dead, 60s));
+    const Member newcomer = cluster.add();
+    cluster.run_for(2s);
+    const auto shown = [&](std::string_view service) {
+        const MemberInfo* const member =
+            cluster.seen_by_programs(newcomer).view().find(cluster.name(kHolder));
+        return std::ranges::count(member->services, service, &ServiceInstance::service) > 0;
+    };
+    ServiceInstance web;
+    web.service = "web";
+
+    cluster.resume(kHolder);
+    cluster.offer(kHolder, web);
+
+    EXPECT_FALSE(cluster.run_until([&] { return !shown("db"); }, 20s, 1ms));
+    EXPECT_TRUE(shown("web"));
 }
 
 TEST_F(AHold, OfALeftMemberEndsAtTheSameTimeOnANewcomer) {
