@@ -249,15 +249,13 @@ void ZmqTransport::request(const Endpoint& to, Bytes bytes, bool fresh) {
 }
 
 // libzmq doesn't say why a connection has failed, so a refusal takes a second attempt, of the TCP
-// probe. While peers refuse connections, the probe therefore goes first. Otherwise it doesn't: in a
-// silent partition it would only time out, and a live peer would get the message later.
+// probe. While peers refuse, the probe goes first. At other times it would only delay the message.
 void ZmqTransport::request_to_dead(const Endpoint& to, Bytes bytes) {
     if (connections_.find(to) == nullptr && connections_.has_any_refused(now_) &&
         parts_.connect_probe.has_spare_room()) {
-        parts_.connect_probe.test_peer(now_, to, 0, bytes);
-    } else {
-        request(to, bytes, false);
+        return parts_.connect_probe.test_peer(now_, to, 0, bytes);
     }
+    request(to, bytes, false);
 }
 
 Sending ZmqTransport::offer(Connection& connection, Bytes bytes) {
