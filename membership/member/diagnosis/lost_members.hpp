@@ -1,7 +1,8 @@
 // Answers "may this be the smaller side of a partition?" (ABSENT_MEMBERS.md, "Lost members").
 //
 // A partition makes many members die together, while crashes come one by one. The answer follows
-// from the times of the deaths, which gossip carries, so a newcomer gives the same as its peers.
+// from the times of the deaths and starts, which gossip carries, so a newcomer can give it too. Its
+// count may differ from its peers', because they have seen members join, and it reads their clocks.
 // The cause of a death doesn't count: a firewall that rejects connections looks like ended agents.
 #pragma once
 
