@@ -23,6 +23,7 @@ RELEASES = {
     "0.9.0": "6a7d538b",
     "0.10.0": "4efea8e9",
     "0.11.0": "7ccc22f5",
+    "0.12.0": "1329cf9d",
 }
 GIT = ["git", "-C", SOURCES, "-c", "safe.directory=*"]
 
