@@ -7,7 +7,7 @@ memberd_build_tools=(git cmake ninja-build pkg-config python3 libcli11-dev nlohm
 memberd_libraries=(libzmq3-dev cppzmq-dev libmsgpack-cxx-dev libspdlog-dev libtomlplusplus-dev libxxhash-dev libssl-dev
     libevent-dev libcurl4-openssl-dev libsystemd-dev libhiredis-dev)
 memberd_build_packages=(g++ "${memberd_build_tools[@]}" "${memberd_libraries[@]}")
-memberd_quickstart_packages=(python3-msgpack python3-xxhash) # for its subscriber, which uses the Python library
+memberd_quickstart_packages=(python3-msgpack python3-xxhash python3-zmq) # for its subscriber, and that of the README
 # Needed to build the same for arm64. libevent-dev can be installed for one architecture only, so it stays the one of this machine.
 memberd_arm64_packages=("${memberd_build_tools[@]}" "${memberd_libraries[@]/%/:arm64}" g++-aarch64-linux-gnu qemu-user-static)
 memberd_arm64_packages=("${memberd_arm64_packages[@]/#libevent-dev:arm64/libevent-dev}" libevent-{core,extra}-2.1-7:arm64)
