@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import math
 import os
 import random
 from collections.abc import Iterable, Iterator
@@ -43,7 +44,11 @@ class Plan:
         names = sorted(set(self._candidates(self.view)))
         self._is_random = not options.zone and len(names) > 1
         if self._is_random:  # The tool's own agent is more useful as the watcher.
-            names = [chance.choice([name for name in names if name != self._own_name])]
+            names = [name for name in names if name != self._own_name]
+        # The members that a later round may choose. A key or a lease can move to any member.
+        self._later_victims = list(self.view.live) if options.owner_of or options.holder_of else names
+        if self._is_random:
+            names = [chance.choice(names)]
         self.victims = {name: self.view.members[name] for name in names}
         self._require_room(self.view, len(names))
         if not self.view.live.keys() - names:
@@ -232,10 +237,17 @@ class Plan:
                 "lost_quorum", f"the lease store loses its quorum without {listed(lost)}, so no standby can take over"
             )
 
+    def _may_save_state(self, names: Iterable[str]) -> bool:
+        """An agent counts its crashes in its data directory. Only an agent on this machine tells whether it has one."""
+        return any(name not in self._local or not self._local[name].is_stateless for name in names)
+
     def _repetition_warnings(self) -> Iterator[Risk]:
         options = self.options
         pause_s = float("inf") if options.every is None or options.rounds == 1 else options.every
         if options.fault == "kill":
+            # The first plan warns for the later rounds too, which a new kind of warning would prevent.
+            if not self._may_save_state(self.victims if self._first or math.isinf(pause_s) else self._later_victims):
+                return
             past = self.view.past_members(CRASH_WINDOW_S)
             starts = max(len({one["id"] for one in past if one["name"] == name}) for name in self.victims)
             kills = min(options.rounds or CRASH_LOOP_STARTS, 1 + CRASH_WINDOW_S / max(pause_s, 1))

@@ -12,7 +12,7 @@ import socket
 import struct
 from typing import NamedTuple
 
-from .local_api import ask
+from .local_api import Document, ask
 from .system import Failed, call_libc
 
 ANSWER_TIMEOUT_S = 3
@@ -27,6 +27,7 @@ class Agent(NamedTuple):
     network: str  # identifies its network namespace
     name: str
     id: str  # the boot id; empty if the agent doesn't answer
+    is_stateless: bool  # It has said that it has no data directory.
 
 
 def listener_in(runtime_dir: str) -> int | None:
@@ -75,11 +76,12 @@ def agents_here(*, in_containers: bool = False) -> list[Agent]:
         pid = int(process.name)
         with contextlib.suppress(OSError):  # The process has ended, or belongs to another user.
             if (process / "comm").read_bytes() == b"memberd\n" and (folder := runtime_dir_of(pid, in_containers)):
-                info = {"name": f"process {pid}", "id": ""}
+                info: Document = {"name": f"process {pid}", "id": ""}
                 if status_of(pid)["State"][0] != "T":
                     with contextlib.suppress(Failed):
                         info = ask(folder, "info", ANSWER_TIMEOUT_S)
-                agents.append(Agent(pid, folder, os.readlink(process / "ns/net"), info["name"], info["id"]))
+                network, is_stateless = os.readlink(process / "ns/net"), info.get("data_dir", {}) is None
+                agents.append(Agent(pid, folder, network, info["name"], info["id"], is_stateless))
     return agents
 
 

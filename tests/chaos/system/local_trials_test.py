@@ -67,7 +67,6 @@ def trial_each_option_chooses_its_victim():
     plan = trial("freeze --member cedar --dry-run")
     assert plan["warnings"] == ["mail loses its last ready instance"]
     assert 0.3 < plan["victims"][0]["service_shares"]["cache"] < 0.7
-    assert "crash loop" in str(trial("kill --down-for 1s --every 10s --dry-run")["warnings"])
     for option in "--member", "--zone", "--service", "--owner-of key --service":
         refused(f"kill {option} nothing", "nothing")
     refused("kill --check 'echo broken >&2; false'", "(broken)")
@@ -77,6 +76,17 @@ def trial_each_option_chooses_its_victim():
     for wrong in "--member ''", "--check ''", "--for nan", "--down-for 1s", "--rounds 2", "--zone a --random":
         assert run(*tool(f"freeze --yes {wrong}"))[0] == 2, wrong
     assert all(node.agent.poll() is None for node in NODES)
+
+
+def trial_only_an_agent_with_saved_state_is_warned_of_a_crash_loop():
+    def warns(victim):
+        return "crash loop" in str(trial(f"kill {victim} --down-for 1s --every 10s --dry-run")["warnings"])
+
+    start("ash", 1), start("birch", 2)
+    assert not warns("") and not warns("--random") and not warns("--owner-of key")
+    start("cedar", 3, f"--data-dir={ROOT}/data")
+    assert warns("--member cedar") and not warns("--member birch")
+    assert victims("--random --seed 1") == ["birch"] and warns("--random --seed 1"), "a later round may choose cedar"
 
 
 def trial_the_man_page_has_the_options_of_the_help():
