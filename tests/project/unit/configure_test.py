@@ -76,6 +76,20 @@ class Configure(unittest.TestCase):
         self.assertLess(tests, self.listed())
         self.assertLess(programs, self.built())
 
+    def test_find_package_does_not_take_the_build_folder_for_an_installation(self):
+        for stale in "memberdConfig.cmake", "memberdConfigVersion.cmake":  # Versions up to 0.12.0 wrote them there.
+            (self.build / stale).touch()
+        must(*self.cmake, NO_TESTS)
+        app = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (app / "CMakeLists.txt").write_text(
+            "cmake_minimum_required(VERSION 3.22)\nproject(app NONE)\nfind_package(memberd NO_CMAKE_SYSTEM_PATH)\n"
+        )
+        (installed := app / "prefix/lib/cmake/memberd").mkdir(parents=True)
+        (installed / "memberdConfig.cmake").touch()
+        path = f"{self.build}/bin:{app}/prefix/bin:{os.environ['PATH']}"
+        must(CMAKE, "-S", app, "-B", app / "build", "-G", "Ninja", env={**os.environ, "PATH": path})
+        self.assertIn(f"memberd_DIR:PATH={installed}\n", (app / "build/CMakeCache.txt").read_text())
+
     def test_one_error_names_all_missing_packages(self):
         hidden = "-DCMAKE_DISABLE_FIND_PACKAGE_cppzmq=ON", "-DMEMBERD_toml___toml_h=/", "-DMEMBERD_event2_event_h=/"
         code, said = run(*self.cmake, *hidden)
