@@ -26,7 +26,6 @@ from __future__ import annotations
 
 import os
 import threading
-import time
 import weakref
 from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
@@ -46,7 +45,8 @@ from .keep.keeping import Keeping, refuse_shared_port
 from .local_api.lease import Lease
 from .local_api.registrar import CLOSED, WEIGHT_MAX, Registration
 from .process.hosts import watch_main_function
-from .process.joining import SharedAgent, join_options
+from .process.join_options import join_options
+from .process.joining import SharedAgent
 from .process.shutdown import hand_over_at_sigterm, precede_server, release_agents_at_sigterm, watch_exit
 from .ring import Instance, Move, Ring, key_hash
 from .shard.alarm_schedule import MAX_HANDLERS
@@ -95,7 +95,6 @@ __all__ = [
 T = TypeVar("T", bound=Registration)
 
 AGENT_START_S, SEED_WAIT_S = 30, 3
-JOIN_TURN_S = 0.02
 
 
 class Cluster:
@@ -454,21 +453,6 @@ class Cluster:
             return Problem("silent", f"The agent at {self.runtime_dir} doesn't answer.")
         return follower.problem
 
-    def _wait_for_seed(self, agent: SharedAgent) -> None:
-        follower, began = self._latest, time.monotonic()
-        while True:
-            if failure := agent.failure():
-                raise Error(failure)
-            is_member = follower.is_current() and follower.view.get(follower.agent, {}).get("state") != "left"
-            # The agent holds back its first snapshot while it waits for a seed, so that time counts too.
-            due = began + SEED_WAIT_S if is_member else max(began, follower.connection.starting_until) + AGENT_START_S
-            is_late = time.monotonic() > due
-            if is_member and (is_late or follower.problem.kind != "alone"):
-                return
-            if is_late:
-                raise Error(f"the agent in {self.runtime_dir} hasn't answered within {AGENT_START_S} s")
-            time.sleep(JOIN_TURN_S)
-
     def close(self) -> None:
         """The instances of this process end, and the answers no longer change.
 
@@ -564,7 +548,7 @@ def join(
     "alone". Raises Error for what an operator must correct: an option, or a port or name that is in use.
 
     All processes of a user that join the same cluster on the same port share one agent, and must give the same options.
-    Only `tags` may differ: the newest caller that gives them replaces those of the member.
+    Only `tags` may differ: the member has those of the newest running caller that gave any.
     Any process restarts the agent if it dies. It leaves the cluster when the last one has ended or called close().
     Its warnings go to the logger "memberd". lease() isn't available, and `check` needs the program memberctl.
     """
@@ -575,7 +559,7 @@ def join(
     try:
         agent.start(AGENT_START_S)
         joined = Cluster(agent.folder, 0, agent)
-        joined._wait_for_seed(agent)
+        joined._latest.wait_for_seed(agent, AGENT_START_S, SEED_WAIT_S)
         agent.warn_of_other_version()
         if tags is not None:
             joined._latest.wait_for_tags(agent.set_tags(AGENT_START_S))

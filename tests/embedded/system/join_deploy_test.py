@@ -1,4 +1,4 @@
-"""The shared agent of join() outlives a deploy: its tags follow the newest caller, and an old version is reported.
+"""join()'s agent outlives a deploy: its tags follow the newest running caller, and an old version is reported.
 
 join_deploy_test.py MEMBERD [TEST...]
 """
@@ -12,12 +12,15 @@ import re
 import shutil
 import signal
 import socket
+import subprocess
 import sys
+import time
 import unittest
 from unittest import mock
 
-from tests.support import LIBRARY
+from tests.support import LIBRARY, releases
 from tests.support.joined import LIMIT_S, JoinCase, agents_in
+from tests.support.waits import wait_until
 
 import memberd
 
@@ -32,6 +35,16 @@ def app(environ, respond):
     respond("200 OK", [])
     return [(version + " " + cluster.local_member().tags["version"]).encode()]
 """
+
+CALLER = """
+import json, memberd, os, sys
+cluster = memberd.join("game", name="ash", listen=sys.argv[1], **json.loads(sys.argv[2]))
+{then}
+print("joined", flush=True)
+sys.exit("crash" if sys.stdin.readline() else 0)
+"""
+DAEMON = "if os.fork():\n    sys.exit()"
+RESTORED_WITHIN_S = 5
 
 
 def long_tags(prefix):
@@ -56,6 +69,123 @@ class Deploy(JoinCase):
         yield
         self.until(lambda: cluster.local_member().id != before)
 
+    def caller(self, tags, then="", library=LIBRARY, **options):
+        """Another process, which ends with its input."""
+        command = self.python, "-c", CALLER.format(then=then), self.listen, json.dumps({"tags": tags, **options})
+        process = self.start(*command, stderr=subprocess.PIPE, env={**os.environ, "PYTHONPATH": str(library)})
+        self.assertEqual(process.stdout.readline(), "joined\n")
+        return process
+
+    def expect_restored(self, cluster, tags):
+        def shown():
+            return cluster.members()["ash"]["tags"]
+
+        wait_until(lambda: shown() == tags, lambda: f"{tags}, not {shown()}", RESTORED_WITHIN_S)
+
+    def expect_lasting(self, cluster, tags):
+        self.expect_tags(cluster, tags)
+        time.sleep(3)  # Each process has looked for ended callers twice.
+        self.assertEqual(cluster.local_member().tags, tags)
+
+    def test_other_members_read_the_running_programs_tags_after_a_second_copy_has_ended(self):
+        seed = self.seed()
+        options = {"name": "ash", "listen": self.listen, "seeds": self.seed_address}
+        self.enterContext(memberd.join("game", tags={"port": "7000", "role": "a"}, **options))
+        ends = {
+            "exits": lambda copy: copy.stdin.close(),
+            "crashes": lambda copy: print(file=copy.stdin, flush=True),
+            "gets SIGTERM": subprocess.Popen.terminate,
+            "is killed": subprocess.Popen.kill,
+        }
+        for name, end in ends.items():
+            with self.subTest(name):
+                copy = self.caller({"port": "7001", "more": "x"}, seeds=self.seed_address)
+                self.until(lambda: seed.members().get("ash", {}).get("tags") == {"port": "7001", "more": "x"})
+                end(copy)
+                self.expect_restored(seed, {"port": "7000", "role": "a", "more": "x"})
+
+    def test_the_newest_remaining_caller_with_tags_counts(self):
+        watcher = self.join()
+        first, second, third, fourth = (self.caller({"version": version}) for version in "1234")
+        self.caller(None)
+        third.kill()
+        self.expect_lasting(watcher, {"version": "4"})
+        fourth.kill()
+        self.expect_restored(watcher, {"version": "2"})
+        for process in first, second:
+            process.kill()
+            process.wait()
+        self.expect_lasting(watcher, {"version": "2"})
+
+    def test_each_replacement_is_logged(self):
+        self.join({"port": "7000", "role": "a"})
+        with self.assertLogs("memberd") as logs:
+            self.join({"port": "7001"}).close()
+            self.until(lambda: len(logs.output) == 2)
+        self.assertRegex(logs.output[0], r"replaced .*: port='7001' \(was '7000'\), role is removed \(was 'a'\)$")
+        self.assertRegex(logs.output[1], r"has ended.*: port='7000' \(was '7001'\), role='a'$")
+
+    def test_a_caller_runs_until_its_forked_child_has_ended(self):
+        first = self.join({"port": "7000"})
+        parent = self.caller({"port": "7001"}, DAEMON)
+        parent.wait(LIMIT_S)
+        self.expect_lasting(first, {"port": "7001"})
+        self.kill_group(parent)
+        self.expect_restored(first, {"port": "7000"})
+
+    def test_the_tags_of_a_forked_child_that_never_uses_the_cluster_come_back(self):
+        self.caller({"port": "7000"}, DAEMON).wait(LIMIT_S)
+        copy = self.join({"port": "7001"})
+        watcher = self.enterContext(memberd.connect(copy.runtime_dir))
+        copy.close()
+        self.expect_restored(watcher, {"port": "7000"})
+
+    def test_an_operators_tags_are_not_undone(self):
+        first = self.join({"port": "7000", "role": "a", "version": "1"})
+        copy = self.caller({"port": "7001", "role": "b", "version": "2"})
+        for words in ("set", "port=9"), ("unset", "role"):
+            command = MEMBERD.with_name("memberctl"), "--runtime-dir", first.runtime_dir, "tags", *words
+            subprocess.run(command, check=True, capture_output=True)
+        copy.kill()
+        self.expect_restored(first, {"port": "9", "version": "1"})
+
+    def test_the_tags_of_an_older_library_are_not_undone(self):
+        releases.extract("0.12.0", self.root / "old", "membership/python")
+        first, copy = self.join({"version": "1"}), self.caller({"version": "2"})
+        older = self.caller({"version": "3"}, library=self.root / "old/membership/python")
+        for process in copy, self.caller({"version": "3"}), older:
+            process.kill()
+        self.expect_lasting(first, {"version": "3"})
+
+        copy = self.caller({"version": "4"})
+        self.expect_tags(first, {"version": "4"})
+        copy.kill()
+        self.expect_restored(first, {"version": "1"})
+
+    def test_tags_come_back_across_restarts_of_the_agent(self):
+        first, copy = self.join({"port": "7000"}), self.caller({"port": "7001"})
+        with self.restarting(first), memberd.process.joining.no_fork:  # as after a cleaner of /tmp
+            copy.send_signal(signal.SIGSTOP)
+            os.kill(*agents_in(self.root), signal.SIGKILL)
+            self.until(lambda: not agents_in(self.root))
+            shutil.rmtree(first.runtime_dir)
+        copy.send_signal(signal.SIGCONT)
+        self.expect_lasting(first, {"port": "7001"})
+
+        with self.restarting(first):
+            copy.kill()
+            os.kill(*agents_in(self.root), signal.SIGKILL)
+        self.expect_restored(first, {"port": "7000"})
+        with self.restarting(first):
+            os.kill(*agents_in(self.root), signal.SIGKILL)
+        self.assertEqual(first.local_member().tags, {"port": "7000"})
+
+    def test_an_ended_callers_tags_give_way_if_both_sets_are_too_large(self):
+        first, copy = self.join(long_tags("old")), self.caller(long_tags("new"))
+        self.expect_tags(first, long_tags("new"))
+        copy.kill()
+        self.expect_restored(first, long_tags("old"))
+
     def test_the_newest_caller_that_gives_tags_sets_them_without_a_restart(self):
         first = self.join({"version": "1", **long_tags("old")})
         agents, tags = agents_in(self.root), {"version": "2", **long_tags("new")}
@@ -68,7 +198,7 @@ class Deploy(JoinCase):
 
     def test_a_restarted_agent_has_the_newest_tags_that_were_not_refused(self):
         first = self.join({"version": "1"})
-        self.join({"version": "2"}).close()
+        self.join({"version": "2"})
         self.assertRaisesRegex(memberd.Error, "512", self.join, {"other": "x" * 513})
         self.assertEqual(self.join().local_member().tags, {"version": "2"})
 

@@ -9,6 +9,7 @@ agent, and each may be killed. So the kernel keeps count, with two FIFOs:
                agent runs.
     options    Those of the programs that hold the lifeline, with the newest tags. Its lock lets one process at a time
                open the lifeline, start the agent or change the tags.
+    caller-*   The tags of each caller of join(): see shared_tags.py.
     read       The agent's sockets that only answer questions. A worker that has given up root can't enter the private
                folder, but reaches these through the descriptor that it has inherited.
     failure    Why the latest agent has failed, for the programs that didn't read that line.
@@ -20,7 +21,6 @@ that is leaving.
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import json
 import logging
 import math
@@ -28,43 +28,36 @@ import os
 import pathlib
 import re
 import shutil
-import socket
 import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterable, Iterator
 from typing import Any
 
-from ..base.arguments import as_tags
 from ..base.error import Error
 from ..base.threads import start_own_thread
 from ..ring import key_hash
+from .descriptors import Fifo, ReservedPort, has_writer, read_fifo, try_lock
+from .join_options import (
+    PHI_THRESHOLD_DEFAULT,
+    PROFILE_DEFAULT,
+    Options,
+    agent_arguments,
+    port_of,
+    seed_with_port,
+    split_seeds,
+)
 from .running_agent import RunningAgent
+from .shared_tags import SharedTags
 from .shutdown import agent_releases, end_after_exit_handlers
 
-LISTEN_DEFAULT, PROFILE_DEFAULT, PHI_THRESHOLD_DEFAULT = ":7748", "lan", 8
-NAME_BYTES_MAX = 64
 FOLDER_BYTES_MAX = 107 - len("/services.sock")  # The path of a Unix socket has at most 107.
-PIPE_BYTES = 65_536
 RESTART_PAUSE_S = 1  # between two starts by one process
 FAILURE_PAUSE_S = 2  # between a failure and the next start by any process
 LEAVE_S = 3
 TOUCH_PAUSE_S = 600
+RESTORE_PAUSE_S = 1  # between two looks at whether a caller with tags has ended
 WAIT_TURN_S = 0.01
-FLAGS = {
-    "cluster": "--cluster",
-    "keys": "--keys",
-    "name": "--name",
-    "listen": "--bind",
-    "advertise": "--advertise",
-    "zone": "--zone",
-    "http": "--http",
-    "profile": "--profile",
-}
-
-Options = dict[str, Any]  # the arguments of join(), as they go into JSON
-
 log = logging.getLogger("memberd")
 
 # Delays fork() while a SharedAgent has a descriptor open for a moment. A child that inherited the descriptor would be
@@ -93,93 +86,6 @@ def has_memberctl(agent: str) -> bool:
     """Looks where the agent does: beside its file, and on the PATH, from its working directory "/"."""
     folders = os.path.dirname(os.path.realpath(agent)), *os.get_exec_path()
     return any(shutil.which(os.path.join("/", folder, "memberctl")) for folder in folders)
-
-
-def split_seeds(text: str) -> list[str]:
-    """Splits "ash, birch". A text without any seed, as from an unset variable, stays for the agent to refuse."""
-    return [seed.strip() for seed in text.split(",") if seed.strip()] or [text.strip()]
-
-
-def seed_with_port(seed: str, own_port: str) -> str:
-    """A malformed seed, such as a mere number, stays as it is, for the agent to refuse."""
-    if seed.isdigit() or not re.fullmatch(r"\[.*\]|(?!-)[^:, ]+", seed):
-        return seed
-    if own_port == "0":
-        raise Error(f"the seed {seed!r} needs a port, because listen has port 0")
-    return f"{seed}:{own_port}"
-
-
-def member_tags(given: Any) -> dict[str, str]:
-    tags = {} if given is None else as_tags(given)
-    for name, value in tags.items():
-        if not name or "=" in name:
-            raise Error(f"the name of the tag {name!r} can't be empty or contain '='")
-        if re.search(r"[\0\ud800-\udfff]", name + value):
-            raise Error(f"the tag {name!r} must be UTF-8 without control characters")
-    return tags
-
-
-def join_options(cluster: Any, seeds: Any, keys: Any, tags: Any, phi_threshold: Any, **others: Any) -> Options:
-    """Refuses what no command line can hold, and what the folder's name needs.
-
-    The agent refuses all else that is wrong.
-    """
-    options = {"cluster": cluster, "keys": os.fspath(keys) if isinstance(keys, os.PathLike) else keys, **others}
-    seeds = list(seeds) if isinstance(seeds, Iterable) and not isinstance(seeds, (str, bytes)) else [seeds]
-    for name, value in [
-        *((name, value) for name, value in options.items() if value is not None),
-        *(("a seed", seed) for seed in seeds),
-    ]:
-        if not isinstance(value, str) or "\0" in value:
-            raise Error(f"{name} must be a string, not {value!r}")
-    if phi_threshold is not None and not isinstance(phi_threshold, (int, float)):
-        raise Error(f"phi_threshold must be a number, not {phi_threshold!r}")
-    if not cluster:
-        raise Error(
-            "the cluster needs a name: it keeps two clusters apart when one gets an address that the other has used"
-        )
-    if keys is not None:  # An empty string, as from a variable that isn't set, must not turn encryption off.
-        if not os.path.isdir(options["keys"]):
-            raise Error(
-                f"there is no folder {options['keys']!r}; make the cluster's keys with: python -m memberd keys DIR"
-            )
-        options["keys"] = os.path.abspath(options["keys"])
-    options["listen"], options["profile"] = options["listen"] or LISTEN_DEFAULT, options["profile"] or PROFILE_DEFAULT
-    if not re.fullmatch(r".*:(0|[1-9][0-9]{0,4})", options["listen"]):
-        raise Error(f"listen must be ADDRESS:PORT, not {options['listen']!r}")
-    return {
-        **{name: value or None for name, value in options.items()},
-        "seeds": sorted({seed_with_port(seed, port_of(options)) for text in seeds for seed in split_seeds(text)}),
-        "tags": member_tags(tags),
-        "phi_threshold": PHI_THRESHOLD_DEFAULT if phi_threshold is None else phi_threshold,
-    }
-
-
-def port_of(options: Options) -> str:
-    return options["listen"].rpartition(":")[2]
-
-
-def agent_arguments(options: Options, folder: str) -> list[str]:
-    # The names of pods differ at their end.
-    name = options["name"] or f"{socket.gethostname()}-{port_of(options)}"[-NAME_BYTES_MAX:]
-    words = [
-        f"{FLAGS[option]}={value}" for option, value in {**options, "name": name}.items() if option in FLAGS and value
-    ]
-    words += [word for seed in options["seeds"] for word in ("--join", seed)]
-    if options["phi_threshold"] != PHI_THRESHOLD_DEFAULT:  # An agent up to 0.11.0 lacks the flag.
-        words.append(f"--phi-threshold={options['phi_threshold']}")
-    # The agent needs UTF-8, whatever this program's locale is.
-    words += [os.fsdecode(f"--tag={tag}={value}".encode()) for tag, value in options["tags"].items()]
-    words += ["--http-public"] * bool(options["http"]) + ["--insecure"] * (not options["keys"])
-    return [
-        *words,
-        "--runtime-dir",
-        folder,
-        "--lifeline",
-        f"{folder}/lifeline",
-        "--log-level=warning",
-        "--log-format=json",
-    ]
 
 
 def make_private(folder: str) -> None:
@@ -222,83 +128,9 @@ def touch_all(folder: str) -> None:
                 os.utime(f"{folder}/{name}", follow_symlinks=False)
 
 
-def read_fifo(fd: int) -> tuple[bytes, bool]:
-    """What the FIFO holds, and whether it has a writer. Never waits."""
-    data = b""
-    try:
-        while more := os.read(fd, PIPE_BYTES):
-            data += more
-    except BlockingIOError:
-        return data, True
-    return data, False
-
-
-def has_writer(path: str) -> bool:
-    fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK)
-    try:
-        return read_fifo(fd)[1]
-    finally:
-        os.close(fd)
-
-
 def reap(agent: subprocess.Popen[bytes]) -> None:
     if (code := agent.wait()) < 0:
         log.warning("the agent was ended by signal %d", -code)
-
-
-class Descriptor:
-    """A descriptor that this module has opened.
-
-    A program that becomes a daemon closes all descriptors, and the number may then be another file's.
-    """
-
-    def __init__(self, fd: int) -> None:
-        self.fd, self._identity = fd, os.fstat(fd)
-
-    def _is_at(self, place: int | str) -> bool:
-        try:
-            return os.path.samestat(self._identity, os.stat(place))
-        except OSError:
-            return False
-
-    def is_open(self) -> bool:
-        return self._is_at(self.fd)
-
-    def close(self) -> None:
-        if self.is_open():
-            os.close(self.fd)
-
-
-class Fifo(Descriptor):
-    """An open FIFO, file or folder."""
-
-    def __init__(self, path: str, mode: int) -> None:
-        super().__init__(os.open(path, mode | os.O_NONBLOCK))
-        self.path = path
-
-    def is_in_folder(self) -> bool:
-        return self.is_open() and self._is_at(self.path)
-
-
-class ReservedPort(Descriptor):
-    """A port that the system has chosen, and that stays free for the agent, also while that restarts.
-
-    The socket is bound, but never listens. So Linux chooses its port for no other socket, and yet lets the agent listen
-    there, because both have SO_REUSEADDR.
-    """
-
-    def __init__(self) -> None:
-        try:
-            has_ipv6 = socket.has_dualstack_ipv6()
-            with socket.socket(socket.AF_INET6 if has_ipv6 else socket.AF_INET) as holder:
-                if has_ipv6:
-                    holder.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-                holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                holder.bind(("", 0))
-                self.number: int = holder.getsockname()[1]
-                super().__init__(os.dup(holder.fileno()))
-        except OSError as error:
-            raise Error(f"the system has no port for listen: {error}") from None
 
 
 class SharedAgent:
@@ -322,10 +154,10 @@ class SharedAgent:
         self._lifeline: Fifo | None = None
         self._log: Fifo | None = None
         self._readers: Fifo | None = None
-        self._shared_options: Fifo | None = None  # stays readable if a cleaner removes the folder
+        self._tags = SharedTags(self.folder, self._options, self._warn)
         self._is_first = False  # No other program held the lifeline when this one opened it.
         self._own_failure = ""  # why this process can't start the agent
-        self._started_at = self._touched_at = -math.inf
+        self._started_at = self._touched_at = self._restored_at = -math.inf
         self._entries: list[tuple[int, str]] = []  # levels and texts that are still to be logged
         self._last_logged = ""
         self._is_released = False
@@ -349,7 +181,7 @@ class SharedAgent:
             time.sleep(WAIT_TURN_S)
 
     def turn(self) -> None:
-        """Passes the agent's log on, and starts the agent if none runs. Waits for no other program."""
+        """Passes the agent's log on, starts the agent if none runs, and restores tags. Waits for no other program."""
         with no_fork:
             if self._is_released:
                 return
@@ -364,36 +196,35 @@ class SharedAgent:
             if is_running and time.monotonic() > self._touched_at + TOUCH_PAUSE_S:
                 self._touched_at = time.monotonic()
                 touch_all(self.folder)
+            if is_running and time.monotonic() > self._restored_at + RESTORE_PAUSE_S:
+                self._restore_tags()
         self._pass_on()
 
     def set_tags(self, timeout: float) -> dict[str, str | None]:
         """Gives the running agent the tags of this call. Returns what it has set, with None for a removed tag."""
-        agent, tags, deadline = RunningAgent(self.folder), self._options["tags"], time.monotonic() + timeout
-        while not self._is_first:
-            with no_fork, contextlib.suppress(OSError), self._try_lock() as is_locked:
-                if is_locked and (former := self._newest_options()["tags"]) == tags:
-                    break
-                if is_locked and agent.try_to_replace_tags(former, tags):
-                    with open(f"{self.folder}/options", "r+", encoding="utf-8") as file:  # A full disk can't empty it.
-                        file.write(json.dumps(self._options))
-                        file.truncate()
-                    return {**dict.fromkeys(former), **tags}
+        deadline = time.monotonic() + timeout
+        while True:
+            changes = None
+            with no_fork, contextlib.suppress(OSError):
+                changes = self._tags.try_to_give(self._is_first)
+            self._pass_on()
+            if changes is not None:
+                return changes
             if time.monotonic() > deadline:
                 raise Error(f"the agent in {self.folder} hasn't taken the tags within {timeout:g} s")
             time.sleep(WAIT_TURN_S)
-        return {}
+
+    def _restore_tags(self) -> None:
+        with contextlib.suppress(OSError):  # A worker that has given up root leaves this to its parent.
+            self._tags.restore()
+        self._restored_at = time.monotonic()
+
+    def _warn(self, text: str) -> None:
+        self._entries.append((logging.WARNING, text))
 
     def warn_of_other_version(self) -> None:
         if not self._is_first:
             RunningAgent(self.folder).warn_of_other_version(self._program)
-
-    def _newest_options(self) -> Options:
-        """Requires the lock. A later caller may have changed the tags. 0.10.0 wrote none."""
-        if (shared := self._shared_options) and shared.is_open():
-            with contextlib.suppress(ValueError):
-                written = json.loads(os.pread(shared.fd, os.fstat(shared.fd).st_size, 0))
-                return {**self._options, "tags": written.get("tags", {})}
-        return self._options
 
     def require_checks(self) -> None:
         """Raises Error if the agent can't run health checks. memberctl runs them, and the wheel has only the agent."""
@@ -430,6 +261,9 @@ class SharedAgent:
         """
         with no_fork:
             self._is_released, self.readable = True, None
+            self._tags.withdraw()
+            self._restore_tags()  # A remaining caller may be a forked child without a thread.
+            self._tags.close()
             if self._lifeline:
                 self._lifeline.close()
             self._lifeline = None
@@ -444,7 +278,6 @@ class SharedAgent:
             time.sleep(WAIT_TURN_S * is_leaving)
         with no_fork:
             self._close_fifos()
-            self._replace_shared_options(None)
             self._release_port()
         agent_releases.discard(self.release)
 
@@ -462,11 +295,6 @@ class SharedAgent:
             if fifo:
                 fifo.close()
         self._lifeline = self._log = self._readers = None
-
-    def _replace_shared_options(self, file: Fifo | None) -> None:
-        if self._shared_options:
-            self._shared_options.close()
-        self._shared_options = file
 
     def _read_log(self) -> bool:
         """Returns whether an agent runs. A line that is no JSON says why the agent ends."""
@@ -501,21 +329,10 @@ class SharedAgent:
                 log.log(level, "%s", text)
             self._last_logged = text
 
-    @contextlib.contextmanager
-    def _try_lock(self) -> Iterator[bool]:
-        with open(f"{self.folder}/options", "a", encoding="utf-8") as file:
-            try:
-                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                is_locked = False
-            else:
-                is_locked = True
-            yield is_locked
-
     def _start_if_due(self) -> bool:
         """Returns whether an agent runs afterwards."""
         make_private(self.folder)  # It may have been removed.
-        with self._try_lock() as is_locked:
+        with try_lock(f"{self.folder}/options") as is_locked:
             is_held = self._lifeline and self._lifeline.is_in_folder() and self._log and self._log.is_in_folder()
             if not (is_locked and (is_held or self._try_open_lifeline())):
                 return False
@@ -559,10 +376,11 @@ class SharedAgent:
             return False
         else:
             self._is_first = True
-            options.write_text(json.dumps(self._newest_options()), encoding="utf-8")
+            options.write_text(json.dumps(self._tags.newest_options()), encoding="utf-8")
             pathlib.Path(self.folder, "failure").unlink(missing_ok=True)
         os.makedirs(f"{self.folder}/read", exist_ok=True)
-        self._replace_shared_options(Fifo(str(options), os.O_RDONLY))
+        self._tags.open()
+        self._restored_at = time.monotonic()  # In a folder that is made again, the other callers must register first.
         self._readers = Fifo(f"{self.folder}/read", os.O_PATH)
         self._log = Fifo(log_path, os.O_RDONLY)
         self._lifeline = Fifo(lifeline, os.O_RDWR)
@@ -577,7 +395,7 @@ class SharedAgent:
         stderr = os.open(f"{self.folder}/log", os.O_RDWR)
         try:
             agent = subprocess.Popen(
-                [self._program, *agent_arguments(self._newest_options(), self.folder)],
+                [self._program, *agent_arguments(self._tags.newest_options(), self.folder)],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
                 stderr=stderr,

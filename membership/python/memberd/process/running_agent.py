@@ -25,9 +25,14 @@ log = logging.getLogger("memberd")
 class RunningAgent:
     """Each request has its own connection, and waits for its reply."""
 
-    def __init__(self, folder: str) -> None:
+    def __init__(self, folder: str, timeout: float | None = None) -> None:
+        self._timeout = timeout or REPLY_TIMEOUT_S
         self._path = f"{folder}/control.sock"
         self._process = 0  # that of the latest reply; 0 if it is in another container
+
+    def tags(self) -> dict[str, str] | None:
+        """The member's present tags. None if the agent hasn't answered."""
+        return self._ask("info").get("tags")
 
     def try_to_replace_tags(self, former: dict[str, str], tags: dict[str, str]) -> bool:
         """False if the agent hasn't answered. If it refuses the tags, this raises Error, and the former ones stay.
@@ -62,7 +67,7 @@ class RunningAgent:
 
     def _ask(self, op: str, **arguments: Any) -> dict[str, Any]:
         """The result, which is empty if the agent hasn't answered. Raises Error if it refuses."""
-        stream, deadline = ZmqStream(self._path, b"DEALER"), time.monotonic() + REPLY_TIMEOUT_S
+        stream, deadline = ZmqStream(self._path, b"DEALER"), time.monotonic() + self._timeout
         request: bytes | None = msgpack.packb([1, 1, op, arguments])
         try:
             while not (replies := stream.messages()):

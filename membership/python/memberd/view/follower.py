@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from ..balancer.machine import MachineRequests
+from ..base.error import Error
 from ..base.problem import Problem
 from ..base.threads import park_inherited_thread, start_own_thread
 from ..handoff.state import PINS_TAG, Report, WireState
@@ -25,6 +26,7 @@ from .staleness import Staleness
 
 NEWS_PATIENCE_S = 1
 ERROR_PAUSE_S = 1
+JOIN_TURN_S = 0.02
 REPORT_INTERVAL_S = 1
 # The agent probes its links to the services that programs use. After a restart, it must be told again.
 USE_REPORT_INTERVAL_S = 30
@@ -105,6 +107,22 @@ class Follower:
         while left > 0 and not self.wait(left) and not self.refusal():
             left = self.connection.starting_until + patience - time.monotonic()
         return self.sequence.epoch is not None
+
+    def wait_for_seed(self, agent: SharedAgent, start_s: float, seed_s: float) -> None:
+        """Waits `start_s` for the agent of join(), or raises Error. Waits `seed_s` for a seed to let it in."""
+        began = time.monotonic()
+        while True:
+            if failure := agent.failure():
+                raise Error(failure)
+            is_member = self.is_current() and self.view.get(self.agent, {}).get("state") != "left"
+            # The agent holds back its first snapshot while it waits for a seed, so that time counts too.
+            due = began + seed_s if is_member else max(began, self.connection.starting_until) + start_s
+            is_late = time.monotonic() > due
+            if is_member and (is_late or self.problem.kind != "alone"):
+                return
+            if is_late:
+                raise Error(f"the agent in {agent.folder} hasn't answered within {start_s} s")
+            time.sleep(JOIN_TURN_S)
 
     def refusal(self) -> str:
         """Why this user may not ask the agent. Empty if it may."""
