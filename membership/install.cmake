@@ -63,7 +63,8 @@ configure_package_config_file(${here}/memberdConfig.cmake ${to_install}/memberdC
 write_basic_package_version_file(${to_install}/memberdConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
 install(FILES ${to_install}/memberdConfig.cmake ${to_install}/memberdConfigVersion.cmake
         DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/memberd)
-install(FILES ${here}/examples/chat.py ${here}/examples/follow.py ${here}/examples/subscribe.py DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
+install(FILES ${here}/examples/chat.py ${here}/examples/deaths.py ${here}/examples/follow.py ${here}/examples/subscribe.py
+        DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
 install(DIRECTORY ${here}/examples/http_cache ${here}/examples/join ${here}/examples/share DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples
         PATTERN node_modules EXCLUDE PATTERN target EXCLUDE)
 

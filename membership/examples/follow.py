@@ -7,11 +7,13 @@ An example for LOCAL_API.md: the step numbers below are those of section 4. Need
 """
 
 import json
+import signal
 import sys
 
 import msgpack
 import zmq
 
+signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C ends the program without a traceback.
 runtime_dir = sys.argv[1]
 context = zmq.Context()
 events, control = context.socket(zmq.SUB), context.socket(zmq.DEALER)
