@@ -143,9 +143,9 @@ def check_follow_example(stack, ash, birch):
 
 
 def main():
-    python = first_program("README.md", "python")
+    python = first_program("docs/FIRST_SUBSCRIBER.md", "python")
     example = (SOURCES / "membership/examples/subscribe.py").read_text()
-    expect(example.endswith(python), "the README shows subscribe.py as it is")
+    expect(example.endswith(python), "the tutorial shows subscribe.py as it is")
     with tempfile.TemporaryDirectory(prefix="memberd-test-") as root, contextlib.ExitStack() as stack:
         commands = [[PROGRAM], [sys.executable, "-Bu", "-c", python]]
         ports = free_ports(len(NAMES))

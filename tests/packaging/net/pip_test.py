@@ -8,12 +8,12 @@ VERSION is that of CMakeLists.txt.
 """
 
 import pathlib
-import re
 import subprocess
 import sys
 import tempfile
 
 from tests.support.commands import must
+from tests.support.page_steps import blocks
 from tests.support.repository import commit, make_repository
 
 VERSION = sys.argv[1]
@@ -67,12 +67,8 @@ async def play(cluster: memberd.Cluster, other: memberd.aio.Cluster) -> None:
 def check_types(folder):
     """mypy knows the installed library: it accepts right programs, and refuses a wrong one."""
     manual = "".join(
-        next(
-            code
-            for code in re.findall(r"(?s)```python\n(.*?)```", (folder / "memberd" / page).read_text(encoding="utf-8"))
-            if word in code
-        )
-        for page, word in (("README.md", "changes"), ("docs/LIBRARIES.md", "pick"), ("docs/SHARDING.md", "Forward"))
+        next(code for code in blocks(page, "python") if word in code)
+        for page, word in (("FIRST_SUBSCRIBER.md", "changes"), ("LIBRARIES.md", "pick"), ("SHARDING.md", "Forward"))
     )
     for program, is_right in ((TYPED + TYPED_SHARD, True), (manual, True), (TYPED.replace("7000", "'7000'"), False)):
         (folder / "program.py").write_text(program, encoding="utf-8")

@@ -32,7 +32,7 @@ INSTALL = """rm -rf /opt/memberd /run/memberd; cmake --install build --prefix /o
 
 
 def main():
-    commands = re.findall(r"(?m)^cmake -S \. -B build && .*", (SOURCES / "README.md").read_text())[0]
+    commands = re.findall(r"`(cmake -S \. -B build && .*?)`", (SOURCES / "README.md").read_text())[0]
     manual = (SOURCES / "docs/BUILDING.md").read_text().replace("\\\n", "")
     make_debian(DEBIAN, "bookworm", " ".join(re.findall(r"(?m)^apt-get install (.*)", manual)).split())
     (DEBIAN / "etc/hosts").write_text("127.0.0.1 localhost\n::1 localhost\n")  # Docker provides this file.

@@ -29,18 +29,11 @@ CLONES = BUILD / "readme"  # where the commands run
 DEBIAN = BUILD / "readme-debian"
 
 
-def block(begin, kind=""):
+def block(begin):
     """The code block that begins so."""
-    found = re.search(rf"```{kind}\n({re.escape(begin)}.*?)```", README, re.DOTALL)
+    found = re.search(rf"```\n({re.escape(begin)}.*?)```", README, re.DOTALL)
     expect(found, f"the README has a block that begins with {begin}")
     return found[1]
-
-
-def shape(answer):
-    """What `memberctl why` prints, without names, times and numbers that differ from run to run."""
-    answer = re.sub(r"(?m)^  Impact  .*(?:\n {10}.*)*", "  Impact", answer)
-    answer = re.sub(r"(seen by|suspected by|declared dead by) .*", r"\1", answer)
-    return re.sub(r"\d+(\.\d+)*", "0", answer)
 
 
 def in_debian(command, *shared):
@@ -56,17 +49,16 @@ def in_debian(command, *shared):
 
 
 def try_it():
-    """The quickstart ends with what the README shows."""
+    """The quickstart installs, builds and runs. system:first-half-hour checks what it prints."""
     compiler_cache = []
     if cache.has_compiler_cache():
         cache.ROOT = DEBIAN
         compiler_cache = [cache.share_compiler_cache()]
     begin = time.monotonic()
-    said = in_debian(block("git clone").replace("URL", str(SOURCES)), *compiler_cache)
+    clone, quickstart, _ = block("git clone").replace("URL", str(SOURCES)).splitlines()
+    said = in_debian(f"{clone}\n{quickstart}", *compiler_cache)
     print(f"the quickstart took {(time.monotonic() - begin) / 60:.0f} minutes", flush=True)
-    shown = block("$ memberctl why gum\n").partition("\n")[2].replace("gum", "cedar")
-    answer = said.partition("memberctl why cedar\n")[2]
-    expect(shape(answer) == shape(shown), f"the quickstart ends as the README shows:\n{answer}\ninstead of\n{shown}")
+    expect("cedar has been dead" in said, f"the quickstart ends with the reason for the death:\n{said}")
     expect(not (CLONES / "memberd/build/release").exists(), "the quickstart builds only the preset dev")
     in_debian("cd memberd && cli/quickstart --release && test -x build/release/bin/memberd", *compiler_cache)
     in_debian("cd memberd && cli/package && tar -tf build/packages/memberd-*.tar.gz memberd/install", *compiler_cache)
@@ -100,7 +92,7 @@ def install(first, other):
 
 def build_programs(machine):
     machine.must("sh", "-c", "apt install /root/memberd-dev_*.deb /root/python3-memberd_*.deb")
-    (machine.root / "root/subscribe.py").write_text(block("import memberd\n", "python"))
+    (machine.root / "root/subscribe.py").write_text(blocks("FIRST_SUBSCRIBER.md", "python")[0])
     said = machine.must("sh", "-c", "timeout 10 python3 -u /root/subscribe.py; test $? = 124")
     expect(said.count(" is alive\n") == 2, f"the subscriber prints both members:\n{said}")
 
