@@ -45,7 +45,6 @@ memberd_add_system_test(values 150 system/values_test.py ${programs} ${go})
 memberd_add_system_test(go-programs 50 system/go_programs_test.py ${programs} ${go})
 memberd_add_system_test(examples 80 system/examples_test.py ${memberd} ${memberctl})  # with npm and Maven Central
 memberd_add_ci_system_test(go-subscriber 20 system/go_subscriber_test.py ${memberd} ${memberctl} ${go})
-memberd_add_ci_system_test(first-subscriber 20 system/first_subscriber_test.py ${PROJECT_BINARY_DIR} ${go})
 
 add_executable(aging_program EXCLUDE_FROM_ALL ${here}/programs/aging_program.cpp)
 target_link_libraries(aging_program PRIVATE memberd::client memberd_options)

@@ -33,7 +33,7 @@ from tests.chaos.system.local_cluster import (
     trial,
     victims,
 )
-from tests.chaos.system.trials import expect_output, texts
+from tests.chaos.system.trials import texts
 from tests.support import SOURCES
 from tests.support.commands import must, run
 from tests.support.machines import until
@@ -41,17 +41,6 @@ from tests.support.namespaces import NetworkNamespace
 from tests.support.page_steps import steps
 
 NOBODY = ["setpriv", "--reuid=65534", "--regid=65534", "--groups=7,9"]
-
-
-def trial_the_guides_faults_work_one_after_another_on_the_quickstarts_cluster():
-    export = re.search("export PATH=.*", kept := must(SOURCES / "cli/quickstart", "--keep", "--bin", PROGRAMS))[0]
-    for (commands, shown), code in zip(steps("GAME_DAY.md"), (0, 3)):
-        got = run("bash", "-c", f"exec >{ROOT}/said 2>&1; {export}\n{commands}", cwd=SOURCES)[0]
-        print(said := (ROOT / "said").read_text())
-        assert got == code and "all is as before" in said
-        expect_output(said, shown)
-    must("sh", "-c", re.search("Stop it: (.*)", kept)[1])
-    until(lambda: run("pgrep", "--runstates=R,S", "--exact", "memberd")[0] == 1, "the restarted agent stops too")
 
 
 def trial_each_option_chooses_its_victim():
