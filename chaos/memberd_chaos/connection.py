@@ -60,6 +60,7 @@ class Connection:
         self.start_command = ""  # how an operator starts the victim's agent
         self.sources: list[str] = []  # the addresses from which the victim of a cut reaches the other victims
         self.tunnel = ""  # the VPN device for whose sake a cut spares UDP
+        self.obstacle = ""  # why the injector couldn't start a killed agent when the next round is due
         self._root_reason = ""
         self._answers: queue.Queue[list[str]] = queue.Queue()
         self._errors = tempfile.TemporaryFile()
@@ -128,6 +129,8 @@ class Connection:
                 self.sources = text.split()
             elif self.state == "tunnel":
                 self.tunnel = text
+            elif self.state == "obstacle":
+                self.obstacle = text
         self.start_command = text
 
     def require_still_armed(self) -> None:

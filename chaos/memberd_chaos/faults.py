@@ -9,28 +9,34 @@ import contextlib
 import math
 import os
 import signal
+import subprocess
 from typing import NamedTuple
 
 from .network import addresses_of, assigned_addresses, container_addresses, tunnel_to
 from .processes import Agent, Process, agents_here, environment_of, status_of
-from .restart import restart_for
+from .restart import Restart, late_restart_for, restart_for
 from .system import Failed, call_libc, is_own_address, require_root, routes_to, run
 
 TABLE = "inet memberd_cut"
 DELETE_TABLE = f"add table {TABLE}\ndelete table {TABLE}\n"  # `delete` alone fails if there is none.
 ICMP, TCP, UDP, ICMPV6, VRRP, SCTP = 1, 6, 17, 58, 112, 132  # nft knows their names only from /etc/protocols.
 DHCP_PORTS = (68, 67), (546, 547)  # of the client and the server, for IPv4 and IPv6
+LOSS_STEPS = 10**6
 # These hooks also see what the machine forwards. Priority 0 lies after the NAT of incoming packets and before that of
 # outgoing ones, so ports are those that sshd knows, also behind a redirect. A forwarded packet passes both hooks with
 # the same ports, so the rules for ssh don't spare a container's sshd.
 HOOKS = ("prerouting", "iifname", "dport", "sport"), ("postrouting", "oifname", "sport", "dport")
+# A share must be dropped only once, so each packet passes exactly one of these hooks, also a forwarded one.
+LOSS_HOOKS = HOOKS[0], ("output", *HOOKS[1][1:])
 
 
 class Request(NamedTuple):
     """What the tool asks of one victim's injector."""
 
     fault: str
-    seconds: float | None  # None for a kill without a repair
+    seconds: float | None  # None for a kill without --down-for
+    start_within_s: float | None  # for such a kill: when to start an agent that is still down, unless asked sooner
+    loss: float | None  # for a cut that drops only this share of the packets
     victim_id: str
     victims: dict[str, str]  # the host of each victim of this trial, by boot id
     others: dict[str, str]  # the host of each other live member, by name
@@ -39,7 +45,15 @@ class Request(NamedTuple):
 class Kill:
     def __init__(self, agent: Agent, request: Request) -> None:
         self._process = Process(agent)
-        self._restart = None if request.seconds is None else restart_for(agent, self._process, request.seconds)
+        self._restart: Restart | None = None
+        self.obstacle = ""  # why the start that `start_within_s` asks for isn't possible
+        if request.seconds is not None:
+            self._restart = restart_for(agent, self._process, request.seconds)
+        elif request.start_within_s is not None:
+            try:
+                self._restart = late_restart_for(agent, self._process)
+            except (Failed, OSError, subprocess.SubprocessError) as error:
+                self.obstacle = str(error)
 
     def inject(self) -> None:
         if self._restart:
@@ -79,7 +93,7 @@ def ssh_sessions() -> set[tuple[str, int]]:
     return sessions
 
 
-def cut_rules(seconds: float, victim_hosts: list[str], *, spares_udp: bool) -> str:
+def cut_rules(seconds: float, loss: float | None, victim_hosts: list[str], *, spares_udp: bool) -> str:
     """The rules drop only the protocols in a set whose elements expire, so the kernel ends the cut by itself."""
     spared = addresses_of(victim_hosts) - assigned_addresses().keys()
     protocols = [ICMP, TCP, ICMPV6, VRRP, SCTP] + [UDP] * (not spares_udp)
@@ -88,7 +102,8 @@ def cut_rules(seconds: float, victim_hosts: list[str], *, spares_udp: bool) -> s
         f"add set {TABLE} now {{ type inet_proto; flags timeout; }}",
         *(f"add element {TABLE} now {{ {protocol} timeout {math.ceil(seconds) + 1}s }}" for protocol in protocols),
     ]
-    for hook, device, own_port, peer_port in HOOKS:
+    chance = f" numgen random mod {LOSS_STEPS} <= {max(0, round(loss * LOSS_STEPS) - 1)}" if loss else ""
+    for hook, device, own_port, peer_port in LOSS_HOOKS if loss else HOOKS:
         rules = [
             f'{device} "lo" accept',
             *(f"tcp {own_port} {port} accept" for _, port in ssh_sessions()),
@@ -101,7 +116,7 @@ def cut_rules(seconds: float, victim_hosts: list[str], *, spares_udp: bool) -> s
                 for one in spared
                 for end in ("saddr", "daddr")
             ),
-            "meta l4proto @now drop",
+            f"meta l4proto @now{chance} drop",
         ]
         lines.append(f"add chain {TABLE} {hook} {{ type filter hook {hook} priority 0; }}")
         lines += [f"add rule {TABLE} {hook} {rule}" for rule in rules]
@@ -129,7 +144,7 @@ class Cut:
         self.tunnel = tunnel_to(client for client, _ in ssh_sessions())  # It needs UDP to carry the ssh session.
         self._owns_table = all(agent.id <= one.id for one in neighbours)  # Victims in one namespace share one cut.
         self._is_injected = False
-        self._seconds, self._hosts = request.seconds, list(request.victims.values())
+        self._seconds, self._loss, self._hosts = request.seconds, request.loss, list(request.victims.values())
         # A machine with several addresses, as is usual with IPv6, may send from another one than its member's.
         self.sources = {source for host in self._hosts for source in routes_to(host).values()}
         self.spare([])
@@ -138,7 +153,7 @@ class Cut:
     def spare(self, sources: list[str]) -> None:
         """Takes the `sources` of all victims."""
         assert self._seconds is not None  # A cut always has a duration.
-        self._rules = cut_rules(self._seconds, self._hosts + sources, spares_udp=bool(self.tunnel))
+        self._rules = cut_rules(self._seconds, self._loss, self._hosts + sources, spares_udp=bool(self.tunnel))
 
     def inject(self) -> None:
         if self._owns_table:

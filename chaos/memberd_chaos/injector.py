@@ -3,6 +3,7 @@
     the tool sends      the injector answers
     a Request           "sources", for a cut: the addresses from which its machine reaches the other victims
                         "tunnel", for a cut: the VPN device for whose sake it spares UDP, if any
+                        "obstacle", for a kill: why it couldn't start the agent after `start_within_s`, if so
                         "armed": it has found the victim's agent, and both the fault and the repair are possible
     "check"             "armed" again
     "go", all sources   "injected"
@@ -24,7 +25,7 @@ import socket
 import subprocess
 import sys
 
-from .faults import FAULTS, Cut, Request
+from .faults import FAULTS, Cut, Kill, Request
 from .processes import Agent, agents_here, words_in
 from .restart import unit_of
 from .system import Failed, NeedsRoot, now
@@ -79,6 +80,10 @@ def serve(request: Request) -> None:
         if isinstance(fault, Cut):
             answer("sources", " ".join(fault.sources))
             answer("tunnel", fault.tunnel)
+        seconds = request.seconds or request.start_within_s or 0
+        if isinstance(fault, Kill) and fault.obstacle:
+            answer("obstacle", fault.obstacle)
+            seconds = 0
         words = ["check"]
         while words == ["check"]:
             answer("armed", start_command(agent))
@@ -89,7 +94,7 @@ def serve(request: Request) -> None:
             fault.spare(words[1:])
         try:
             fault.inject()
-            deadline = now() + (request.seconds or 0)
+            deadline = now() + seconds
             answer("injected")
             ready: list[int] = []
             while not ready and (left_s := deadline - now()) > 0:

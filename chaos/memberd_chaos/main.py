@@ -1,9 +1,8 @@
-"""Runs the rounds, and turns their verdicts into the summary and the exit code."""
+"""Runs the rounds, with the pauses between them, until the last one or a signal."""
 
 from __future__ import annotations
 
 import argparse
-import collections
 import contextlib
 import errno
 import hashlib
@@ -17,31 +16,40 @@ import sys
 import time
 from collections.abc import Iterator
 
-from .local_api import Document, ask
+from .local_api import ask
 from .options import parse_options
 from .plan import Plan
-from .report import Report, printable
-from .system import Failed
+from .report import Report
+from .summary import EXIT_CODES, Summary
+from .system import Failed, now
 from .trial import Trial
+from .victims import WrongCount
 
-EXIT_CODES = {"planned": 0, "done": 0, "survived": 0, "not_tried": 1, "not_survived": 3}
-WORDS = {"done": "done", "survived": "survived", "not_survived": "didn't survive", "not_tried": "couldn't be tried"}
 SIGNALS = signal.SIGINT, signal.SIGTERM, signal.SIGHUP
 
 
 class Stopped(BaseException):
-    """The user wants no further round."""
+    """The user wants no further round, or none can be tried."""
 
     def __init__(self, text: str, exit_code: int) -> None:
         super().__init__(text)
         self.exit_code = exit_code
 
 
+def ignore_signals() -> None:
+    for number in SIGNALS:
+        signal.signal(number, lambda *_: None)
+
+
 def stop_at_signal(number: int, _frame: object) -> None:
     """timeout(1) signals twice, and the second signal must not interrupt the wait for the repair."""
-    for each in SIGNALS:
-        signal.signal(each, lambda *_: None)
+    ignore_signals()
     raise Stopped("interrupted", 128 + number)
+
+
+def is_output_closed(error: Exception) -> bool:
+    """Whether the reader of a pipe has ended, or the terminal has hung up."""
+    return isinstance(error, OSError) and error.errno in (errno.EPIPE, errno.EIO)
 
 
 @contextlib.contextmanager
@@ -72,49 +80,85 @@ def confirm(options: argparse.Namespace, report: Report) -> None:
     options.yes = True
 
 
-def play_round(options: argparse.Namespace, chance: random.Random) -> Document:
-    """Sets `options.first_plan`, which binds the later rounds once the user has agreed to it."""
-    report = Report(
+def new_report(options: argparse.Namespace, pause_s: float | None) -> Report:
+    return Report(
         sys.stderr if options.json else sys.stdout,
         fault=options.fault,
         duration_s=options.seconds,
         seed=options.seed,
         max_outage_s=options.max_outage,
+        loss=options.loss,
+        pause_s=pause_s,
     )
+
+
+def play_round(
+    options: argparse.Namespace, chance: random.Random, report: Report, cleanup: contextlib.ExitStack
+) -> Trial | None:
+    """Returns the trial if it has reached its verdict. Sets `options.first_plan`, which binds the later rounds once the
+    user has agreed to it."""
     try:
         if options.dry_run:
             Plan(options, chance).describe(report)
             report.conclude("planned", "")
-            return report.document
+            return None
         with cluster_lock(options.runtime_dir):
             first = options.first_plan if options.yes else None
             plan = Plan(options, chance, first)
             plan.describe(report)
             options.first_plan = first or plan
-            Trial(plan, report).run(lambda: confirm(options, report))
+            trial = Trial(plan, report)
+            trial.run(lambda: confirm(options, report), cleanup)
+            return trial
     except (Failed, OSError, Stopped) as error:
+        report.is_interrupted = isinstance(error, Stopped)
         report.conclude("not_tried", str(error))
-        if isinstance(error, (Stopped, BrokenPipeError)):
+        if isinstance(error, Stopped) or is_output_closed(error):
             raise
+        if isinstance(error, WrongCount) and not options.first_plan:
+            report.is_interrupted = True
+            raise Stopped(str(error), EXIT_CODES["not_tried"]) from None
+        return None
     finally:
         if options.json:
             print(json.dumps(report.document), flush=True)
-    return report.document
 
 
-def summarise(options: argparse.Namespace, rounds: list[Document]) -> None:
-    counts = collections.Counter(one["verdict"] for one in rounds)
-    outage_s = max(one["outage_s"] or 0 for one in rounds)
-    results = ", ".join(f"{counts[verdict]} {words}" for verdict, words in WORDS.items() if counts[verdict])
-    text = f"{len(rounds)} round{'s' * (len(rounds) > 1)}: {results}."
-    text += f" The longest outage took {outage_s:.1f} s." if outage_s else ""
-    new = list(dict.fromkeys(warning for one in rounds for warning in one["new_warnings"]))
-    if skipped := sum(bool(one["new_warnings"]) for one in rounds):
-        text += f" A new kind of warning prevented {skipped} round{'s' * (skipped > 1)}: {'; '.join(new)}."
-    print(printable(text), file=sys.stderr if options.json else sys.stdout)
-    if options.json:
-        worst = max(counts, key=EXIT_CODES.__getitem__)
-        print(json.dumps({"verdict": worst, "text": text, "rounds": counts, "outage_s": outage_s, "new_warnings": new}))
+def play_rounds(options: argparse.Namespace, summary: Summary) -> None:
+    # The pauses have a generator of their own, so that a seed chooses the same victims with any --every.
+    chance, pauses = random.Random(options.seed), random.Random(f"pauses {options.seed}")
+    pause_s = None
+    for number in itertools.count(1):
+        report = new_report(options, pause_s)
+        with contextlib.ExitStack() as cleanup:
+            cleanup.callback(summary.add, report)
+            trial = play_round(options, chance, report, cleanup)
+            has_failed = options.until_failure and report.document["verdict"] == "not_survived"
+            is_last = not options.repeats or number == options.rounds or has_failed
+            pause_s = 0 if is_last else options.every.draw(pauses)
+            due = now() + pause_s
+            if not is_last and options.every.shortest_s != options.every.longest_s:
+                report.say(f"The next round is due in {pause_s:.1f} s.")
+            if trial:
+                trial.bring_victims_back(due)
+        if is_last:
+            return
+        time.sleep(max(0, due - now()))
+        summary.note_deaths_between_rounds()
+
+
+def run(options: argparse.Namespace) -> int:
+    summary = Summary(options)
+    try:
+        play_rounds(options, summary)
+        ignore_signals()
+        exit_code = summary.exit_code()
+    except Stopped as stop:
+        exit_code = stop.exit_code
+    if options.repeats and summary.rounds:
+        summary.note_deaths_between_rounds()
+        summary.show()
+    return exit_code
 
 
 def main() -> int:
@@ -125,20 +169,10 @@ def main() -> int:
             signal.signal(number, stop_at_signal)
     signal.signal(signal.SIGTSTP, signal.SIG_IGN)  # A suspended tool would miss the outage, and not limit it.
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # If it is ignored, Python takes each failed check for a success.
-    chance, repeats = random.Random(options.seed), options.every is not None and not options.dry_run
-    rounds: list[Document] = []
     try:
-        rounds.append(play_round(options, chance))
-        while repeats and len(rounds) != options.rounds:
-            if options.until_failure and rounds[-1]["verdict"] == "not_survived":
-                break
-            time.sleep(options.every)
-            rounds.append(play_round(options, chance))
-        exit_code = max(EXIT_CODES[one["verdict"]] for one in rounds)
-    except Stopped as stop:
-        exit_code = stop.exit_code
-    except BrokenPipeError:
-        os._exit(128 + signal.SIGPIPE)  # A normal exit would flush stdout, and fail again.
-    if repeats and rounds:
-        summarise(options, rounds)
-    return exit_code
+        return run(options)
+    except OSError as error:
+        if not is_output_closed(error):
+            raise
+        # A normal exit would flush stdout, and fail again.
+        os._exit(128 + (signal.SIGPIPE if error.errno == errno.EPIPE else signal.SIGHUP))

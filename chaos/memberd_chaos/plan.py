@@ -1,10 +1,9 @@
-"""Chooses the victims of a trial, and says what is at stake. Nothing here changes or contacts another machine."""
+"""The victims of a trial, and what is at stake for them. Nothing here changes or contacts another machine."""
 
 from __future__ import annotations
 
 import argparse
 import math
-import os
 import random
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
@@ -15,11 +14,14 @@ from .local_api import Document, ask
 from .processes import agents_here
 from .report import Report, listed, share_text
 from .system import Failed, is_own_address
+from .victims import Selection
 from .view import MEMBERS_RING, STORE_SERVICE, View, ask_memberctl, found_by_discovery, host_of
 
 # The agent's rules, from detector/timing.cpp and membership/member/core/crash_loop.hpp.
 FLAP_WINDOW_S = 600
 CRASH_WINDOW_S, CRASH_LOOP_STARTS = 300, 5
+VERDICT_S = 180  # more than a round of kill needs for its verdict, apart from an outage
+NO_RESTART = "only its parent, such as systemd, will restart the agent"
 
 
 class Risk(NamedTuple):
@@ -39,16 +41,12 @@ class Plan:
         self.view = View(options.runtime_dir)
         ids = {member["id"] for member in self.view.live.values() if member["state"] == "alive"}
         self._local = {agent.name: agent for agent in agents_here() if agent.id in ids}
-        if not options.zone:
+        if not (options.zone or options.count or len(options.victims) > 1):
             self._require_room(self.view, 1)
-        names = sorted(set(self._candidates(self.view)))
-        self._is_random = not options.zone and len(names) > 1
-        if self._is_random:  # The tool's own agent is more useful as the watcher.
-            names = [name for name in names if name != self._own_name]
+        self._selection = Selection(options, self._own_name, self._local)
+        names, pool, self._is_random = self._selection.choose(self.view, chance)
         # The members that a later round may choose. A key or a lease can move to any member.
-        self._later_victims = list(self.view.live) if options.owner_of or options.holder_of else names
-        if self._is_random:
-            names = [chance.choice(names)]
+        self._later_victims = list(self.view.live) if options.owner_of or options.holder_of else pool
         self.victims = {name: self.view.members[name] for name in names}
         self._require_room(self.view, len(names))
         if not self.view.live.keys() - names:
@@ -64,55 +62,16 @@ class Plan:
         services = {one["service"] for member in self.victims.values() for one in member["services"]}
         self.rings = [MEMBERS_RING, *sorted(services - self.leases - {STORE_SERVICE})]
 
-    def _candidates(self, view: View) -> list[str]:
-        options = self.options
-        alive = [name for name in view.live if view.state_of(name) == "alive"]
-        if not options.is_aimed:
-            names, lack = self._local_candidates(), "no other member on this machine is alive"
-        elif options.member:
-            names = [name for name in view.members if name.lower() == options.member.lower()]
-            names = [options.member] if options.member in names else names[:1]
-            lack = f"no member named {options.member} is alive"
-        elif options.zone:
-            names = [name for name in alive if view.members[name]["zone"] == options.zone]
-            lack = f"no member of the zone {options.zone} is alive"
-        elif options.owner_of:
-            names = [view.owner_of(options.owner_of, options.service or MEMBERS_RING) or ""]
-            lack = (
-                f"no live {f'instance of {options.service}' if options.service else 'member'} owns {options.owner_of}"
-            )
-        elif options.holder_of:
-            names = [one["member"] for one in ask_memberctl(view.runtime_dir, "leader", options.holder_of)]
-            lack = f"no live member holds the lease {options.holder_of}"
-        elif options.service:
-            names, lack = view.ready().get(options.service, []), f"{options.service} has no ready instance"
-        else:
-            names, lack = alive, "no member is alive"
-        if not (names := [name for name in names if view.state_of(name) == "alive"]):
-            raise Failed(lack)
-        return names
-
-    def _local_candidates(self) -> list[str]:
-        if len(self._local) < 2:
-            raise Failed(
-                "fewer than two members of this cluster have an agent on this machine that you may signal: "
-                "choose the victim with --member NAME or --random, which also reach other machines"
-            )
-        names = [name for name in self._local if name != self._own_name]
-        if self.options.fault != "cut":
-            return names
-        if os.geteuid() != 0:
-            raise Failed("only root can cut a member off: use freeze, or sudo")
-        networks = [os.readlink("/proc/self/ns/net"), *(agent.network for agent in self._local.values())]
-        if not (names := [name for name in names if networks.count(self._local[name].network) == 1]):
-            raise Failed("each member here shares its network with others, which would be cut off too: use freeze")
-        return names
-
     def _require_room(self, view: View, victim_count: int) -> None:
         down = [name for name in view.members if view.state_of(name) in ("suspect", "dead")]
         at_most = self.options.at_most or victim_count
         if victim_count > at_most:
-            raise Failed(f"the zone has {victim_count} live members, but --at-most allows only {at_most} to be down")
+            wish = (
+                f"the zone has {victim_count} live members"
+                if self.options.zone
+                else f"there are {victim_count} victims"
+            )
+            raise Failed(f"{wish}, but --at-most allows only {at_most} to be down")
         absent = view.absent()
         if len(down) + len(absent) + victim_count > at_most:
             causes = [f"dead or suspect already: {listed(down)}"] * bool(down)
@@ -148,16 +107,19 @@ class Plan:
         """The cluster may have changed while the user was answering, or while ssh was connecting."""
         view = View(self.options.runtime_dir)
         self._require_room(view, len(self.victims))
-        ids = {view.members[name]["id"] for name in self._candidates(view)}
+        ids = {view.members[name]["id"] for name in self._selection.candidates(view)}
         if changed := [name for name, member in self.victims.items() if member["id"] not in ids]:
             raise Failed(f"{listed(changed)} has restarted or lost its role meanwhile, so nothing was done")
         if services := self._last_instances(view) - self._last_instances(self.view):
             raise Failed(f"{listed(services)} has lost its other instances meanwhile, so nothing was done")
 
     def request_for(self, name: str) -> Request:
+        options = self.options
         return Request(
-            self.options.fault,
-            self.options.seconds,
+            options.fault,
+            options.seconds,
+            options.every.longest_s + (options.max_outage or 0) + VERDICT_S if options.starts_victims else None,
+            options.loss,
             self.victims[name]["id"],
             {member["id"]: host_of(member) for member in self.victims.values()},
             {other: host_of(member) for other, member in self.view.live.items() if other not in self.victims},
@@ -171,6 +133,7 @@ class Plan:
             leases = sorted(lease for lease in self.leases if lease == options.holder_of or name in holders[lease])
             place = f"process {self._local[name].pid}" if name in self._local else host_of(member)
             length = "" if options.seconds is None else f" for {options.seconds:g} s"
+            length += f" with a loss of {options.loss * 100:g} %" if options.loss else ""
             owned = ", ".join(share_text(share, ring) for ring, share in shares.items()) or "no keys"
             held = f", and holds the lease{'s' * (len(leases) > 1)} {listed(leases)}" if leases else ""
             report.say(f"{options.fault} {name} ({place}){length}; it owns {owned}{held}")
@@ -180,6 +143,8 @@ class Plan:
             )
         if self._is_random:
             report.say(f"--seed {options.seed} repeats this choice.")
+        if options.starts_victims:
+            report.say("If a victim is still down when the next round is due, or at the end, this tool starts it.")
         for lease in sorted(self.kept_leases):
             report.say(f"The lease {lease} stays, because its holder needs no agent: only cut tests a failover.")
         for service in sorted(self.undiscoverable & self._last_instances(self.view)):
@@ -201,21 +166,17 @@ class Plan:
         return view.ready().keys() - view.ready(without=self.victims).keys() - {STORE_SERVICE}
 
     def _service_warnings(self) -> Iterator[Risk]:
+        loses = "may lose" if self.options.loss else "loses"
         for service in sorted(self._last_instances(self.view) - self.kept_leases):
             if service in self.leases and self.view.standbys(service) - self.victims.keys():
-                yield Risk("takeover", f"{service} loses its last ready instance until a standby takes over")
+                yield Risk("takeover", f"{service} {loses} its last ready instance until a standby takes over")
             else:
-                yield Risk("last_instance", f"{service} loses its last ready instance")
+                yield Risk("last_instance", f"{service} {loses} its last ready instance")
         if not self.watchers and self.options.fault == "cut":
-            yield Risk(
-                "own_machine",
-                "this machine itself is cut off" + (", and the check runs here" if self.options.check else ""),
-            )
-        if self.options.seconds is None:
-            yield Risk(
-                "no_restart",
-                "only its parent, such as systemd, will restart the agent; with --down-for TIME, this tool does",
-            )
+            text = f"this machine itself {'loses packets' if self.options.loss else 'is cut off'}"
+            yield Risk("own_machine", text + (", and the check runs here" if self.options.check else ""))
+        if self.options.seconds is None and not self.options.starts_victims:
+            yield Risk("no_restart", f"{NO_RESTART}; with --down-for TIME, this tool does")
 
     def _store_warnings(self) -> Iterator[Risk]:
         """Only a cut reaches etcd, which is a process of its own."""
@@ -233,8 +194,9 @@ class Plan:
             )
             return
         if len(lost := voters & self.victims.keys()) > store["may_fail"]:
+            loses = "may lose" if self.options.loss else "loses"
             yield Risk(
-                "lost_quorum", f"the lease store loses its quorum without {listed(lost)}, so no standby can take over"
+                "lost_quorum", f"the lease store {loses} its quorum without {listed(lost)}, so no standby can take over"
             )
 
     def _may_save_state(self, names: Iterable[str]) -> bool:
@@ -243,7 +205,7 @@ class Plan:
 
     def _repetition_warnings(self) -> Iterator[Risk]:
         options = self.options
-        pause_s = float("inf") if options.every is None or options.rounds == 1 else options.every
+        pause_s = float("inf") if options.every is None or options.rounds == 1 else options.every.shortest_s
         if options.fault == "kill":
             # The first plan warns for the later rounds too, which a new kind of warning would prevent.
             if not self._may_save_state(self.victims if self._first or math.isinf(pause_s) else self._later_victims):

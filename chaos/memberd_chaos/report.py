@@ -32,12 +32,14 @@ class Report:
     def __init__(self, stream: TextIO, **facts: Any) -> None:
         self._stream = stream
         self.began = now()
+        self.is_interrupted = False  # The run has ended before this round had a verdict.
         self.document: Document = {
             "verdict": None,
             "text": "",
             **facts,
             "outage_s": None,
             "noticed": None,
+            "keys_moved": None,
             "services_down_s": {},
             "victims": [],
             "warnings": [],
@@ -53,14 +55,17 @@ class Report:
         self.say(f"Warning: {text}.")
 
     def event(self, kind: str, text: str, at: float | None = None, **facts: Any) -> None:
-        time_s = max(0, (now() if at is None else at) - self.began)
-        self.document["timeline"].append({"time_s": round(time_s, 2), "type": kind, "text": text, **facts})
+        time_s = round(max(0, (now() if at is None else at) - self.began), 2)
+        self.document["timeline"].append({"time_s": time_s, "type": kind, "text": text, **facts})
         self.document["timeline"].sort(key=lambda entry: entry["time_s"])
         self.say(f"{time_s:6.1f} s  {text}")
+
+    def error(self, text: str) -> None:
+        print(f"memberd-chaos: {printable(text)}", file=sys.stderr)
 
     def conclude(self, verdict: str, text: str) -> None:
         self.document.update(verdict=verdict, text=text)
         if verdict == "not_tried":
-            print(f"memberd-chaos: {printable(text)}", file=sys.stderr)
+            self.error(text)
         elif text:
             self.say(text)

@@ -12,6 +12,7 @@ import os
 import pathlib
 import subprocess
 import time
+from typing import Protocol
 
 from .agent_command import AgentCommand, refuse_restart
 from .processes import Agent, Process, listener_in, services_of, words_in
@@ -19,6 +20,13 @@ from .system import Failed, now, require_root, run
 
 START_TIMEOUT_S = 20
 BACKSTOP_S = 10
+PARENT_S = 2  # A parent that restarts its agent at once has done so this long after the kill.
+
+
+class Restart(Protocol):
+    def hold(self) -> None: ...
+
+    def release(self) -> None: ...
 
 
 def main_pid_of(unit: str) -> int:
@@ -32,17 +40,32 @@ def unit_of(agent: Agent) -> str | None:
     return next((unit for unit in services_of(agent.pid) if main_pid_of(unit) == agent.pid), None)
 
 
-class UnitRestart:
-    """A drop-in delays systemd's own restart, so the agent returns even without release(). A reboot empties /run."""
+class UnitStart:
+    """Leaves the restart to systemd, and starts the unit only if it is down at the release."""
 
-    def __init__(self, agent: Agent, unit: str, seconds: float) -> None:
+    def __init__(self, agent: Agent, unit: str) -> None:
         require_root(f"keep {unit} down")
         if "=no" in run("systemctl", "show", "--property=CanStart,CanStop", "--", unit):
             raise refuse_restart(f"{unit} is masked, or refuses manual restarts")
         if "=yes" in run("systemctl", "show", "--property=NeedDaemonReload", "--", unit):
             raise Failed(f"{unit} has changed on disk, and might not start again: reload systemd and restart it first")
         AgentCommand(agent).rehearse()
-        self._unit, self._seconds = unit, seconds
+        self._unit = unit
+
+    def hold(self) -> None:
+        pass
+
+    def release(self) -> None:
+        if main_pid_of(self._unit) == 0:
+            run("systemctl", "restart", "--", self._unit)  # `start` would wait out RestartSec.
+
+
+class UnitRestart(UnitStart):
+    """A drop-in delays systemd's own restart, so the agent returns even without release(). A reboot empties /run."""
+
+    def __init__(self, agent: Agent, unit: str, seconds: float) -> None:
+        super().__init__(agent, unit)
+        self._seconds = seconds
         self._drop_in = pathlib.Path(f"/run/systemd/system/{unit}.d/zz-memberd-chaos.conf")
 
     def hold(self) -> None:
@@ -52,8 +75,7 @@ class UnitRestart:
 
     def release(self) -> None:
         try:
-            if main_pid_of(self._unit) == 0:
-                run("systemctl", "restart", "--", self._unit)  # `start` would wait out RestartSec.
+            super().release()
         finally:
             self._drop_in.unlink(missing_ok=True)
             with contextlib.suppress(OSError):  # The unit has other drop-ins.
@@ -111,9 +133,36 @@ class CommandRestart:
             time.sleep(0.05)
 
 
-def restart_for(agent: Agent, process: Process, seconds: float) -> UnitRestart | JoinRestart | CommandRestart:
+class LateCommandRestart(CommandRestart):
+    """Gives the parent a head start, even after an early Ctrl-C: its own agent would find the runtime directory
+    locked."""
+
+    def hold(self) -> None:
+        self._parents_until = now() + PARENT_S
+
+    def release(self) -> None:
+        while listener_in(self._agent.runtime_dir) is None and now() < self._parents_until:
+            time.sleep(0.05)
+        super().release()
+
+
+def is_joined_by_program(agent: Agent) -> bool:
+    return "--lifeline" in words_in(agent.pid, "cmdline") and os.path.exists(f"{agent.runtime_dir}/options")
+
+
+def restart_for(agent: Agent, process: Process, seconds: float) -> Restart:
+    """Keeps the agent down for `seconds`."""
     if unit := unit_of(agent):
         return UnitRestart(agent, unit, seconds)
-    if "--lifeline" in words_in(agent.pid, "cmdline") and os.path.exists(f"{agent.runtime_dir}/options"):
+    if is_joined_by_program(agent):
         return JoinRestart(agent)
     return CommandRestart(agent, process)
+
+
+def late_restart_for(agent: Agent, process: Process) -> Restart:
+    """Never delays a restart by the agent's parent."""
+    if unit := unit_of(agent):
+        return UnitStart(agent, unit)
+    if is_joined_by_program(agent):
+        raise Failed("it belongs to a program that has called memberd.join()")
+    return LateCommandRestart(agent, process)

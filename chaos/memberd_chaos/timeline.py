@@ -12,7 +12,7 @@ from .local_api import Refused, ask
 from .plan import Plan
 from .report import Report, listed, share_text
 from .system import Failed, now
-from .view import DAMPED_TAG, STORE_SERVICE, View
+from .view import DAMPED_TAG, MEMBERS_RING, STORE_SERVICE, View
 
 ABSENT_POLL_S = 1  # The status, which names the absent members, costs the agent more than the list of members.
 # A live member refutes a suspicion sooner. The death may come much later: a watcher that has lost most of its peers
@@ -43,6 +43,7 @@ class Timeline:
         self._updated_at = now()
         self._shares = {ring: self.view.shares(ring) for ring in plan.rings}
         self._first_shares = dict(self._shares)
+        report.document["keys_moved"] = 0 if plan.watchers else None
         holders = self.view.holders()
         self._watch: LeaseWatch | None = None
         if plan.watchers and (lease := plan.options.holder_of):
@@ -78,9 +79,16 @@ class Timeline:
             new = self._shares[ring] = shares[ring]
             gains = {name: share - old.get(name, 0) for name, share in new.items() if share > old.get(name, 0) + 1e-9}
             if gains and old and new.keys() != old.keys():  # Between the same owners, keys only even out the shares.
+                if ring == MEMBERS_RING:
+                    self._note_moved_keys(new)
                 share = sum(gains.values())
                 text = f"{share_text(share, ring)} moved to {listed(gains)}"
                 self._report.event("keys", text, service=ring or None, share=share, to=sorted(gains))
+
+    def _note_moved_keys(self, shares: dict[str, float]) -> None:
+        """Compares with the ring before the fault, so a key that passes from one victim to the next counts once."""
+        moved = sum(max(0, share - shares.get(name, 0)) for name, share in self._first_shares[MEMBERS_RING].items())
+        self._report.document["keys_moved"] = max(self._report.document["keys_moved"], round(moved, 6))
 
     def _update_holders(self) -> dict[str, set[str]]:
         """Returns the new holders of each lease."""

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from .check import Check
 from .connection import ANSWER_TIMEOUT_S, Connection
-from .plan import Plan, Risk
+from .plan import NO_RESTART, Plan, Risk
 from .report import Report, listed
 from .system import Failed, now
 from .timeline import Timeline
@@ -30,10 +30,12 @@ class Trial:
         self._has_verdict = self._options.max_outage is not None
         self._connections: list[Connection] = []
         self._is_injected = False  # and not yet repaired
+        self._awaits_start = False  # Injectors wait to start killed agents, which no parent has restarted so far.
         self._timeline: Timeline
 
-    def run(self, confirm: Callable[[], None]) -> None:
-        """Calls `confirm` once the plan is complete: only the victim's machine knows what a cut must spare."""
+    def run(self, confirm: Callable[[], None], later_cleanup: contextlib.ExitStack) -> None:
+        """Calls `confirm` once the plan is complete: only the victim's machine knows what a cut must spare. Victims
+        that are left for bring_victims_back() are started by `later_cleanup` at the latest."""
         with contextlib.ExitStack() as cleanup:
             cleanup.callback(self._close_connections)
             self._arm()
@@ -50,7 +52,29 @@ class Trial:
                 if not self._is_over_limit():
                     raise
                 problem = str(error)
+            if self._awaits_start:
+                later_cleanup.push(cleanup.pop_all())
         self._conclude(problem)
+
+    def bring_victims_back(self, due: float) -> None:
+        """Follows the verdict of a kill without --down-for. Until `due`, only a victim's parent may restart it."""
+        if not self._awaits_start:
+            return
+        if self._check:
+            self._check.stop()
+        self._check, self._has_verdict = None, False
+        try:
+            if self._watch_until(self._are_victims_back, due - now()):
+                self._awaits_start = False
+            self._ask_for_repair()
+            self._watch_repair()
+            problem = self._watch_recovery()
+        except Failed as error:
+            problem = str(error)
+        if problem and self._report.document["verdict"] == "not_survived":
+            self._report.error(problem)
+        elif problem:
+            self._report.conclude("not_tried", problem)
 
     def _arm(self) -> None:
         """Arms all victims before the first fault, so that a zone fails as a whole or not at all."""
@@ -58,6 +82,9 @@ class Trial:
             self._connections.append(Connection(name, route))
             self._connections[-1].arm(self._plan.request_for(name), may_sudo=self._options.is_aimed)
         self._plan.warn(self._report, [Risk("spared_udp", text) for text in self._spared_udp()])
+        for connection in self._connections:
+            if connection.obstacle:  # This is no Risk, because it must not prevent a round.
+                self._report.warn(f"{connection.name}: {connection.obstacle}; {NO_RESTART}")
 
     def _require_healthy_start(self) -> None:
         deadline = now() + AGREEMENT_S
@@ -92,10 +119,17 @@ class Trial:
         for connection in self._connections:
             connection.receive()
         self._report.began, self._is_injected = now(), self._options.seconds is not None
+        self._awaits_start = any(map(self._can_start, self._connections))
+        loss = self._options.loss
+        effect = f"loses {loss * 100:g} % of its packets" if loss else f"is {PARTICIPLES[self._options.fault]}"
         for name in self._plan.victims:
-            self._report.event("fault", f"{name} is {PARTICIPLES[self._options.fault]}", member=name)
+            self._report.event("fault", f"{name} {effect}", member=name)
+
+    def _can_start(self, connection: Connection) -> bool:
+        return self._options.starts_victims and not connection.obstacle
 
     def _ask_for_repair(self) -> None:
+        self._is_injected, self._awaits_start = self._is_injected or self._awaits_start, False
         for connection in self._connections:
             connection.ask_for_repair()
 
@@ -128,7 +162,8 @@ class Trial:
             if self._check:
                 self._check.update(self._report)
             if self._plan.watchers:
-                self._timeline.update(self._plan.victims if self._is_injected and self._options.fault == "cut" else ())
+                is_cut_off = self._is_injected and self._options.fault == "cut" and not self._options.loss
+                self._timeline.update(self._plan.victims if is_cut_off else ())
             if not condition():
                 if (false_at := now()) > deadline:
                     return False
@@ -137,7 +172,7 @@ class Trial:
             time.sleep(min(max(POLL_S, now() - began), 1))  # In a large cluster, the agent needs time for other work.
 
     def _watch_fault(self) -> str:
-        """Like the next two, returns what hasn't recovered, or nothing."""
+        """Like _watch_kill() and _watch_recovery(), returns what hasn't recovered, or nothing."""
         excess = ""
 
         def must_end() -> bool:
@@ -153,21 +188,26 @@ class Trial:
             raise Failed(f"the trial has ended early, because {excess}")
         if self._is_injected and self._is_over_limit():
             self._report.event("limit", f"the outage exceeds {self._options.max_outage:g} s, so the fault ends early")
-        if not self._watch_until(lambda: not self._is_injected, ANSWER_TIMEOUT_S):
-            raise Failed(f"the repair of {listed(self._plan.victims)} isn't confirmed after {ANSWER_TIMEOUT_S} s")
+        self._watch_repair()
         return self._watch_recovery()
 
+    def _watch_repair(self) -> None:
+        if not self._watch_until(lambda: not self._is_injected, ANSWER_TIMEOUT_S):
+            raise Failed(f"the repair of {listed(self._plan.victims)} isn't confirmed after {ANSWER_TIMEOUT_S} s")
+
     def _watch_kill(self) -> str:
-        """A kill without a repair ends with the victim's death, or with a restart by its parent."""
+        """A kill without --down-for ends with the victim's death, or with a restart by its parent."""
         if not self._plan.watchers:
             self._watch_until(self._are_victims_back, RESTART_S)
         elif not self._watch_until(self._is_kill_known, RECOVERY_S, SETTLE_S):
             raise Failed(f"not all say within {RECOVERY_S} s that {listed(self._plan.victims)} is dead")
         if self._are_victims_back():
+            self._awaits_start = False
             return self._watch_recovery()
         self._watch_outage_end()
         for connection in self._connections:
-            self._report.say(f"If {connection.name} stays down, start it with: {connection.start_command}")
+            if not self._can_start(connection):
+                self._report.say(f"If {connection.name} stays down, start it with: {connection.start_command}")
         if not self._plan.watchers:
             self._report.say("On another member, `memberctl why` shows what the cluster saw.")
         return ""
@@ -186,7 +226,8 @@ class Trial:
         changes = timeline.lasting_changes() or timeline.new_faults()
         changes += ["the check still fails"] * bool(self._check and self._check.is_failing)
         back = f"{listed(self._plan.victims)} {'is' if len(self._plan.victims) == 1 else 'are'} back"
-        self._report.event("recovery", "; ".join([back, *changes]) if changes else "all is as before")
+        text = "; ".join([back, *changes]) if changes else "all is as before"
+        self._report.event("recovery", text, as_before=not changes)
         if not self._plan.watchers:
             timeline.report_evidence()
         if not timeline.was_noticed:

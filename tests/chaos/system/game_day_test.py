@@ -160,6 +160,41 @@ class GameDay(unittest.TestCase):
         self.assertEqual((dead["state"], alive["state"]), ("dead", "alive"))
         self.assertGreater(alive["time_s"], 5)
 
+    def step_two_victims_fail_together_and_both_return(self):
+        self.settle(self.birch, self.cedar)
+        trial = self.trial("kill --victims birch cedar --down-for 10s")
+        self.assertEqual(texts(trial, "fault"), ["birch is killed", "cedar is killed"])
+        self.assertLessEqual({"birch is alive", "cedar is alive"}, set(texts(trial, "member")))
+        self.assertEqual(texts(trial, "recovery"), ["all is as before"])
+
+    def step_a_lossy_machine_gets_its_verdict_from_the_check(self):
+        self.settle(self.birch, self.cedar)
+        [command] = (one.commands for one in steps("GAME_DAY.md") if "--loss" in one.commands)
+        serve(self.birch, "shop", 8080)
+        self.await_service("shop")
+        resent = "nstat", "--ignore", "--noupdate", "--zeros", "--json", "TcpRetransSegs"
+        before = json.loads(self.ash.must(*resent))["kernel"]["TcpRetransSegs"]
+        code, said = self.ash.run(*AS_ALICE, "sh", "-c", f"echo y | {command}")
+        print(said)
+        verdict = {0: "Survived", 3: "Didn't survive"}.get(code)  # Chance decides how many runs of the check time out.
+        self.assertRegex(said, f"(?s)birch loses 30 % of its packets.*repaired.*\n{verdict}: the check")
+        self.assertGreater(json.loads(self.ash.must(*resent))["kernel"]["TcpRetransSegs"], before + 10)
+        self.birch.must("systemctl", "stop", "shop")
+
+    def step_rounds_of_kills_leave_the_restart_to_systemd_unless_it_is_late(self):
+        self.settle(self.birch, self.cedar)
+        late = self.cedar.root / "etc/systemd/system/memberd.service.d/late.conf"
+        late.parent.mkdir(parents=True, exist_ok=True)
+        late.write_text("[Service]\nRestartSec=1h\n")
+        self.cedar.must("systemctl", "daemon-reload")
+        summary = self.trial("kill --victims birch cedar --every 1s --rounds 2")
+        self.assertEqual(summary["rounds"], {"done": 2})
+        self.assertEqual(self.birch.must("systemctl", "show", "--property=NRestarts", "memberd"), "NRestarts=2\n")
+        self.assertEqual([one["state"] for one in self.ash.ask("members")], ["alive"] * 3)
+        late.unlink()
+        self.cedar.must("systemctl", "daemon-reload")
+        self.settle(self.birch, self.cedar)
+
     def step_an_agent_that_could_not_start_again_is_not_killed(self):
         settings, agent = self.birch.root / "etc/memberd/memberd.toml", self.birch.ask("info")["id"]
         self.addCleanup(settings.write_text, settings.read_text())

@@ -9,6 +9,7 @@ import json
 import os
 import shlex
 import signal
+import subprocess
 import sys
 import time
 
@@ -54,6 +55,23 @@ client.bind(("", int(own_port)))
 client.connect((host, int(port)))
 if kind != "tcp": client.send(bytes.fromhex("0800f7ff00000000")), client.recv(99)
 """
+# Prints how many of 2000 datagrams arrive. A send fails if the machine's own firewall drops the datagram.
+COUNT = """
+import contextlib, socket, sys
+server = socket.socket(type=socket.SOCK_DGRAM)
+server.setsockopt(socket.SOL_SOCKET, 33, 1 << 23)  # SO_RCVBUFFORCE
+server.bind(("", 9))
+print(flush=True), input(), server.settimeout(1)
+with contextlib.suppress(TimeoutError):
+    for count in range(9999): server.recv(9)
+print(count)
+"""
+SEND = """
+import contextlib, socket, sys
+client = socket.socket(type=socket.SOCK_DGRAM)
+for _ in range(2000):
+    with contextlib.suppress(PermissionError): client.sendto(b"x", (sys.argv[1], 9))
+"""
 # The call fails if the machine's own firewall drops the packet.
 SEND_VRRP = "import socket; socket.socket(type=socket.SOCK_RAW, proto=112).sendto(b'x', ('10.9.0.1', 0))"
 
@@ -65,6 +83,14 @@ def listen(network, port):
 
 def answers(network, kind, host, port, own_port=0):
     return run(*network.inside, sys.executable, "-Sc", ASK, kind, host, port, own_port)[0] == 0
+
+
+def share_lost(sender, receiver, host):
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    counter = subprocess.Popen([*receiver.inside, sys.executable, "-Sc", COUNT], text=True, **pipes)
+    counter.stdout.readline()
+    must(*sender.inside, sys.executable, "-Sc", SEND, host)
+    return 1 - int(counter.communicate("\n")[0]) / 2000
 
 
 def add_container(host):
@@ -210,6 +236,37 @@ def trial_a_cut_drops_vrrp_and_a_containers_ssh_but_spares_ssh_behind_a_redirect
     assert passing() == (False, False, True)
     process.terminate()
     assert "repaired" in process.communicate()[0] and passing() == (True, True, True)
+
+
+def trial_a_lossy_machine_drops_its_share_once_in_each_direction_and_is_not_counted_as_lost():
+    ash, birch = start("ash", 1), start("birch", 2)
+    container = add_container(birch.network)
+    ash.network.ip("route add 172.17.0.0/24 via 10.9.0.2")
+    ways = (
+        (ash.network, birch.network, "10.9.0.2"),
+        (birch.network, ash.network, "10.9.0.1"),
+        (ash.network, container, "172.17.0.2"),
+        (container, ash.network, "10.9.0.1"),
+    )
+    listen(container, 80), listen(birch.network, 2222)
+    assert answers(ash.network, "udp", "172.17.0.2", 80)  # This also fills the ARP caches.
+
+    process = begin("cut --member birch --loss 30% --for 10m", "birch loses 30 % of its packets")
+    shares = [share_lost(*way) for way in ways]
+    assert all(0.24 < share < 0.36 for share in shares), shares  # 6 standard deviations
+    assert share_lost(birch.network, birch.network, "127.0.0.1") == 0
+    process.terminate()
+    assert "repaired" in process.communicate()[0] and share_lost(*ways[0]) == 0
+
+    until(lambda: states(ash) == states(birch) == ["alive"] * 2, "both are alive", PATIENCE_S)
+    serve(birch, "mail")
+    result = trial("cut --member birch --loss 0.1% --for 1s --check true --check-timeout 1m")
+    assert (result["verdict"], result["loss"], result["services_down_s"]) == ("survived", 0.001, {}), result
+
+    session = ["env", "SSH_CONNECTION=10.9.0.1 1 10.9.0.2 2222"]
+    process = begin("cut --member birch --loss 100% --for 10m", "birch loses", session)
+    assert answers(ash.network, "tcp", "10.9.0.2", 2222) and share_lost(*ways[0]) == 1
+    process.terminate(), process.communicate()
 
 
 def trial_a_cut_spares_udp_if_ssh_uses_a_tunnel_and_says_so():
