@@ -40,6 +40,8 @@ class FakeUnits final : public UnitControl {
 
     void stop(const std::string& unit) override { hear("stop " + unit); }
 
+    void hurry_stops() override {}
+
     void forget_failure(const std::string& unit) override { hear("forget " + unit); }
 
     [[nodiscard]] std::string refusal(const std::string& /*unit*/) const override { return ""; }

@@ -283,6 +283,7 @@ std::optional<int> Runner::follow_end(Instant now, Stopping& stopping) {
             return stopping.status;
         }
         --stopping.unit;
+        stopping.first_job = 0;
         stopping.busy_at = now + kBusyMount;
         stop_unit(now, stopping);
         return std::nullopt;
@@ -291,7 +292,13 @@ std::optional<int> Runner::follow_end(Instant now, Stopping& stopping) {
     const std::vector<const Unit*> units = unit_state.with_parts(name);
     const bool is_alone = std::all_of(units.begin() + 1, units.end(),
                                       [](const Unit* unit) { return unit->has_ended(); });
-    stopping.busy_at = mount.empty() || !is_alone ? now + kBusyMount : stopping.busy_at;
+    // A mount isn't busy while its first stop still waits for units that are ordered after it.
+    const Unit& unit = *units.front();
+    stopping.first_job = stopping.first_job == 0 ? unit.job : stopping.first_job;
+    const bool awaits_turn =
+        unit.is_stop_queued && unit.job == stopping.first_job && unit.active != "deactivating";
+    stopping.busy_at =
+        mount.empty() || !is_alone || awaits_turn ? now + kBusyMount : stopping.busy_at;
     if (now >= stopping.busy_at) {
         const std::vector<pid_t> users = users_to_kill(mount, unit_state, groups_);
         say(users.empty() ? name + " is not unmounted yet"
@@ -341,6 +348,7 @@ bool Runner::Killing::may_repeat(Instant now) {
 bool Runner::kill(Instant now) {
     if (!std::holds_alternative<Killing>(state_)) {
         state_ = Killing{now, now};
+        systemd_->hurry_stops();
     }
     auto& killing = std::get<Killing>(state_);
     const bool is_forbidden = !revoke_permission(names_.permission);

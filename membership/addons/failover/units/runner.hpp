@@ -5,6 +5,7 @@
 // remaining processes and mounts come from the kernel.
 #pragma once
 
+#include <cstdint>
 #include <memory>
 #include <optional>
 #include <set>
@@ -82,6 +83,7 @@ class Runner final : public failover::OutsideCommand {
         int status = 0;
         Instant busy_at;  // when the users of a mount that is still busy get killed
         Instant repeat_at = {};
+        std::uint32_t first_job = 0;  // that systemd has shown for this unit
     };
 
     struct Killing {

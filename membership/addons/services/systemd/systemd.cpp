@@ -1,12 +1,10 @@
 #include "membership/addons/services/systemd/systemd.hpp"
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
 #include <poll.h>
-#include <string_view>
 #include <system_error>
 #include <utility>
 
@@ -16,13 +14,13 @@
 namespace memberd::units {
 namespace {
 
-constexpr const char* kSystemd = "org.freedesktop.systemd1";
-constexpr const char* kManagerPath = "/org/freedesktop/systemd1";
-constexpr const char* kManager = "org.freedesktop.systemd1.Manager";
 constexpr const char* kUnits = "/org/freedesktop/systemd1/unit";
 constexpr const char* kChanges =
     "type='signal',sender='org.freedesktop.systemd1',member='PropertiesChanged',"
     "path_namespace='/org/freedesktop/systemd1/unit'";
+// Modes of a job.
+constexpr const char* kOrdered = "replace";
+constexpr const char* kUnordered = "ignore-dependencies";
 constexpr Duration kLookAtProcesses = std::chrono::milliseconds(500);
 
 // Copies and frees a string that sd-bus has allocated.
@@ -35,12 +33,6 @@ std::string taken(char* text) {
 std::string words_of(sd_bus_message* reply) {
     const sd_bus_error* const error = sd_bus_message_get_error(reply);
     return error == nullptr || error->message == nullptr ? "" : error->message;
-}
-
-// systemd orders units of these kinds before all services, and so stops them after those.
-bool starts_before_services(const std::string& unit) {
-    const std::array kinds{".mount", ".automount", ".swap", ".socket", ".path", ".timer"};
-    return std::ranges::any_of(kinds, [&](const char* kind) { return unit.ends_with(kind); });
 }
 
 }  // namespace
@@ -95,9 +87,6 @@ struct Systemd::Question {
             unit.control_group = unit_state.units[name].control_group;
         }
         unit.is_stop_queued = owner->is_own_stop(unit.job);
-        if (unit.is_stop_queued && starts_before_services(unit.id)) {
-            owner->ask_for_shutdown();
-        }
         if (has_parts) {
             for (const std::string& part : unit.parts) {
                 owner->follow(part, true);
@@ -114,6 +103,7 @@ struct Systemd::Question {
 
 struct Systemd::Command {
     std::string method;
+    std::string mode;
     sd_bus_slot* slot = nullptr;  // null: not on its way
     bool is_sent = false;
     std::string refusal;
@@ -150,7 +140,7 @@ Systemd::Systemd(std::vector<std::string> names, Duration look_every) : look_eve
 Systemd::~Systemd() {
     commands_.clear();  // Pending calls refer to the bus, so they must go first.
     questions_.clear();
-    sd_bus_slot_unref(shutdown_slot_);
+    stop_jobs_.reset();
     sd_bus_close_unref(bus_);
 }
 
@@ -188,7 +178,7 @@ bool Systemd::is_own_stop(std::uint32_t job) const {
     });
 }
 
-void Systemd::give(const std::string& unit, const char* method) {
+void Systemd::give(const std::string& unit, const char* method, const char* mode) {
     auto& command = commands_[unit];
     const bool is_open = command && (command->slot != nullptr || !command->is_sent);
     if (is_open && command->method == method) {
@@ -197,6 +187,7 @@ void Systemd::give(const std::string& unit, const char* method) {
     ++request_count_;
     command = std::make_unique<Command>();  // Ignores the reply to the unit's earlier request.
     command->method = method;
+    command->mode = mode;
     if (bus_ != nullptr) {
         send(unit, *command);
     }
@@ -210,11 +201,11 @@ void Systemd::start(const std::string& unit) {
             forget_failure(one->id);
         }
     }
-    give(unit, "StartUnit");
+    give(unit, "StartUnit", kOrdered);
 }
 
 void Systemd::stop(const std::string& unit) {
-    give(unit, "StopUnit");
+    give(unit, "StopUnit", kOrdered);
 }
 
 void Systemd::forget_failure(const std::string& unit) {
@@ -225,45 +216,44 @@ void Systemd::forget_failure(const std::string& unit) {
     }
 }
 
-// In a shutdown, the stop of a mount or a socket waits for that of all services, including this
-// supervisor, which waits for the mount in turn. So such a stop then ignores systemd's order. The
-// caller stops the units in the right order itself.
 void Systemd::send(const std::string& unit, Command& command) {
-    const bool is_unordered =
-        is_shutting_down_ && command.method == "StopUnit" && starts_before_services(unit);
     command.is_sent = true;
     command.slot = sd_bus_slot_unref(command.slot);
     sd_bus_call_method_async(bus_, &command.slot, kSystemd, kManagerPath, kManager,
                              command.method.c_str(), Command::on_reply, &command, "ss",
-                             name_for(unit).c_str(),
-                             is_unordered ? "ignore-dependencies" : "replace");
+                             name_for(unit).c_str(), command.mode.c_str());
 }
 
-// If the machine is shutting down, work() sends the stops again that would wait for ever.
-void Systemd::ask_for_shutdown() {
-    if (is_shutting_down_ || shutdown_slot_ != nullptr) {
-        return;
-    }
-    const auto on_reply = [](sd_bus_message* reply, void* self, sd_bus_error* /*error*/) {
-        auto& systemd = *static_cast<Systemd*>(self);
-        systemd.shutdown_slot_ = sd_bus_slot_unref(systemd.shutdown_slot_);
-        const char* state = nullptr;
-        if (sd_bus_message_is_method_error(reply, nullptr) > 0 ||
-            sd_bus_message_read(reply, "v", "s", &state) <= 0 ||
-            std::string_view(state) != "stopping") {
-            return 0;
-        }
-        systemd.is_shutting_down_ = true;
-        for (const auto& [unit, command] : systemd.commands_) {
-            if (command->method == "StopUnit" && starts_before_services(unit)) {
-                command->is_sent = false;
+// The units whose stop this process has queued, with their parts.
+std::set<std::string> Systemd::own_stops() const {
+    std::set<std::string> result;
+    for (const auto& [name, unit] : unit_state_.units) {
+        if (unit.is_stop_queued && is_own_stop(unit.job)) {  // No later start has replaced it.
+            for (const Unit* const part : unit_state_.with_parts(name)) {
+                result.insert(part->id);
             }
         }
-        return 0;
+    }
+    return result;
+}
+
+// Applies the rule of stop_order.hpp. systemd merges the second stop into the job that waits.
+void Systemd::unblock_stops(Instant now) {
+    const auto waits = [](const auto& one) {
+        return one.second.is_stop_queued && one.second.active != "deactivating";
     };
-    sd_bus_call_method_async(bus_, &shutdown_slot_, kSystemd, kManagerPath,
-                             "org.freedesktop.DBus.Properties", "Get", on_reply, this, "ss",
-                             kManager, "SystemState");
+    if (std::ranges::none_of(unit_state_.units, waits)) {
+        stop_jobs_.reset();
+        return;
+    }
+    if (!stop_jobs_) {
+        stop_jobs_.emplace(bus_);
+    }
+    if (const std::optional<StopJobs> jobs = stop_jobs_->work(now)) {
+        for (const std::string& unit : find_blocked_stops(*jobs, own_stops(), urgency_)) {
+            give(unit, "StopUnit", kUnordered);
+        }
+    }
 }
 
 void Systemd::follow(const std::string& unit, bool has_parts) {
@@ -305,9 +295,8 @@ void Systemd::ask(Question& question) {
     question.has_changed = false;
     char* path = nullptr;
     sd_bus_path_encode(kUnits, name_for(question.name).c_str(), &path);
-    sd_bus_call_method_async(bus_, &question.slot, kSystemd, taken(path).c_str(),
-                             "org.freedesktop.DBus.Properties", "GetAll", Question::on_reply,
-                             &question, "s", "");
+    sd_bus_call_method_async(bus_, &question.slot, kSystemd, taken(path).c_str(), kProperties,
+                             "GetAll", Question::on_reply, &question, "s", "");
 }
 
 void Systemd::connect(Instant now) {
@@ -351,7 +340,7 @@ void Systemd::lose(const std::string& problem) {
         command->slot = sd_bus_slot_unref(command->slot);
         command->is_sent = command->is_sent && !is_open;
     }
-    shutdown_slot_ = sd_bus_slot_unref(shutdown_slot_);
+    stop_jobs_.reset();
     bus_ = sd_bus_close_unref(bus_);
     unit_state_.problem = problem;
 }
@@ -375,6 +364,7 @@ void Systemd::work(Instant now) {
             send(unit, *command);
         }
     }
+    unblock_stops(now);
     if (look_at_processes_ == kNever || now >= look_at_processes_) {
         look_at_processes(now);
     }
@@ -410,6 +400,7 @@ void Systemd::close() {
         sd_bus_flush(bus_);
     }
     commands_.clear();  // Otherwise work() would repeat the start and stop requests.
+    urgency_ = Urgency::Orderly;
     lose("");
 }
 

@@ -4,15 +4,17 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "detector/base/time.hpp"
+#include "membership/addons/services/systemd/stop_job_query.hpp"
 #include "membership/addons/services/systemd/unit_control.hpp"
 #include "membership/addons/services/systemd/unit_state.hpp"
 
 struct sd_bus;
-struct sd_bus_slot;
 struct sd_bus_message;
 
 namespace memberd::units {
@@ -38,6 +40,9 @@ class Systemd final : public UnitControl {
     [[nodiscard]] bool is_recent() const;
     void start(const std::string& unit) override;
     void stop(const std::string& unit) override;
+
+    void hurry_stops() override { urgency_ = Urgency::Kill; }
+
     void forget_failure(const std::string& unit) override;
     [[nodiscard]] std::string refusal(const std::string& unit) const override;
     void work(Instant now) override;
@@ -51,9 +56,10 @@ class Systemd final : public UnitControl {
     struct Command;
 
     [[nodiscard]] bool is_own_stop(std::uint32_t job) const;
-    void give(const std::string& unit, const char* method);
+    void give(const std::string& unit, const char* method, const char* mode);
     void send(const std::string& unit, Command& command);
-    void ask_for_shutdown();
+    [[nodiscard]] std::set<std::string> own_stops() const;
+    void unblock_stops(Instant now);
     void follow(const std::string& unit, bool has_parts);
     [[nodiscard]] std::string name_for(const std::string& unit) const;
     void look_at_processes(Instant now);
@@ -68,8 +74,8 @@ class Systemd final : public UnitControl {
     std::map<std::string, std::unique_ptr<Question>> questions_;  // by unit
     std::map<std::string, std::unique_ptr<Command>> commands_;    // the latest, by unit
     std::uint64_t request_count_ = 1;                             // starts and stops
-    sd_bus_slot* shutdown_slot_ = nullptr;  // null: the question isn't on its way
-    bool is_shutting_down_ = false;
+    std::optional<StopJobQuery> stop_jobs_;  // while a stop of this process waits for its turn
+    Urgency urgency_ = Urgency::Orderly;
     Instant next_try_;
     Instant next_look_;
     Instant look_at_processes_ = kNever;

@@ -30,19 +30,6 @@ bool may_fail(std::string_view unit) {
     return !unit.ends_with(".target") && !unit.ends_with(".slice") && unit != "-.mount";
 }
 
-std::vector<std::string> read_names(sd_bus_message* reply) {
-    std::vector<std::string> result;
-    sd_bus_message_enter_container(reply, 'v', "as");
-    sd_bus_message_enter_container(reply, 'a', "s");
-    const char* name = nullptr;
-    while (sd_bus_message_read(reply, "s", &name) > 0) {
-        result.emplace_back(name);
-    }
-    sd_bus_message_exit_container(reply);
-    sd_bus_message_exit_container(reply);
-    return result;
-}
-
 // Whether a unit's property names any path. It is a string, or for TemporaryFileSystem= a list.
 bool read_has_path(sd_bus_message* reply, std::string_view key) {
     const char* path = "";
@@ -68,7 +55,7 @@ void add_parts(const std::set<std::string>& started,
         for (const std::string& part : counts ? names : std::vector<std::string>()) {
             // Two kinds of dependent don't count as parts of a unit: a target only groups other
             // units, and memberd-unit@ outlives the units that it supervises.
-            if (!part.ends_with(".target") && !part.starts_with("memberd-unit@")) {
+            if (!part.ends_with(".target") && !is_supervisor(part)) {
                 unit.parts.push_back(part);
                 if (started.contains(part)) {
                     unit.own_parts.push_back(part);
@@ -79,6 +66,19 @@ void add_parts(const std::set<std::string>& started,
 }
 
 }  // namespace
+
+std::vector<std::string> read_names(sd_bus_message* reply) {
+    std::vector<std::string> result;
+    sd_bus_message_enter_container(reply, 'v', "as");
+    sd_bus_message_enter_container(reply, 'a', "s");
+    const char* name = nullptr;
+    while (sd_bus_message_read(reply, "s", &name) > 0) {
+        result.emplace_back(name);
+    }
+    sd_bus_message_exit_container(reply);
+    sd_bus_message_exit_container(reply);
+    return result;
+}
 
 // a{sv}, with the properties of all interfaces
 Unit read_unit(sd_bus_message* reply) {

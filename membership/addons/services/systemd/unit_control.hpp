@@ -24,7 +24,10 @@ class UnitControl {
     // While systemd is unreachable, the latest request for each unit is kept, and sent later. Only
     // the next fresh state shows the result.
     virtual void start(const std::string& unit) = 0;
+    // A stop keeps systemd's order as far as it can: see stop_order.hpp.
     virtual void stop(const std::string& unit) = 0;
+    // Until close(), stops wait only for each other, and for no other unit.
+    virtual void hurry_stops() = 0;
     // As `systemctl reset-failed`. Call close() only after the next fresh state: systemd refuses
     // a request whose sender has left the bus, because it can't check that sender's rights.
     virtual void forget_failure(const std::string& unit) = 0;

@@ -73,6 +73,10 @@ struct UnitState {
     [[nodiscard]] std::vector<const Unit*> all_own() const;
 };
 
+inline bool is_supervisor(const std::string& unit) {
+    return unit.starts_with("memberd-unit@");
+}
+
 // Why this machine can't run the units, as a sentence without a full stop. Empty: it can.
 std::string find_obstacle(const UnitState& unit_state);
 
