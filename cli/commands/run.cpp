@@ -302,6 +302,8 @@ RunOutcome run_exclusively(Session& session,
                            const Say& say) {
     const RunOptions& options = session.options().run;
     host.systemd().ready();  // For systemd, a standby is ready too.
+    // Until the executor runs, this thread may wait for the agent, systemd or the lease store.
+    std::optional<failover::KeepAlive> keep_alive(std::in_place);
     auto found = wait_for_store(session, host, say);
     if (const auto* const end = std::get_if<RunOutcome>(&found)) {
         return *end;
@@ -330,6 +332,7 @@ RunOutcome run_exclusively(Session& session,
         failover::StoreLink(failover::open_store(*choice.address, options.lease_name),
                             quiet_time(options)),
         {find_socket(session, "control.sock"), options.lease_name}};
+    keep_alive.reset();
     const RunOutcome outcome = failover::run_executor(executor, host, links, addresses, say);
     if (options.once && outcome.status) {
         host.presence().note_job_end(options.lease_name, *outcome.status == 0, *options.once);

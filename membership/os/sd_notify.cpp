@@ -20,6 +20,13 @@ ServiceNotifier::ServiceNotifier() {
 }
 
 void ServiceNotifier::notify(std::string_view lines) const {
+    if (!path_.empty()) {
+        notify_from(OwnedFd(socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)).get(),
+                    lines);
+    }
+}
+
+void ServiceNotifier::notify_from(int socket, std::string_view lines) const {
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     if (path_.empty() || path_.size() >= sizeof address.sun_path) {
@@ -29,12 +36,8 @@ void ServiceNotifier::notify(std::string_view lines) const {
     if (path_.front() == '@') {
         address.sun_path[0] = '\0';  // "@name" is a Linux socket without a file
     }
-    const OwnedFd fd(socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-    if (!fd) {
-        return;
-    }
     const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + path_.size());
-    sendto(fd.get(), lines.data(), lines.size(), MSG_NOSIGNAL,
+    sendto(socket, lines.data(), lines.size(), MSG_NOSIGNAL,
            reinterpret_cast<const sockaddr*>(&address), size);
 }
 

@@ -20,6 +20,9 @@ class ServiceNotifier {
     // Sends lines such as "READY=1\nSTATUS=...". Never waits. Errors are ignored.
     void notify(std::string_view lines) const;
 
+    // The same, from the caller's Unix datagram socket, which must not block.
+    void notify_from(int socket, std::string_view lines) const;
+
     // Sends "RELOADING=1" together with the current time, as systemd requires.
     void notify_reloading() const;
 
