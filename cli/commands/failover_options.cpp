@@ -108,6 +108,7 @@ void follow_units(const Options& options,
             units::write_wait_note(known);
         }
     };
+    executor.is_systemd_silent = [waiting] { return waiting->is_systemd_silent(os_now()); };
     if (!file.policy.driver.empty()) {
         executor.find_run = [name = service_file_name(options)] {
             return units::announced_run(name);

@@ -40,6 +40,9 @@ std::vector<MemberFinding> ObstacleWatch::find(Instant now,
             found.push_back({report.has_ended ? obstacle_kind::kEnded : obstacle_kind::kBlocked,
                              report.service, text});
         }
+        if (report.is_systemd_silent && has_lasted(obstacle_kind::kSilentSystemd, kTransitionMax)) {
+            found.push_back({obstacle_kind::kSilentSystemd, report.service, ""});
+        }
         // The following two go first, because a full profile drops the last obstacles.
         if (!report.refused_write.empty() && facts.supervised.contains(report.service) &&
             has_lasted(obstacle_kind::kRefusedWrite, kRefusalLasts)) {

@@ -490,6 +490,7 @@ std::vector<Fault> find_degradation(const std::string& service,
                                     WallTime now) {
     std::vector<Fault> faults;
     find_surplus_holders(service, service_status, faults);
+    find_silent_systemd(service, service_status, faults);
     find_primary_in_maintenance(service, service_status, faults);
     if (const Names& holders = service_status.unreachable_holders; !holders.empty()) {
         faults.push_back(

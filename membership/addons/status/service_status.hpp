@@ -33,6 +33,7 @@ struct ServiceStatus {
     std::vector<std::string> holders;  // see confirmed_leases()
     // Holders that gossip doesn't reach, although a candidate sees them renew the lease.
     std::vector<std::string> unreachable_holders;
+    std::vector<std::string> without_systemd;  // holders and hot standbys that it doesn't answer
     // With `follow`: the holder, if it is in maintenance. It still serves at the virtual IP.
     std::string primary_in_maintenance;
 

@@ -26,6 +26,8 @@ void add_obstacle(const std::string& member, const MemberFinding& obstacle, Serv
         status.obstacles.push_back({member, obstacle.detail});
         status.has_blocked_candidate =
             status.has_blocked_candidate || obstacle.kind == obstacle_kind::kBlocked;
+    } else if (obstacle.kind == obstacle_kind::kSilentSystemd) {
+        status.without_systemd.push_back(member);
     } else if (obstacle.kind == obstacle_kind::kSurplus) {
         status.exceeded_places = leading_number<std::size_t>(obstacle.detail).value_or(0);
     } else if (obstacle.kind == obstacle_kind::kRefusedWrite) {
@@ -196,6 +198,20 @@ void note_blocked_standbys(const ServiceStatuses& services, std::vector<std::str
     }
     keep_first_obstacles(sentences);
     notes.insert(notes.end(), sentences.begin(), sentences.end());
+}
+
+void find_silent_systemd(const std::string& service,
+                         const ServiceStatus& status,
+                         std::vector<Fault>& faults) {
+    if (const std::vector<std::string>& members = status.without_systemd; !members.empty()) {
+        faults.push_back({.text = fmt::format(
+                              "{} can't start or stop on {}: its systemd or D-Bus doesn't answer.",
+                              service, few_of(members, kNamesInFault)),
+                          .next = fmt::format("on {}: systemctl status dbus", members.front()),
+                          .service = service,
+                          .members = members,
+                          .code = obstacle_kind::kSilentSystemd});
+    }
 }
 
 void find_surplus_holders(const std::string& service,

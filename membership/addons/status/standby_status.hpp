@@ -27,6 +27,9 @@ void find_blocked_standbys(const std::string& service,
                            std::vector<Fault>& faults);
 // Names the obstacles that are no warning, because another standby is fit.
 void note_blocked_standbys(const ServiceStatuses& services, std::vector<std::string>& notes);
+void find_silent_systemd(const std::string& service,
+                         const ServiceStatus& status,
+                         std::vector<Fault>& faults);
 void find_surplus_holders(const std::string& service,
                           const ServiceStatus& status,
                           std::vector<Fault>& faults);

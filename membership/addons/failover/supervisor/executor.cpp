@@ -169,6 +169,8 @@ class Executor {
             report.obstacle = failure.empty() ? supervisor_.obstacle(health) : failure;
         }
         report.refused_write = failures_.refused_write(os_now());
+        report.is_systemd_silent = (!supervisor_.is_waiting() || supervisor_.is_hot_standby()) &&
+                                   options_.is_systemd_silent && options_.is_systemd_silent();
         report.places = options.lease.count;
         report.reports_role = supervisor_.reports_role();
         report.renews_in_store = options.lease.store.allows_frequent_writes();

@@ -27,6 +27,8 @@ struct ExecutorOptions {
     std::function<void(const Supervisor& supervisor, const std::string& reason)> note_wait;
     // Optional. Changes before each start of a unit; see units::announce_run_command().
     std::function<std::string()> find_run;
+    // Optional. Whether the systemd that runs the units has stopped answering.
+    std::function<bool()> is_systemd_silent;
     // What else the user should know, once each. May be empty.
     std::function<std::string()> take_message;
 };

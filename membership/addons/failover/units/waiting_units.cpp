@@ -100,6 +100,10 @@ std::string WaitingUnits::find_obstacle(Instant now, Lease lease) {
         }
         return "its service file has changed";
     }
+    // A hot standby that runs needs nothing of systemd for a takeover.
+    if (systemd_.is_silent(now) && phase_ != Phase::HotStandby) {
+        return "its systemd or D-Bus doesn't answer";
+    }
     if (std::string obstacle = units::find_obstacle(systemd_.unit_state()); !obstacle.empty()) {
         return obstacle;
     }

@@ -53,6 +53,9 @@ class WaitingUnits {
     // The supervisor must exit without stopping it, so that systemd starts the next supervisor.
     [[nodiscard]] bool must_restart() const { return must_restart_; }
 
+    // A holder keeps its lease and its program then, because it can't know what systemd has done.
+    [[nodiscard]] bool is_systemd_silent(Instant now) const { return systemd_.is_silent(now); }
+
     // Which unit has failed here, without a full stop; or empty. Call every second, in any role.
     std::string find_failure(Instant now);
 

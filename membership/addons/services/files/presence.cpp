@@ -422,7 +422,8 @@ void Presence::send_report() {
             {"refused_write", wire::plain_text(candidacy_.refused_write, kReasonMax)},
             {"places", candidacy_.places},
             {"reports_role", candidacy_.reports_role},
-            {"renews_in_store", candidacy_.renews_in_store}};
+            {"renews_in_store", candidacy_.renews_in_store},
+            {"systemd_silent", candidacy_.is_systemd_silent}};
     }
     agent_link_.set_report(report_.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
 }

@@ -22,7 +22,8 @@ void CandidateReports::on_report(int connection, const Document& candidacy) {
                                 wire::plain_text(text_at(candidacy, "refused_write"), kReasonBytes),
                                 uint32_at(candidacy, "places"),
                                 true_at(candidacy, "reports_role"),
-                                true_at(candidacy, "renews_in_store")};
+                                true_at(candidacy, "renews_in_store"),
+                                true_at(candidacy, "systemd_silent")};
     }
 }
 

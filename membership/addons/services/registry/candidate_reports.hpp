@@ -22,6 +22,7 @@ struct CandidateReport {
     std::uint32_t places = 0;        // its --active; 0: unknown
     bool reports_role = false;       // once a second, so that silence means a frozen supervisor
     bool renews_in_store = false;    // as with etcd, so it notices an outage of the store at once
+    bool is_systemd_silent = false;  // of a holder or a hot standby; else that is the obstacle
     bool has_ended = false;          // set by the agent
 
     bool operator==(const CandidateReport&) const = default;

@@ -83,6 +83,7 @@ struct Systemd::Question {
     void on_unit(Unit unit) {
         UnitState& unit_state = owner->unit_state_;
         unit_state.problem.clear();
+        owner->unanswered_since_ = kNever;
         if (unit.control_group.empty()) {
             unit.control_group = unit_state.units[name].control_group;
         }
@@ -356,15 +357,25 @@ void Systemd::work(Instant now) {
     if (done < 0) {
         lose(std::generic_category().message(-done));
     }
-    if (bus_ == nullptr) {
-        return;
-    }
-    for (const auto& [unit, command] : commands_) {
-        if (!command->is_sent) {
-            send(unit, *command);
+    if (bus_ != nullptr) {
+        for (const auto& [unit, command] : commands_) {
+            if (!command->is_sent) {
+                send(unit, *command);
+            }
         }
+        unblock_stops(now);
+        ask_due_questions(now);
     }
-    unblock_stops(now);
+    // A timeout, an error of D-Bus and a lost connection are no answers.
+    const auto is_open = [](const auto& one) {
+        return one.second->slot != nullptr || one.second->asked_at == 0;
+    };
+    if (std::ranges::any_of(questions_, is_open)) {
+        unanswered_since_ = std::min(unanswered_since_, now);
+    }
+}
+
+void Systemd::ask_due_questions(Instant now) {
     if (look_at_processes_ == kNever || now >= look_at_processes_) {
         look_at_processes(now);
     }
@@ -401,6 +412,7 @@ void Systemd::close() {
     }
     commands_.clear();  // Otherwise work() would repeat the start and stop requests.
     urgency_ = Urgency::Orderly;
+    unanswered_since_ = kNever;
     lose("");
 }
 

@@ -19,6 +19,9 @@ struct sd_bus_message;
 
 namespace memberd::units {
 
+// systemd counts as silent once a question has had no answer for this long. Most reloads take less.
+inline constexpr Duration kSilenceMax = std::chrono::seconds(10);
+
 class Systemd final : public UnitControl {
   public:
     // Follows these units and their parts by D-Bus signals. Also polls, as a signal can be lost.
@@ -38,6 +41,12 @@ class Systemd final : public UnitControl {
     // unit may have changed again. Use this to detect lasting faults: during a crash loop, a caller
     // that rarely calls work() never has a fresh state.
     [[nodiscard]] bool is_recent() const;
+
+    // A question has had no answer for kSilenceMax, and no other has had one since.
+    [[nodiscard]] bool is_silent(Instant now) const {
+        return now - kSilenceMax >= unanswered_since_;
+    }
+
     void start(const std::string& unit) override;
     void stop(const std::string& unit) override;
 
@@ -64,6 +73,7 @@ class Systemd final : public UnitControl {
     [[nodiscard]] std::string name_for(const std::string& unit) const;
     void look_at_processes(Instant now);
     void ask(Question& question);
+    void ask_due_questions(Instant now);
     void connect(Instant now);
     void take_signal(sd_bus_message* signal);
     void lose(const std::string& problem);
@@ -76,6 +86,7 @@ class Systemd final : public UnitControl {
     std::uint64_t request_count_ = 1;                             // starts and stops
     std::optional<StopJobQuery> stop_jobs_;  // while a stop of this process waits for its turn
     Urgency urgency_ = Urgency::Orderly;
+    Instant unanswered_since_ = kNever;
     Instant next_try_;
     Instant next_look_;
     Instant look_at_processes_ = kNever;
