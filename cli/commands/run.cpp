@@ -43,7 +43,7 @@ using failover::WatchdogReport;
 
 constexpr Duration kAskAgentEvery = std::chrono::seconds(1);
 constexpr std::chrono::seconds kDemotionLimit{30};
-// A busy systemd needs seconds to answer. SystemdLink::end_soon() has asked it for 30 s.
+// A busy systemd needs seconds to answer.
 constexpr Duration kLastLookAtUnits = std::chrono::seconds(15);
 // A job doesn't report a store outage shorter than this, which covers an election and the retries.
 constexpr Duration kElectionTakes = std::chrono::seconds(15);
@@ -285,13 +285,26 @@ std::optional<RunOutcome> keep_out(LegacyLock& older,
 
 // True if a hot standby's unit was started again while this supervisor ran its last on_standby.
 // systemd starts no new supervisor then, so this one must have itself restarted.
-bool is_started_again(const services::FailoverPolicy& policy) {
+// Either guess would do harm, as a new supervisor starts the unit, so it waits for systemd's
+// answer.
+bool is_started_again(const services::FailoverPolicy& policy, Host& host, const Say& say) {
     if (!policy.is_hot || policy.units.empty()) {
         return false;
     }
-    const units::UnitState unit_state = units::look_at(policy.units, kLastLookAtUnits);
-    const std::vector<const units::Unit*> all = unit_state.all_own();
-    return std::any_of(all.begin(), all.end(), [](const auto* unit) { return !unit->has_ended(); });
+    const failover::KeepAlive keep_alive;
+    for (bool is_first = true;; is_first = false) {
+        if (const auto unit_state = units::look_at(policy.units, kLastLookAtUnits)) {
+            return !std::ranges::all_of(unit_state->all_own(), &units::Unit::has_ended);
+        }
+        if (is_first) {
+            say("waiting for systemd, which doesn't say whether the unit was started again");
+        }
+        while (const auto signal = host.next_signal()) {
+            if (signal->number == SIGTERM || signal->number == SIGINT) {
+                return false;  // systemd restarts no supervisor that it stops.
+            }
+        }
+    }
 }
 
 // Runs the command while this machine holds the lease.
@@ -338,7 +351,7 @@ RunOutcome run_exclusively(Session& session,
         host.presence().note_job_end(options.lease_name, *outcome.status == 0, *options.once);
         host.leave();
     }
-    if (outcome.status == 0 && is_started_again(options.policy)) {
+    if (outcome.status == 0 && is_started_again(options.policy, host, say)) {
         say("its unit was started again during the stop, so both restart");
         return {std::nullopt, kExitOwnFailure};  // systemd restarts memberd-unit@ after a failure.
     }

@@ -7,6 +7,7 @@
 #include <string>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <utility>
 #include <vector>
 
 #include "cli/commands/run.hpp"
@@ -72,9 +73,11 @@ bool end_units(Session& session,
                const KeepLease& keep_lease) {
     const auto disks = std::make_shared<units::Disks>(units::DiskRecords(name));
     disks->inherit();
-    units::Runner left({names, units::permission_of(name), names},
-                       std::make_unique<units::Systemd>(names), failover::control_group_root(),
-                       disks);
+    // systemd has just started this process, so it works even if D-Bus doesn't.
+    auto systemd = std::make_unique<units::Systemd>(names);
+    systemd->bypass_silent_bus();
+    units::Runner left({names, units::permission_of(name), names}, std::move(systemd),
+                       failover::control_group_root(), disks);
     Instant keep_at = os_now() + kAwaitDisks;
     for (Instant look_at = os_now() + kLookAtSurvivors; !left.kill(os_now());) {
         ::usleep(10'000);
@@ -101,6 +104,13 @@ bool end_units(Session& session,
     return true;
 }
 
+// A supervisor before 0.7 has no record of a term while the units stop. If systemd doesn't say
+// whether they do, the supervisor's last note decides.
+bool had_unrecorded_term(const std::string& name, const Names& names) {
+    const auto unit_state = units::look_at(names, kFirstLook);
+    return unit_state ? units::is_stopping(*unit_state) : units::wait_note(name).is_in_term();
+}
+
 // Kills the units if they may have run under the lease. `declared` are those of the service file.
 bool kill_holder(Session& session,
                  const std::string& name,
@@ -109,9 +119,8 @@ bool kill_holder(Session& session,
     // Kill the units recorded when the lease was acquired: the service file may have changed since.
     const auto recorded = units::units_of_term(units::permission_of(name));
     const Names& names = recorded && !recorded->empty() ? *recorded : declared;
-    // Spare a hot standby, and units whose service file has only just got `active`. A supervisor
-    // before 0.7 has no record of a term while the units stop.
-    const bool had_term = recorded || units::is_stopping(units::look_at(names, kFirstLook));
+    // Spare a hot standby, and units whose service file has only just got `active`.
+    const bool had_term = recorded || had_unrecorded_term(name, names);
     return !had_term || names.empty() || end_units(session, name, names, keep_lease);
 }
 
@@ -146,7 +155,10 @@ int run_units_wait(Session& session) {
     if (!file) {
         return fail_with(session, file.error().text);
     }
-    const units::UnitState unit_state = units::look_at(file->policy.units, kFirstLook);
+    // Without an answer, no unit is known. That is an obstacle until systemd tells about them.
+    const auto answer = units::look_at(file->policy.units, kFirstLook);
+    const units::UnitState unit_state =
+        answer.value_or(units::UnitState{file->policy.units, {}, ""});
     const std::string name = units::name_of(*file);
     std::vector<std::string> ids;
     for (const units::Unit* const unit : unit_state.all_own()) {
@@ -161,11 +173,13 @@ int run_units_wait(Session& session) {
     units::write_wait_note({name, file->offer.service,
                             obstacle.empty() ? "it has just begun to wait" : obstacle,
                             units::find_failure(unit_state)});
-    if (const Status applied = units::apply_to_new_parts(*file, unit_state, kSystemdFolder);
+    if (const Status applied =
+            answer ? units::apply_to_new_parts(*file, *answer, kSystemdFolder) : Status();
         !applied) {
         session.console().print_error("memberctl units: " + applied.error().text + ".");
     }
     Options options = options_for(session, *file);
+    options.run.unit_ids = answer ? Names() : file->policy.units;
     for (const units::Unit* const unit : unit_state.all()) {
         options.run.unit_ids.push_back(unit->id);
     }

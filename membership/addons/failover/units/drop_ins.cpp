@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
+#include <optional>
 #include <set>
 #include <string_view>
 #include <system_error>
+#include <unistd.h>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -25,7 +27,11 @@ namespace fs = std::filesystem;
 constexpr std::string_view kFile = "memberd.conf";
 constexpr std::string_view kMark = "# Written by memberd, because /etc/memberd/services/";
 constexpr std::chrono::seconds kLimit{20};
-constexpr Duration kUnitStateLimit = std::chrono::seconds(5);
+// Exists after a failed daemon-reload, so that the next apply() repeats it.
+constexpr const char* kReloadDue = "/run/memberd-reload-due";
+constexpr const char* kNoAnswer =
+    "systemd doesn't answer, so the service files are applied only in part. Reload memberd again "
+    "when it does";
 
 // Since systemd 254, an automatic restart skips ConditionPathExists=. If memberd's stop order is
 // late, systemd would start the killed unit again while another machine holds the lease.
@@ -129,6 +135,13 @@ std::vector<std::string> ids_of(const UnitState& unit_state, const std::string& 
     return is_known ? result : std::vector<std::string>();
 }
 
+// Whether the drop-in at `path` has a setting that `text` lacks.
+bool would_weaken(const std::string& path, const std::string& text) {
+    return std::ranges::any_of(text_lines_of_file(path), [&text](const TextLine& line) {
+        return !line.text.starts_with('#') && text.find(line.text + '\n') == std::string::npos;
+    });
+}
+
 // True if something has changed.
 bool write_texts(const std::map<std::string, std::string>& texts, Status& result) {
     bool has_changed = false;
@@ -144,22 +157,46 @@ bool write_texts(const std::map<std::string, std::string>& texts, Status& result
     return has_changed;
 }
 
-Status systemctl(std::vector<std::string> arguments) {
-    arguments.insert(arguments.begin(), "systemctl");
-    const Ran ran = run_to_end(arguments, kLimit);
-    if (ran.exit_code != 0) {
-        return Error{ErrorCode::System, fmt::format("`{}` failed: {}", fmt::join(arguments, " "),
-                                                    ran.output.substr(0, ran.output.find('\n')))};
+// Runs systemctl. After a call without an answer, later ones fail at once: the agent's start and
+// reload wait for them all.
+class Systemctl {
+  public:
+    Status run(std::vector<std::string> arguments) {
+        arguments.insert(arguments.begin(), "systemctl");
+        const Ran ran = is_silent_ ? Ran() : run_to_end(arguments, kLimit);
+        is_silent_ = ran.exit_code == -1;
+        if (ran.exit_code == 0) {
+            return {};
+        }
+        return Error{ErrorCode::System,
+                     fmt::format("`{}` failed: {}", fmt::join(arguments, " "),
+                                 is_silent_ && ran.output.empty()
+                                     ? kNoAnswer
+                                     : ran.output.substr(0, ran.output.find('\n')))};
     }
-    return {};
-}
+
+    Status reload() {
+        Status reloaded = run({"daemon-reload"});
+        if (std::error_code ignored; reloaded) {
+            fs::remove(kReloadDue, ignored);
+        } else {
+            [[maybe_unused]] const Status marked = replace_file(kReloadDue, "");
+        }
+        return reloaded;
+    }
+
+    [[nodiscard]] bool is_silent() const { return is_silent_; }
+
+  private:
+    bool is_silent_ = false;
+};
 
 // Returns the first failure.
-Status enable_supervisors(const std::vector<std::string>& names) {
+Status enable_supervisors(Systemctl& systemctl, const std::vector<std::string>& names) {
     std::vector<std::string> missing;
     for (const std::string& name : names) {
         const std::string unit = fmt::format("memberd-unit@{}.service", name);
-        if (run_to_end({"systemctl", "is-enabled", "--quiet", unit}, kLimit).exit_code != 0) {
+        if (!systemctl.run({"is-enabled", "--quiet", unit})) {
             missing.push_back(unit);
         }
     }
@@ -168,13 +205,48 @@ Status enable_supervisors(const std::vector<std::string>& names) {
     std::vector<std::string> all{"enable", "--now", "--no-block"};
     all.insert(all.end(), missing.begin(), missing.end());
     Status result;
-    if (!missing.empty() && !systemctl(all)) {
+    if (!missing.empty() && !systemctl.run(all)) {
         for (const std::string& unit : missing) {
-            const Status enabled = systemctl({"enable", "--now", "--no-block", unit});
+            const Status enabled = systemctl.run({"enable", "--now", "--no-block", unit});
             result = result ? enabled : result;
         }
     }
     return result;
+}
+
+// Removes the drop-ins that aren't wanted, and stops the supervisors of services that have lost
+// `active`. True if something has changed.
+bool remove_obsolete(const DropIns& wanted,
+                     const std::string& folder,
+                     Systemctl& systemctl,
+                     Status& result) {
+    std::set<std::string> ended;
+    std::vector<std::string> removed;
+    for (const auto& [path, name] : known_drop_ins(folder)) {
+        if (!wanted.texts.contains(path) && !wanted.unsure.contains(name)) {
+            removed.push_back(path);
+            if (std::ranges::count(wanted.names, name) == 0) {
+                ended.insert(name);
+            }
+        }
+    }
+    // The unit must begin to stop before its drop-in goes, because other machines may still have
+    // `active`, and take over. The stop may take long, so the reload doesn't wait for it.
+    for (const std::string& name : ended) {
+        const Status disabled = systemctl.run(
+            {"disable", "--now", "--no-block", fmt::format("memberd-unit@{}.service", name)});
+        result = result ? disabled : result;
+        if (systemctl.is_silent()) {
+            return false;
+        }
+        remove_wait_note(name);
+    }
+    for (const std::string& path : removed) {
+        std::error_code ignored;
+        fs::remove(path, ignored);
+        fs::remove(fs::path(path).parent_path(), ignored);  // if nothing else is in it
+    }
+    return !removed.empty();
 }
 
 }  // namespace
@@ -268,44 +340,26 @@ Status apply(const std::string& files, const std::string& folder) {
             units.insert(units.end(), file.policy.units.begin(), file.policy.units.end());
         }
     }
-    const DropIns wanted = drop_ins_of(read_files.files, look_at(units, kUnitStateLimit), folder);
-    std::set<std::string> kept = wanted.unsure;
-    for (const auto& [name, error] : read_files.wrong) {
-        kept.insert(fs::path(name).stem().string());
+    // Without an answer, a unit gets its drop-in by the name in its service file.
+    const std::optional<UnitState> answer = look_at(units, kSilenceMax);
+    DropIns wanted = drop_ins_of(read_files.files, answer.value_or(UnitState()), folder);
+    if (!answer) {
+        std::erase_if(wanted.texts,
+                      [](const auto& one) { return would_weaken(one.first, one.second); });
+        wanted.problems.emplace_back(kNoAnswer);
     }
-    const auto known = known_drop_ins(folder);
-    std::set<std::string> ended;
-    std::vector<std::string> removed;
-    for (const auto& [path, name] : known) {
-        if (!wanted.texts.contains(path) && !kept.contains(name)) {
-            removed.push_back(path);
-            const bool is_wanted =
-                std::find(wanted.names.begin(), wanted.names.end(), name) != wanted.names.end();
-            if (!is_wanted) {
-                ended.insert(name);
-            }
-        }
-    }
+    Systemctl systemctl;
     Status result;
     const auto keep = [&result](const Status& status) { result = result ? status : result; };
-    // The unit must begin to stop before its drop-in goes, because other machines may still have
-    // `active`, and take over. The stop may take long, so the reload doesn't wait for it.
-    for (const std::string& name : ended) {
-        keep(systemctl(
-            {"disable", "--now", "--no-block", fmt::format("memberd-unit@{}.service", name)}));
-        remove_wait_note(name);
+    for (const auto& [name, error] : read_files.wrong) {
+        wanted.unsure.insert(fs::path(name).stem().string());
     }
-    bool has_changed = !removed.empty();
-    for (const std::string& path : removed) {
-        std::error_code ignored;
-        fs::remove(path, ignored);
-        fs::remove(fs::path(path).parent_path(), ignored);  // if nothing else is in it
-    }
+    bool has_changed = answer && remove_obsolete(wanted, folder, systemctl, result);
     has_changed = write_texts(wanted.texts, result) || has_changed;
-    if (has_changed) {
-        keep(systemctl({"daemon-reload"}));
+    if (has_changed || ::access(kReloadDue, F_OK) == 0) {
+        keep(systemctl.reload());
     }
-    keep(enable_supervisors(wanted.names));
+    keep(enable_supervisors(systemctl, wanted.names));
     for (const std::string& problem : wanted.problems) {
         keep(Error{ErrorCode::BadInput, problem});
     }
@@ -317,7 +371,7 @@ Status apply_to_new_parts(const services::ServiceFile& file,
                           const std::string& folder) {
     Status result;
     if (write_texts(drop_ins_of({file}, unit_state, folder).texts, result)) {
-        const Status reloaded = systemctl({"daemon-reload"});
+        const Status reloaded = Systemctl().reload();
         result = result ? reloaded : result;
     }
     return result;

@@ -52,7 +52,8 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
                     const std::string& folder);
 
 // Writes the drop-ins for the service files in `files`, and removes obsolete ones. An invalid
-// service file keeps its drop-ins, so that a typo can't free a unit from its lease. Needs root.
+// service file keeps its drop-ins, so that a typo can't free a unit from its lease. Without
+// systemd's answer, it writes the missing drop-ins, weakens none, and fails. Needs root.
 Status apply(const std::string& files, const std::string& folder);
 
 // Writes the missing drop-ins of a service file whose unit has gained parts.

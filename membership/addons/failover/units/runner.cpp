@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
+#include <iterator>
 #include <poll.h>
 #include <system_error>
 #include <unistd.h>
@@ -113,8 +114,13 @@ void Runner::on_term_started() {
     std::error_code ignored;
     std::filesystem::create_directories(std::filesystem::path(names_.permission).parent_path(),
                                         ignored);
+    // With the real names, `units end` finds the control groups without systemd's answer.
+    std::vector<std::string> units = names_.units;
+    std::ranges::copy_if(names_.ids, std::back_inserter(units), [this](const std::string& id) {
+        return std::ranges::count(names_.units, id) == 0;
+    });
     const Status written =
-        replace_file(names_.permission, fmt::format("{}\n", fmt::join(names_.units, "\n")));
+        replace_file(names_.permission, fmt::format("{}\n", fmt::join(units, "\n")));
     if (!written) {
         say(written.error().text);
     }

@@ -59,7 +59,8 @@ bool let_running_unit_go_first(const UnitState& unit_state, const std::string& s
         !standby_target.empty() &&
         run_to_end({"systemctl", "start", standby_target}, kTargetStartLimit).exit_code == 0;
     std::this_thread::sleep_for(end - os_now());
-    return !has_target || !is_stopped(look_at({standby_target}, kFirstAnswer), standby_target);
+    const auto target = has_target ? look_at({standby_target}, kFirstAnswer) : std::nullopt;
+    return !target || !is_stopped(*target, standby_target);  // No answer shows no stop.
 }
 
 WaitingUnits::WaitingUnits(services::ServiceFile known,

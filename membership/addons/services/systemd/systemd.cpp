@@ -21,6 +21,7 @@ constexpr const char* kChanges =
 // Modes of a job.
 constexpr const char* kOrdered = "replace";
 constexpr const char* kUnordered = "ignore-dependencies";
+constexpr Duration kBypassBusAfter = std::chrono::seconds(1);
 constexpr Duration kLookAtProcesses = std::chrono::milliseconds(500);
 
 // Copies and frees a string that sd-bus has allocated.
@@ -302,7 +303,7 @@ void Systemd::ask(Question& question) {
 
 void Systemd::connect(Instant now) {
     next_try_ = now + look_every_ / 10;
-    const Result<sd_bus*> opened = open_bus();
+    const Result<sd_bus*> opened = is_bus_bypassed_ ? open_private_socket() : open_bus();
     if (!opened) {
         lose(opened.error().text);
         return;
@@ -347,6 +348,10 @@ void Systemd::lose(const std::string& problem) {
 }
 
 void Systemd::work(Instant now) {
+    if (may_bypass_bus_ && !is_bus_bypassed_ && now - kBypassBusAfter >= unanswered_since_) {
+        is_bus_bypassed_ = true;
+        lose("");
+    }
     if (bus_ == nullptr && now >= next_try_) {
         connect(now);
     }
@@ -428,10 +433,11 @@ void Systemd::poll(Duration limit) {
     }
 }
 
-UnitState look_at(const std::vector<std::string>& units, Duration limit) {
+std::optional<UnitState> look_at(const std::vector<std::string>& units, Duration limit) {
     Systemd systemd(units);
     systemd.poll(limit);
-    return systemd.unit_state();
+    return units.empty() || systemd.is_recent() ? std::optional(systemd.unit_state())
+                                                : std::nullopt;
 }
 
 }  // namespace memberd::units

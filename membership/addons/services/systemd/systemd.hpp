@@ -31,6 +31,9 @@ class Systemd final : public UnitControl {
     // Also follows a unit that is neither named nor a part. An empty name adds none.
     void observe(const std::string& unit);
 
+    // If D-Bus gives no answer for a second, goes on with systemd's private socket. Needs root.
+    void bypass_silent_bus() { may_bypass_bus_ = true; }
+
     // Waits for a fresh state, but not longer than `limit`. No other call blocks.
     void poll(Duration limit);
 
@@ -86,13 +89,16 @@ class Systemd final : public UnitControl {
     std::uint64_t request_count_ = 1;                             // starts and stops
     std::optional<StopJobQuery> stop_jobs_;  // while a stop of this process waits for its turn
     Urgency urgency_ = Urgency::Orderly;
+    bool may_bypass_bus_ = false;
+    bool is_bus_bypassed_ = false;
     Instant unanswered_since_ = kNever;
     Instant next_try_;
     Instant next_look_;
     Instant look_at_processes_ = kNever;
 };
 
-// The state after poll().
-UnitState look_at(const std::vector<std::string>& units, Duration limit);
+// The state after poll(). Nothing: systemd hasn't told about all units within `limit`.
+[[nodiscard]] std::optional<UnitState> look_at(const std::vector<std::string>& units,
+                                               Duration limit);
 
 }  // namespace memberd::units

@@ -65,6 +65,13 @@ void add_parts(const std::set<std::string>& started,
     }
 }
 
+// `result` is that of sd-bus: a negative errno.
+Result<sd_bus*> unreachable_bus(int result) {
+    return Error{ErrorCode::Unavailable,
+                 fmt::format("D-Bus, of the package dbus, can't be reached ({})",
+                             std::generic_category().message(-result))};
+}
+
 }  // namespace
 
 std::vector<std::string> read_names(sd_bus_message* reply) {
@@ -138,17 +145,23 @@ Unit read_unit(sd_bus_message* reply) {
 
 Result<sd_bus*> open_bus() {
     sd_bus* bus = nullptr;
-    int opened = sd_bus_open_system(&bus);
-    if (opened < 0 && ::geteuid() == 0 && sd_bus_new(&bus) >= 0) {
-        // Without D-Bus, root can use systemd's private socket, as systemctl does.
+    const int opened = sd_bus_open_system(&bus);
+    if (opened >= 0) {
+        return bus;
+    }
+    return ::geteuid() == 0 ? open_private_socket() : unreachable_bus(opened);
+}
+
+Result<sd_bus*> open_private_socket() {
+    sd_bus* bus = nullptr;
+    int opened = sd_bus_new(&bus);
+    if (opened >= 0) {
         sd_bus_set_address(bus, "unix:path=/run/systemd/private");
         opened = sd_bus_start(bus);
-        bus = opened < 0 ? sd_bus_unref(bus) : bus;
     }
     if (opened < 0) {
-        return Error{ErrorCode::Unavailable,
-                     fmt::format("D-Bus, of the package dbus, can't be reached ({})",
-                                 std::generic_category().message(-opened))};
+        sd_bus_unref(bus);
+        return unreachable_bus(opened);
     }
     return bus;
 }

@@ -17,6 +17,8 @@ inline constexpr const char* kProperties = "org.freedesktop.DBus.Properties";
 
 // A connection to the D-Bus of the machine, or why there is none. The caller closes it.
 Result<sd_bus*> open_bus();
+// The same without the D-Bus daemon, as systemctl does it. Only root may.
+Result<sd_bus*> open_private_socket();
 
 // Reads a property that lists units, such as Before.
 std::vector<std::string> read_names(sd_bus_message* reply);
