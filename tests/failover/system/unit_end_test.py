@@ -109,7 +109,8 @@ class UnitEnd(MachineCase):
     def test_systemd_that_begins_anew_is_asked_again(self):
         self.start("anew", "RestartSec=0\n")
         with subprocess.Popen(self.inside("systemctl", "daemon-reexec")):
-            self.expect_end("anew", self.end("anew"))
+            ending = self.end("anew")
+        self.expect_end("anew", ending)
 
 
 if __name__ == "__main__":
