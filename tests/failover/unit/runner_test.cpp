@@ -154,6 +154,36 @@ TEST_F(TwoUnits, StartInTheirOrderAndStopInTheOther) {
     EXPECT_TRUE(units_of_term(permission_)) << "processes may be left";
 }
 
+TEST_F(TwoUnits, AMountIsNotBusyWhileItsFirstStopAwaitsOtherUnits) {
+    const auto ends_within_10_s = [this](std::uint32_t job) {
+        Unit disk = unit_in(kDisk, "active");
+        disk.job = job;
+        disk.is_stop_queued = true;
+        for (int i = 0; i < 100; ++i) {
+            systemd_->says({disk, db("inactive")});
+            if (work()) {
+                return true;
+            }
+        }
+        return false;
+    };
+    runner_.start(now_);
+    runner_.stop(now_);
+
+    EXPECT_FALSE(ends_within_10_s(7));
+    EXPECT_TRUE(ends_within_10_s(8)) << "the first umount has failed";
+}
+
+class AnAlias : public RunnerTest {
+  protected:
+    AnAlias() : RunnerTest({"alias.service"}) {}
+};
+
+TEST_F(AnAlias, IsRecordedWithItsRealName) {
+    runner_.start(now_);
+    EXPECT_THAT(units_of_term(permission_), testing::Optional(ElementsAre("alias.service", kDb)));
+}
+
 class SocketAndService : public RunnerTest {
   protected:
     SocketAndService() : RunnerTest({"db.socket", kDb}) {}
