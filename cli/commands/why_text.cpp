@@ -21,6 +21,7 @@
 #include "cli/terminal/text.hpp"
 #include "gossip/detection/incidents.hpp"
 #include "gossip/wire/endpoint.hpp"
+#include "membership/addons/status/agent_advice.hpp"
 #include "membership/member_info.hpp"
 
 namespace memberd::ctl {
@@ -32,6 +33,10 @@ constexpr std::size_t kEarlierShown = 5;
 constexpr std::size_t kComplaintsShown = 10;
 constexpr std::size_t kIndent = 10;         // of the facts, behind their titles
 constexpr std::size_t kProseColumns = 100;  // longer lines are hard to read
+constexpr auto kDeathSpreadsWithin = 2s;
+// The evidence and the history date the same event of one agent at most this far apart.
+constexpr auto kClocksDifferBy = 100ms;
+constexpr const char* kIncompleteText = "the peers have sent only a part of its evidence";
 
 // What members have recorded about a suspect, and the agent's description of each piece.
 struct Evidence {
@@ -150,30 +155,43 @@ std::string stretch_text(const Findings& found) {
                      seconds(found.stretched_by));
 }
 
-// What to do or to look at, and where.
+// Only a crash loop makes a member announce that it is unhealthy.
+bool is_in_crash_loop(const std::string& state, const Document& member) {
+    return state == "alive" && text_at(member, "health") == "unhealthy";
+}
+
+// What to do or to look at, and where. A loopback address has no network to look at.
 std::string next_text(Cause cause,
                       bool is_holding_back,
                       const std::string& state,
                       const Document& member) {
     const auto parts = split_host_port(text_at(member, "address"));
-    if (parts && text_at(member, "cause") == kCauseLosesPackets) {
+    const bool is_loopback = is_loopback_address(text_at(member, "address"));
+    if (parts && !is_loopback && text_at(member, "cause") == kCauseLosesPackets) {
         return fmt::format("on {}: ip -s link; look at its network card, its cable and its switch",
                            parts->host);
     }
     if (parts && cause == Cause::Unreached) {
         return fmt::format("on {}: {}", parts->host, way_in_text(parts->port));
     }
-    if (!parts || (state != "dead" && state != "suspect" && cause != Cause::Restarting)) {
+    const bool is_down = state == "dead" || state == "suspect" || cause == Cause::Restarting;
+    if (!parts || !(is_down || is_in_crash_loop(state, member))) {
         return "";
     }
-    if (is_holding_back) {
-        return "it runs, and will return by itself; to return at once, there: systemctl restart "
-               "memberd";
+    if (is_down && is_holding_back) {
+        return fmt::format("it runs, and will return by itself; to return at once, {}",
+                           is_loopback ? "restart its agent" : "there: systemctl restart memberd");
     }
     if (cause == Cause::OtherKey) {
         return "memberctl keys list";
     }
-    return cause == Cause::NoAnswer
+    const bool is_silent = is_down && cause == Cause::NoAnswer;
+    if (is_loopback) {
+        return is_silent ? "see whether its agent is stopped or short of CPU time: ps u -C "
+                           "memberd; uptime"
+                         : std::string(kLoopbackAgentAdvice);
+    }
+    return is_silent
                ? fmt::format(
                      "ping {}; if it answers, there: uptime; systemctl status memberd; see "
                      "whether a firewall keeps out TCP port {}",
@@ -259,16 +277,24 @@ std::string all_evidence(const Evidence& evidence, const Incident& incident, con
     return text;
 }
 
-bool has_evidence_of(const PastDeath& death,
-                     const Evidence& evidence,
-                     const std::vector<Incident>& incidents) {
-    constexpr auto kSpreadsWithin = 2s;
-    return std::any_of(incidents.begin(), incidents.end(), [&](const Incident& each) {
-        const auto begin = time_of(evidence.pieces[each.first]);
-        const auto end = time_of(evidence.pieces[each.end - 1]);
-        return begin && end && death.at >= *begin - kSpreadsWithin &&
-               death.at <= *end + kSpreadsWithin && findings_of(evidence.pieces, each).has_died;
+// True if the history's death falls into the incident, or within `margin` of it.
+bool is_during(const PastDeath& death,
+               const Incident& incident,
+               const Evidence& evidence,
+               WallTime::duration margin) {
+    const auto begin = time_of(evidence.pieces[incident.first]);
+    const auto end = time_of(evidence.pieces[incident.end - 1]);
+    return begin && end && death.at >= *begin - margin && death.at <= *end + margin;
+}
+
+// The history's death in an incomplete incident; null if it has none, or the incident is complete.
+const PastDeath* recorded_death(const Incident& incident,
+                                const Evidence& evidence,
+                                const std::vector<PastDeath>& deaths) {
+    const auto found = std::find_if(deaths.begin(), deaths.end(), [&](const PastDeath& death) {
+        return !incident.is_complete && is_during(death, incident, evidence, kClocksDifferBy);
     });
+    return found == deaths.end() ? nullptr : &*found;
 }
 
 std::string death_text(const PastDeath& death) {
@@ -281,24 +307,41 @@ std::string death_text(const PastDeath& death) {
 }
 
 // One line for each incident before the latest one, the newest first. Agents lose their evidence
-// when they restart, so the history supplies the other deaths.
-std::string earlier_text(const std::string& name,
-                         const TypedEvents& history,
+// when they restart, and send only the newest, so the history supplies the other deaths.
+std::string earlier_text(const std::vector<PastDeath>& deaths,
                          const Evidence& evidence,
+                         const std::vector<Incident>& incidents,
                          const Incident& latest,
                          const Look& look) {
-    const std::vector<Incident> incidents = incidents_of(evidence.pieces);
     std::multimap<WallTime, std::string, std::greater<>> lines;
+    std::set<const PastDeath*> told;
     for (const Incident& each : incidents) {
-        const auto begin = time_of(evidence.pieces[each.first]);
-        if (each.first < latest.first && each.is_notable && begin) {
-            const Findings found = findings_of(evidence.pieces, each);
-            const std::string cause = cause_text(cause_of(found), found);
-            lines.emplace(*begin, cause.empty() ? "cause unknown" : cause);
+        const Findings found = findings_of(evidence.pieces, each);
+        const Cause cause = cause_of(found);
+        const bool is_earlier = each.first < latest.first;
+        if (const PastDeath* const death = recorded_death(each, evidence, deaths);
+            is_earlier && cause == Cause::Unknown && death != nullptr) {
+            if (told.insert(death).second) {
+                lines.emplace(death->at, death_text(*death));
+            }
+            continue;
+        }
+        if (const auto begin = time_of(evidence.pieces[each.first]);
+            is_earlier && each.is_notable && begin) {
+            const std::string words = cause_text(cause, found);
+            lines.emplace(*begin, !words.empty() ? words
+                                  : each.is_complete
+                                      ? "cause unknown"
+                                      : fmt::format("cause unknown: {}", kIncompleteText));
+        }
+        for (const PastDeath& death : deaths) {
+            if (found.has_died && is_during(death, each, evidence, kDeathSpreadsWithin)) {
+                told.insert(&death);
+            }
         }
     }
-    for (const PastDeath& death : deaths_of(name, history)) {
-        if (!has_evidence_of(death, evidence, incidents)) {
+    for (const PastDeath& death : deaths) {
+        if (!told.contains(&death)) {
             lines.emplace(death.at, death_text(death));
         }
     }
@@ -420,8 +463,8 @@ std::string present_text(const Case& about,
                     0, look.columns) +
             '\n';
     }
-    if (state == "alive" && text_at(member, "health") == "unhealthy") {
-        text += "It says that it is unhealthy: `memberctl info` there says why.\n";
+    if (is_in_crash_loop(state, member)) {
+        text += wrapped(printable(name) + std::string(kCrashLoopText), 0, look.columns) + '\n';
     }
     // The cause of an alive member is its own report.
     const std::string trouble = state == "alive" ? text_at(member, "cause") : "";
@@ -436,6 +479,33 @@ std::string present_text(const Case& about,
         text += wrapped(evened, 0, look.columns) + '\n';
     }
     return text;
+}
+
+std::string latest_cause_text(const Case& about,
+                              const Document& member,
+                              Cause cause,
+                              const Findings& found) {
+    const std::string name = text_at(about.why, "name");
+    const std::string state = last_state(about.why);
+    if (state == "left") {
+        return departure_text(member, about.overview);
+    }
+    if (cause == Cause::LinkBroken) {
+        return link_text(found, printable(name), about.overview);
+    }
+    if (cause == Cause::Unknown && !found.is_complete && !found.has_new_boot) {
+        return fmt::format("unknown: {}", kIncompleteText);
+    }
+    // For the agent's own member, `restarts` counts returns.
+    const bool is_new_run = count_at(member, "restarts").value_or(0) > 0 && state == "alive" &&
+                            name != text_at(about.why, "agent");
+    // Closed connections suggest a crash, but a member that is back without a restart had none.
+    const bool may_have_run =
+        state == "alive" && !is_new_run && cause == Cause::ProcessEnded && !found.has_new_boot;
+    return cause_text(cause, found, is_new_run) + (!may_have_run ? ""
+                                                   : found.lost.empty()
+                                                       ? ", or a firewall rejected its connections"
+                                                       : ", or a firewall rejected them");
 }
 
 bool has_held_back_since(const Incident& incident,
@@ -459,32 +529,24 @@ std::string why_text(const Case& about, bool is_verbose, WallTime now, const Loo
     const TypedEvents history = read_events(about.history);
     std::string text = present_text(about, history, member, now, look);
     const Evidence evidence = evidence_in(about.why);
-    // For the agent's own member, `restarts` counts returns.
-    const bool is_new_run = count_at(member, "restarts").value_or(0) > 0 && state == "alive" &&
-                            name != text_at(about.why, "agent");
     const bool has_left = state == "left";
-    const std::vector<Incident> incidents = incidents_of(evidence.pieces);
+    const std::vector<Incident> incidents =
+        incidents_of(evidence.pieces, printable(text_at(about.why, "agent")));
     // An orderly leave produces no evidence, so all that is recorded belongs to earlier incidents.
     // The same may be true if it is unknown how the member ended.
     const std::size_t count = evidence.pieces.size();
     const Incident latest =
         has_left || state.empty() ? Incident{count, count} : latest_of(incidents);
     const Findings found = findings_of(evidence.pieces, latest);
-    const Cause cause = cause_of(found, text_at(member, "cause"));
+    const std::vector<PastDeath> deaths = deaths_of(name, history);
+    const PastDeath* const death = recorded_death(latest, evidence, deaths);
+    const std::string listed = text_at(member, "cause");
+    const Cause cause = cause_of(found, listed.empty() && death != nullptr ? death->cause : listed);
     if (state == "alive" && count > 0 && time_of(evidence.pieces[latest.first])) {
         text += incident_text(cause, found, *time_of(evidence.pieces[latest.first]));
     }
-    // Closed connections suggest a crash, but a member that is back without a restart had none.
-    const bool may_have_run =
-        state == "alive" && !is_new_run && cause == Cause::ProcessEnded && !found.has_new_boot;
-    add_fact(text, "Cause",
-             has_left ? departure_text(member, about.overview)
-             : cause == Cause::LinkBroken
-                 ? link_text(found, printable(name), about.overview)
-                 : cause_text(cause, found, is_new_run) +
-                       (may_have_run ? ", or a firewall rejected them" : ""),
-             look);
-    const std::string earlier = earlier_text(name, history, evidence, latest, look);
+    add_fact(text, "Cause", latest_cause_text(about, member, cause, found), look);
+    const std::string earlier = earlier_text(deaths, evidence, incidents, latest, look);
     if (count == 0) {
         add_fact(text, "Next", next_text(cause, false, state, member), look);
         return text + (earlier.empty() ? "No member has suspected it lately.\n" : earlier) +

@@ -4,16 +4,9 @@
 #include <array>
 #include <utility>
 
+#include "gossip/core/repetitive_evidence.hpp"
+
 namespace memberd {
-namespace {
-
-// One suspicion can have dozens of entries of these kinds.
-bool is_repetitive(EvidenceKind kind) {
-    return kind == EvidenceKind::HelperAsked || kind == EvidenceKind::HelperNack ||
-           kind == EvidenceKind::SuspectedBy;
-}
-
-}  // namespace
 
 std::string_view to_string(EvidenceKind kind) {
     static constexpr std::array kNames{

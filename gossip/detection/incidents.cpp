@@ -3,6 +3,10 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <map>
+
+#include "gossip/core/repetitive_evidence.hpp"
+#include "gossip/wire/messages.hpp"
 
 namespace memberd {
 namespace {
@@ -39,6 +43,43 @@ bool is_notable(const SourcedEvidence& piece) {
            kind == Kind::Returned || kind == Kind::LinkBroken;
 }
 
+// The index from which no peer has left out an entry that bears on a cause. A full answer has left
+// out only repetitive entries, unless the other kinds have filled their half of it.
+std::size_t complete_from(std::span<const SourcedEvidence> evidence, std::string_view asker) {
+    struct Answer {
+        std::size_t first = 0;
+        std::size_t count = 0;
+        std::size_t repetitive_count = 0;
+    };
+
+    std::map<std::string_view, Answer> answers;
+    for (std::size_t i = 0; i < evidence.size(); ++i) {
+        const auto& [source, entry] = evidence[i];
+        // Outlier reports are about services, and not every caller passes them.
+        if (source != asker && entry.kind != Kind::RequestsFail) {
+            Answer& answer = answers.try_emplace(source, Answer{i}).first->second;
+            ++answer.count;
+            answer.repetitive_count += is_repetitive(entry.kind) ? 1U : 0U;
+        }
+    }
+    std::size_t from = 0;
+    for (const auto& [source, answer] : answers) {
+        if (answer.count >= kEvidenceCountMax && answer.repetitive_count <= kEvidenceCountMax / 2) {
+            from = std::max(from, answer.first + 1);
+        }
+    }
+    return from;
+}
+
+Cause cause_of_incomplete(const Findings& found, std::string_view seen) {
+    return found.stood_still > Duration::zero()     ? Cause::StoodStill
+           : found.is_restart && found.has_returned ? Cause::Restarted
+           : found.is_restart                       ? Cause::Restarting
+           : seen == to_string(Cause::ProcessEnded) ? Cause::ProcessEnded
+           : seen == to_string(Cause::NoAnswer)     ? Cause::NoAnswer
+                                                    : Cause::Unknown;
+}
+
 }  // namespace
 
 bool ends_incident(Kind kind) {
@@ -46,7 +87,9 @@ bool ends_incident(Kind kind) {
            kind == Kind::LinkMended || kind == Kind::Rebooted || kind == Kind::Relocated;
 }
 
-std::vector<Incident> incidents_of(std::span<const SourcedEvidence> evidence) {
+std::vector<Incident> incidents_of(std::span<const SourcedEvidence> evidence,
+                                   std::string_view asker) {
+    const std::size_t first_complete = complete_from(evidence, asker);
     std::vector<Incident> incidents;
     std::set<std::string> open;      // sources for which the incident has not ended yet
     std::set<std::string> returned;  // sources that saw the member come back
@@ -64,7 +107,7 @@ std::vector<Incident> incidents_of(std::span<const SourcedEvidence> evidence) {
                               entry.kind == Kind::Returned);
         if (incidents.empty() || is_next || (is_over && is_quiet) ||
             ((is_over || is_quiet) && !ends_incident(entry.kind))) {
-            incidents.push_back({i, i, false});
+            incidents.push_back({i, i, false, i >= first_complete});
             open.clear();
             returned.clear();
         }
@@ -94,6 +137,7 @@ Incident latest_of(const std::vector<Incident>& incidents) {
 
 Findings findings_of(std::span<const SourcedEvidence> evidence, const Incident& incident) {
     Findings found;
+    found.is_complete = incident.is_complete;
     for (const SourcedEvidence& piece :
          evidence.subspan(incident.first, incident.end - incident.first)) {
         const auto& [source, entry] = piece;
@@ -104,13 +148,17 @@ Findings findings_of(std::span<const SourcedEvidence> evidence, const Incident& 
         found.has_returned = found.has_returned || kind == Kind::Returned;
         found.has_moved = found.has_moved || kind == Kind::Relocated;
         found.has_new_boot = found.has_new_boot || found.has_moved || kind == Kind::Rebooted;
+        if (kind == Kind::StoodStill) {
+            found.stood_still = entry.age;
+        }
+        if (!incident.is_complete) {
+            continue;
+        }
         if (kind == Kind::LinkLost || kind == Kind::PingUnanswered || kind == Kind::Suspected) {
             found.observers.insert(source);
         }
         if (kind == Kind::LinkLost) {
             found.lost.insert(source);
-        } else if (kind == Kind::StoodStill) {
-            found.stood_still = entry.age;
         } else if (kind == Kind::TimeoutsStretched) {
             found.stretched_by = std::max(found.stretched_by, entry.age);
         } else if (kind == Kind::HelperAlive) {
@@ -157,6 +205,9 @@ Cause cause_of(const Findings& found, std::string_view seen) {
         if (seen == to_string(cause)) {
             return cause;
         }
+    }
+    if (!found.is_complete) {
+        return cause_of_incomplete(found, seen);
     }
     const bool was_silent = found.has_died || !found.observers.empty() || !found.cut_off.empty();
     if (found.has_new_boot && was_silent && !has_ended && !found.is_restart) {

@@ -3,6 +3,9 @@
 //
 // An incident begins when a member misses a ping, is suspected, is declared dead or announces a
 // restart. It ends when every source that reported one of these has seen the member recover.
+//
+// A peer sends only its newest entries, so an old incident may be incomplete. The rest of a crash,
+// without its closed connections, looks like a freeze. So no cause is inferred from such a rest.
 #pragma once
 
 #include <cstddef>
@@ -30,12 +33,15 @@ struct Incident {
     std::size_t first = 0;    // index of its first entry
     std::size_t end = 0;      // index after its last entry
     bool is_notable = false;  // it has an accusation, death, restart, return or broken link
+    bool is_complete = true;  // no peer's answer was cut off in it or after it
 };
 
 // Divides the evidence, oldest first, into incidents. A gap between two entries also begins a new
 // incident: over two minutes while a source has yet to see the member recover, else over 10 s. But
 // an entry that reports a recovery joins an unfinished incident after any gap.
-std::vector<Incident> incidents_of(std::span<const SourcedEvidence> evidence);
+// `asker` is the source that has collected the evidence, and whose own entries no limit has cut.
+std::vector<Incident> incidents_of(std::span<const SourcedEvidence> evidence,
+                                   std::string_view asker);
 
 // The latest notable incident, else the latest of any kind, else an empty one.
 Incident latest_of(const std::vector<Incident>& incidents);
@@ -44,8 +50,9 @@ Incident latest_of(const std::vector<Incident>& incidents);
 // has withdrawn its suspicion.
 bool ends_incident(EvidenceKind kind);
 
-// What the sources report about an incident.
+// What the sources report about an incident. For an incomplete one, all sets are empty.
 struct Findings {
+    bool is_complete = true;
     std::set<std::string> observers;  // sources with first-hand evidence and good local health
     std::set<std::string> lost;  // observers whose connection to the member closed or was refused
     std::set<std::string> accusers;
@@ -87,6 +94,7 @@ std::string_view to_string(Cause cause);
 // it is the result. Otherwise a pause, a restart or a broken link in the findings comes first, and
 // `seen` decides only whether the process has ended, so that the agent doesn't contradict itself.
 // Without `seen`, the process has ended if most observers lost their connection to it.
+// An incomplete incident has only a cause that the member itself has reported, or else `seen`.
 Cause cause_of(const Findings& found, std::string_view seen = {});
 
 }  // namespace memberd

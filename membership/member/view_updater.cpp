@@ -50,7 +50,7 @@ std::string_view own_finding(const FlightRecorder& recorder, const std::string& 
     for (EvidenceEntry& entry : recorder.about(name)) {
         evidence.push_back({"", std::move(entry)});
     }
-    return to_string(cause_of(findings_of(evidence, latest_of(incidents_of(evidence)))));
+    return to_string(cause_of(findings_of(evidence, latest_of(incidents_of(evidence, "")))));
 }
 
 // False if either member refuses the other's encryption key, so that they can't connect. A member

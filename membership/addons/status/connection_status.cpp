@@ -1,10 +1,15 @@
 #include "membership/addons/status/connection_status.hpp"
 
+#include <algorithm>
 #include <map>
 #include <set>
+#include <utility>
 
 #include <fmt/format.h>
 
+#include "detector/base/number.hpp"
+#include "gossip/wire/link_tags.hpp"
+#include "membership/addons/status/declarations.hpp"
 #include "membership/config/words.hpp"
 #include "membership/local_api/json_fields.hpp"
 
@@ -17,7 +22,64 @@ struct FailingConnections {
     std::string next;
 };
 
+// The members that the reporter names, and that are still alive.
+std::vector<std::string> unreached_by(const MemberInfo& reporter, const SharedMembers& members) {
+    std::vector<std::string> names;
+    const bool has_any = has_tag_prefix(reporter.tags, kBrokenLinkTag);
+    for (std::size_t i = 1; has_any && i <= kBrokenLinksNamedMax; ++i) {
+        const auto tag = reporter.tags.find(fmt::format("{}{}", kBrokenLinkTag, i));
+        const auto member = tag == reporter.tags.end() ? members.end() : members.find(tag->second);
+        if (member != members.end() && member->second.is_on_ring()) {
+            names.push_back(member->first);
+        }
+    }
+    return names;
+}
+
+// How many further members the reporter can't reach.
+std::size_t unnamed_count(const MemberInfo& reporter) {
+    std::size_t count = 0;
+    if (const auto tag = reporter.tags.find(std::string(kBrokenLinkCountTag));
+        tag != reporter.tags.end()) {
+        count = leading_number<std::size_t>(tag->second).value_or(0);
+    }
+    return count - std::min(count, kBrokenLinksNamedMax);
+}
+
 }  // namespace
+
+void find_broken_links(const StatusSources& sources, std::vector<Fault>& faults) {
+    const std::string self = text_at(sources.info, "name");
+    Fault fault;
+    fault.title = "Links between members are broken";
+    for (const auto& [name, member] : sources.members) {
+        if (name == self || !member.is_on_ring()) {
+            continue;
+        }
+        const std::vector<std::string> names = unreached_by(member, sources.all_members());
+        if (names.empty()) {
+            continue;
+        }
+        if (fault.members.empty()) {
+            fault.next = fmt::format("on {}: memberctl ping {}", name, shell_word(names.front()));
+        }
+        if (fault.members.size() < kNamesInFault) {
+            const std::size_t more = unnamed_count(member);
+            fault.text += fmt::format("{} can't reach {}{}. ", name, few_of(names),
+                                      more == 0 ? "" : fmt::format(", nor {} more", more));
+        }
+        fault.members.push_back(name);
+    }
+    if (fault.members.empty()) {
+        return;
+    }
+    if (fault.members.size() > kNamesInFault) {
+        fault.text += fmt::format("Broken links are also reported by {}. ",
+                                  count_text(fault.members.size() - kNamesInFault, "other member"));
+    }
+    fault.text += "Both ends of each link are alive, so look at the network between them.";
+    faults.push_back(std::move(fault));
+}
 
 void find_failing_connections(const StatusSources& sources, std::vector<Fault>& faults) {
     std::map<std::string, FailingConnections> by_error;

@@ -1,4 +1,4 @@
-// What the status says about connections that can't be opened. Pure functions.
+// What the status says about broken links, and connections that can't be opened. Pure functions.
 #pragma once
 
 #include <string>
@@ -8,6 +8,10 @@
 #include "membership/addons/status/status.hpp"
 
 namespace memberd {
+
+// Adds at most one fault for the links that other members report as broken
+// (gossip/wire/link_tags.hpp). status.cpp reports this member's own broken links.
+void find_broken_links(const StatusSources& sources, std::vector<Fault>& faults);
 
 // Adds a fault for each error with which observers fail to open new connections to live members.
 void find_failing_connections(const StatusSources& sources, std::vector<Fault>& faults);

@@ -10,6 +10,7 @@
 
 #include <fmt/format.h>
 
+#include "membership/addons/status/agent_advice.hpp"
 #include "membership/addons/status/gossip_status.hpp"
 #include "membership/config/words.hpp"
 #include "membership/member/diagnosis/peer_faults.hpp"
@@ -74,13 +75,12 @@ constexpr std::array kFindingWords{
                  "{0} may have lost settings: {1} was damaged. Repeat the commands that had set "
                  "them, and remove {1}.damaged.",
                  "cat -v {0}.damaged"},
-    FindingWords{finding::kConfig, "The configuration of {0} isn't applied: {2}.",
-                 "systemctl status memberd"},
+    FindingWords{finding::kConfig, "The configuration of {0} isn't applied: {2}.", kAgentAdvice},
     FindingWords{finding::kServer, "A server of {0} doesn't run: {2}. The agent keeps trying.",
                  "memberctl info"},
     FindingWords{finding::kStalled,
                  "The health checks of {0} don't run: their process is stalled, or can't start.",
-                 "systemctl status memberd"},
+                 kAgentAdvice},
     FindingWords{finding::kRemoved,
                  "{0} owns no keys for now: the other members have declared it dead repeatedly. "
                  "Repair its network, or raise phi_threshold everywhere if it was only paused. "
@@ -151,7 +151,7 @@ void find_absent_members(const StatusSources& sources, std::vector<Fault>& fault
                          fmt::format("{} is absent: it declares {}. If it is gone for "
                                      "good, run `memberctl forget {}`.",
                                      name, declared_text(declaration), shell_word(name)),
-                         fmt::format("on {}: systemctl status memberd", name),
+                         fmt::format("on {}: {}", name, kAgentAdvice),
                          "",
                          {name}});
     }

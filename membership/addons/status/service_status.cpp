@@ -10,6 +10,7 @@
 #include <fmt/format.h>
 
 #include "membership/addons/services/registry/hangs.hpp"
+#include "membership/addons/status/agent_advice.hpp"
 #include "membership/addons/status/fault.hpp"
 #include "membership/addons/status/service_causes.hpp"
 #include "membership/addons/status/standby_status.hpp"
@@ -308,7 +309,7 @@ std::optional<Fault> find_declared_outage(const std::string& service,
     }
     fault.members = service_status.declared;
     fault.text += enumeration(causes, ", and ") + '.';
-    fault.next = present.empty() ? fmt::format("on {}: systemctl status memberd", absent.front())
+    fault.next = present.empty() ? fmt::format("on {}: {}", absent.front(), kAgentAdvice)
                                  : next_of_missing(service, service_status, present.front());
     return fault;
 }

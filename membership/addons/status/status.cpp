@@ -11,8 +11,7 @@
 
 #include <fmt/format.h>
 
-#include "detector/base/number.hpp"
-#include "gossip/wire/link_tags.hpp"
+#include "membership/addons/status/agent_advice.hpp"
 #include "membership/addons/status/cluster_status.hpp"
 #include "membership/addons/status/connection_status.hpp"
 #include "membership/addons/status/differences.hpp"
@@ -56,6 +55,19 @@ bool has_seed_closed_handshake(const Document& info) {
     return info.contains(count) && info.at(count) != 0;
 }
 
+// An agent on a loopback address has peers only on its own machine, where systemd runs at most one.
+void adapt_advice_to_loopback(const StatusSources& sources, Faults& faults) {
+    if (!is_loopback_address(text_at(sources.info, "address"))) {
+        return;
+    }
+    for (Fault& fault : faults) {
+        if (fault.next.ends_with(kAgentAdvice)) {
+            fault.next.resize(fault.next.size() - kAgentAdvice.size());
+            fault.next += kLoopbackAgentAdvice;
+        }
+    }
+}
+
 // Adds a fault if this agent can't judge the cluster, because it may itself be partitioned.
 void find_unknown_status(const StatusSources& sources, Faults& faults) {
     const std::string kind = text_at(sources.info, "problem_kind");
@@ -85,7 +97,7 @@ void find_unknown_status(const StatusSources& sources, Faults& faults) {
         // The peers' machines refuse the connections, so this is no network partition.
         fault.text = fmt::format(
             "All other agents have ended, or a firewall rejects the connections of {}.", self);
-        fault.next = fmt::format("on {}: systemctl status memberd", unreached->name);
+        fault.next = fmt::format("on {}: {}", unreached->name, kAgentAdvice);
     } else if (unreached != nullptr) {
         fault.text =
             fmt::format("{} reaches {}, so it may be partitioned. Ask another member too.", self,
@@ -104,6 +116,7 @@ void find_unknown_status(const StatusSources& sources, Faults& faults) {
     fault.members = {self};
     faults.push_back(std::move(fault));
     find_gossip_faults(sources.info, faults);  // They may be why this agent is alone.
+    adapt_advice_to_loopback(sources, faults);
 }
 
 std::string cause_of_death(const std::string& cause) {
@@ -177,10 +190,9 @@ void find_sick_members(const StatusSources& sources, Faults& faults) {
         const std::string trouble =
             member.state == MemberState::Suspect ? " may have failed. Others are asking it."
             : !is_alive || member.cause == kCauseRestarting ? ""
-            : member.health == Health::Unhealthy
-                ? " owns no keys, because its agent has crashed again and again."
-            : !member.cause.empty() ? ' ' + member.cause + '.'
-                                    : "";
+            : member.health == Health::Unhealthy            ? std::string(kCrashLoopText)
+            : !member.cause.empty()                         ? ' ' + member.cause + '.'
+                                                            : "";
         if (!trouble.empty() && (is_alive || !sources.is_dispensable(name))) {
             faults.push_back({FaultLevel::Warning,
                               name + trouble,
@@ -227,7 +239,7 @@ void find_own_troubles(const StatusSources& sources, Faults& faults) {
         add(fmt::format("No member has come back at {} since this agent's start. If it is gone for "
                         "good: memberctl forget {}",
                         few_of(addresses, kNamesInFault), shell_word(addresses.front())),
-            "on that machine: systemctl status memberd");
+            fmt::format("on that machine: {}", kAgentAdvice));
     }
 }
 
@@ -343,65 +355,6 @@ Document to_document(const std::string& service, const ServiceStatus& service_st
                     {"switched_off", service_status.is_switched_off}};
 }
 
-// The members that the reporter names, and that are still alive.
-std::vector<std::string> unreached_by(const MemberInfo& reporter, const SharedMembers& members) {
-    std::vector<std::string> names;
-    const bool has_any = has_tag_prefix(reporter.tags, kBrokenLinkTag);
-    for (std::size_t i = 1; has_any && i <= kBrokenLinksNamedMax; ++i) {
-        const auto tag = reporter.tags.find(fmt::format("{}{}", kBrokenLinkTag, i));
-        const auto member = tag == reporter.tags.end() ? members.end() : members.find(tag->second);
-        if (member != members.end() && member->second.is_on_ring()) {
-            names.push_back(member->first);
-        }
-    }
-    return names;
-}
-
-// How many further members the reporter can't reach.
-std::size_t unnamed_count(const MemberInfo& reporter) {
-    std::size_t count = 0;
-    if (const auto tag = reporter.tags.find(std::string(kBrokenLinkCountTag));
-        tag != reporter.tags.end()) {
-        count = leading_number<std::size_t>(tag->second).value_or(0);
-    }
-    return count - std::min(count, kBrokenLinksNamedMax);
-}
-
-// Adds at most one fault for the links that other members report as broken
-// (gossip/wire/link_tags.hpp). find_own_troubles() reports this member's own broken links.
-void find_broken_links(const StatusSources& sources, std::vector<Fault>& faults) {
-    const std::string self = text_at(sources.info, "name");
-    Fault fault;
-    fault.title = "Links between members are broken";
-    for (const auto& [name, member] : sources.members) {
-        if (name == self || !member.is_on_ring()) {
-            continue;
-        }
-        const std::vector<std::string> names = unreached_by(member, sources.all_members());
-        if (names.empty()) {
-            continue;
-        }
-        if (fault.members.empty()) {
-            fault.next = fmt::format("on {}: memberctl ping {}", name, shell_word(names.front()));
-        }
-        if (fault.members.size() < kNamesInFault) {
-            const std::size_t more = unnamed_count(member);
-            fault.text += fmt::format("{} can't reach {}{}. ", name, few_of(names),
-                                      more == 0 ? "" : fmt::format(", nor {} more", more));
-        }
-        fault.members.push_back(name);
-    }
-    if (fault.members.empty()) {
-        return;
-    }
-    if (fault.members.size() > kNamesInFault) {
-        fault.text += fmt::format("Broken links are also reported by {}. ",
-                                  count_text(fault.members.size() - kNamesInFault, "other member"));
-    }
-    fault.text += "Both ends of each link are alive, so look at the network between them.";
-    faults.push_back(std::move(fault));
-}
-
 // The share of a service's instances, or of its candidates, that isn't ready.
 double missing_share(const ServiceStatus& service) {
     const std::size_t missing = std::max(service.lost_count, service.absent.size()) +
@@ -462,6 +415,7 @@ Faults all_faults(const StatusSources& sources,
     find_missing_instances(services, faults);
     find_broken_links(sources, faults);
     find_failing_connections(sources, faults);
+    adapt_advice_to_loopback(sources, faults);
     sort_worst_first(sources, services, store_fault, faults);
     return faults;
 }

@@ -117,18 +117,37 @@ std::string text_of(const EvidenceEntry& entry, const Pronouns& w) {
 
 // A member also gets no answers when its peers have failed. So its silence is evidence about the
 // member itself only in an incident in which a peer has accused it, or seen it die.
-std::vector<SourcedEvidence> without_lone_cut_offs(const std::vector<SourcedEvidence>& evidence) {
+std::vector<SourcedEvidence> without_lone_cut_offs(const std::vector<SourcedEvidence>& evidence,
+                                                   std::string_view agent) {
     std::vector<SourcedEvidence> kept;
-    for (const Incident& incident : incidents_of(evidence)) {
+    for (const Incident& incident : incidents_of(evidence, agent)) {
         const Findings found = findings_of(evidence, incident);
         for (std::size_t i = incident.first; i < incident.end; ++i) {
             if (evidence[i].entry.kind != EvidenceKind::CutOff || found.has_died ||
-                !found.accusers.empty()) {
+                !found.accusers.empty() || !found.is_complete) {
                 kept.push_back(evidence[i]);
             }
         }
     }
     return kept;
+}
+
+// The cause of the latest incident. If that is an incomplete death, this agent's own entries give
+// the cause that its history has recorded.
+Cause latest_cause(const WhyAnswer& answer) {
+    const Incident latest = latest_of(incidents_of(answer.evidence, answer.agent));
+    std::string_view seen = answer.cause;
+    if (!latest.is_complete && seen.empty()) {
+        std::vector<SourcedEvidence> own;
+        for (std::size_t i = latest.first; i < latest.end; ++i) {
+            if (answer.evidence[i].source == answer.agent) {
+                own.push_back(answer.evidence[i]);
+            }
+        }
+        const Findings found = findings_of(own, {0, own.size()});
+        seen = found.has_died ? to_string(cause_of(found)) : "";
+    }
+    return cause_of(findings_of(answer.evidence, latest), seen);
 }
 
 Document entry_document(const SourcedEvidence& evidence,
@@ -185,8 +204,8 @@ Document to_document(WhyAnswer answer, Instant now, WallTime wall) {
                      [](const SourcedEvidence& a, const SourcedEvidence& b) {
                          return std::tie(a.entry.at, a.source) < std::tie(b.entry.at, b.source);
                      });
-    answer.evidence = without_lone_cut_offs(answer.evidence);
-    const Findings found = findings_of(answer.evidence, latest_of(incidents_of(answer.evidence)));
+    answer.evidence = without_lone_cut_offs(answer.evidence, answer.agent);
+    const Cause cause = latest_cause(answer);
     const bool has_left = answer.state == MemberState::Left;  // A leave supersedes all evidence.
     Document evidence = Document::array();
     for (const SourcedEvidence& each : answer.evidence) {
@@ -197,7 +216,7 @@ Document to_document(WhyAnswer answer, Instant now, WallTime wall) {
     return Document{{"name", std::move(answer.name)},
                     {"agent", std::move(answer.agent)},
                     {"state", answer.state ? Document(to_string(*answer.state)) : Document()},
-                    {"cause", has_left ? "" : to_string(cause_of(found, answer.cause))},
+                    {"cause", has_left ? "" : to_string(cause)},
                     {"asked", std::move(answer.asked)},
                     {"answered", std::move(answer.answered)},
                     {"more_time", std::move(more_time)},

@@ -21,7 +21,7 @@ SourcedEvidence seen(Duration at,
 }
 
 Cause latest_cause(const std::vector<SourcedEvidence>& evidence, std::string_view known = {}) {
-    return cause_of(findings_of(evidence, latest_of(incidents_of(evidence))), known);
+    return cause_of(findings_of(evidence, latest_of(incidents_of(evidence, "ash"))), known);
 }
 
 TEST(Cause, IsTheEndOfTheProcessIfItsConnectionClosed) {
@@ -29,6 +29,29 @@ TEST(Cause, IsTheEndOfTheProcessIfItsConnectionClosed) {
               Cause::ProcessEnded);
     EXPECT_EQ(latest_cause({seen(1s, Kind::PingUnanswered), seen(2s, Kind::Suspected)}),
               Cause::NoAnswer);
+}
+
+// What `source` has of a crash without its closed connection, filled up with entries of one kind.
+std::vector<SourcedEvidence> rest_of_crash(const std::string& source,
+                                           std::size_t count,
+                                           Kind filler) {
+    std::vector<SourcedEvidence> evidence{seen(1s, Kind::Suspected, source),
+                                          seen(2s, Kind::DeclaredDead, source, source)};
+    evidence.resize(count, seen(3s, filler, source));
+    return evidence;
+}
+
+TEST(Cause, IsNotInferredFromAnAnswerThatWasCutOff) {
+    const auto cut = rest_of_crash("elm", 64, Kind::PingUnanswered);
+    EXPECT_EQ(latest_cause(cut), Cause::Unknown);
+    EXPECT_EQ(latest_cause(cut, kCauseProcessEnded), Cause::ProcessEnded);
+    EXPECT_EQ(latest_cause(cut, kCauseNoAnswer), Cause::NoAnswer);
+
+    EXPECT_EQ(latest_cause(rest_of_crash("elm", 63, Kind::PingUnanswered)), Cause::NoAnswer);
+    EXPECT_EQ(latest_cause(rest_of_crash("ash", 64, Kind::PingUnanswered)), Cause::NoAnswer)
+        << "the asker's own entries have no limit";
+    EXPECT_EQ(latest_cause(rest_of_crash("elm", 64, Kind::HelperNack)), Cause::NoAnswer)
+        << "only repetitive entries were left out, as in a large cluster";
 }
 
 TEST(Cause, IsUnknownToThoseWhoSawNothingThemselves) {

@@ -154,7 +154,7 @@ class Status(unittest.TestCase):
         self.expect(
             3,
             r"All other agents have ended, or a firewall rejects the connections of cedar\.\n"
-            r"    on ash: systemctl status memberd\n\n"
+            r"    on ash: read its agent's output; if systemd runs it: systemctl status memberd\n\n"
             r"In this machine's own view, which other members may not share:\nNo member serves api: (?s:.*)",
         )
         self.agents["cedar"].kill()

@@ -143,6 +143,53 @@ TEST_F(CtlWhy, TakesFromTheHistoryEachDeathThatHasNoEvidence) {
     EXPECT_TRUE(text(restarted).ends_with("dead (no answer)\n")) << text(restarted);
 }
 
+TEST_F(CtlWhy, TakesTheCauseFromTheHistoryIfAPeerHasSentOnlyAPartOfTheEvidence) {
+    std::vector<EventRow> rows{{"01.000", "ash", "link-lost"},
+                               {"01.500", "elm", "suspected"},
+                               {"02.000", "elm", "declared-dead", "elm"},
+                               {"02.000", "ash", "heard-dead", "elm"},
+                               {"05.000", "ash", "returned"},
+                               {"05.000", "elm", "returned"}};
+    rows.insert(rows.end(), 61, {"10.000", "elm", "ping-unanswered"});
+    rows.push_back({"10.500", "ash", "answered"});
+    const Document history{{{"time", "2026-01-02T02:59:02.000000Z"},
+                            {"type", "dead"},
+                            {"member", {{"name", "oak"}, {"cause", kCauseProcessEnded}}}}};
+    Case latest = oak("alive", rows);
+    Case earlier = oak("left", rows);
+    EXPECT_NE(text(latest).find("Cause   unknown: the peers have sent only a part"),
+              std::string::npos)
+        << text(latest);
+    EXPECT_NE(text(earlier).find("02:59:01  cause unknown: the peers"), std::string::npos)
+        << text(earlier);
+
+    latest.history = earlier.history = history;
+    EXPECT_NE(text(latest).find("Cause   the process ended"), std::string::npos) << text(latest);
+    EXPECT_EQ(text(latest).find("Agreed"), std::string::npos) << text(latest);
+    EXPECT_EQ(text(latest).find("Earlier"), std::string::npos) << text(latest);
+    EXPECT_TRUE(text(earlier).ends_with(
+        "\nEarlier\n2026-01-02 02:59:02  it was declared dead (process ended)\n"))
+        << text(earlier);
+}
+
+TEST_F(CtlWhy, AssumesNeitherSystemdNorANetworkForALoopbackAddress) {
+    const auto next = [](const char* address, const std::vector<EventRow>& rows) {
+        Case about = oak("dead", rows);
+        about.overview["members"][2]["address"] = address;
+        const std::string said = text(about);
+        const std::size_t begin = said.find("  Next    ") + 10;
+        return said.substr(begin, said.find('\n', begin) - begin);
+    };
+
+    for (const char* const address : {"127.0.0.1:7747", "[::1]:7747"}) {
+        EXPECT_EQ(next(address, killed_),
+                  "read its agent's output; if systemd runs it: systemctl status memberd");
+        EXPECT_TRUE(next(address, {{"17.000", "ash", "suspected"}})
+                        .starts_with("see whether its agent is stopped"));
+        EXPECT_TRUE(next(address, {{"22.000", "oak", "held-back"}}).ends_with("restart its agent"));
+    }
+}
+
 TEST_F(CtlWhy, SaysByHowMuchLoadHasDelayedADeath) {
     std::vector<EventRow> rows = killed_;
     rows.push_back({"19.700", "ash", "timeouts-stretched", "", 1200});

@@ -39,6 +39,17 @@ TEST(EvidenceDocument, HasAMembersOwnSilenceOnlyIfAPeerAccusedIt) {
     EXPECT_EQ(to_document(answer, now, WallTime())["cause"], "no answer");
 }
 
+TEST(EvidenceDocument, HasTheAgentsOwnCauseOfADeathOfWhichAPeerHasSentOnlyAPart) {
+    WhyAnswer answer;
+    answer.agent = "me";
+    answer.evidence.assign(64, piece_of("b", EvidenceKind::PingUnanswered));
+    answer.evidence.push_back(piece_of("me", EvidenceKind::HeardDead));
+    EXPECT_EQ(to_document(answer, Instant(20s), WallTime())["cause"], "");
+
+    answer.evidence.push_back(piece_of("me", EvidenceKind::LinkLost, "", 9s));
+    EXPECT_EQ(to_document(answer, Instant(20s), WallTime())["cause"], "process ended");
+}
+
 TEST(EvidenceDocument, SaysWeOnlyAboutTheAgentThatAnswers) {
     EXPECT_EQ(sentence("me", EvidenceKind::PingUnanswered),
               "our ping of x went unanswered for 1.80 s");
