@@ -21,6 +21,7 @@
 #include "membership/config/config.hpp"
 #include "membership/config/log.hpp"
 #include "membership/config/options.hpp"
+#include "membership/config/seed_spelling.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/os/child.hpp"
 #include "membership/os/memory.hpp"
@@ -77,13 +78,17 @@ Result<AgentConfig> read_config(const Flags& flags, const SystemDefaults& defaul
     if (!file) {
         return file.error();
     }
-    auto config = make_config(merge(*file, flags.options), defaults,
+    AgentOptions given = flags.options;
+    if (!flags.lifeline) {  // A library has applied its own default port.
+        given.join = expand_seeds(given.join);
+    }
+    auto config = make_config(merge(*file, given), defaults,
                               flags.lifeline ? kProgramWording : kAgentWording);
     if (!config) {
         return config;
     }
     choose_helper(flags, *file, *config);
-    config->overridden = overridden_settings(*file, flags.options);
+    config->overridden = overridden_settings(*file, given);
     for (const std::string& sentence : config->overridden) {
         config->warning += (config->warning.empty() ? "" : "; ") + sentence;
     }

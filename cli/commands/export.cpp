@@ -68,7 +68,7 @@ Result<std::vector<std::string>> default_seeds(Session& session, const Document&
 
 Result<std::vector<std::string>> named_seeds(const std::vector<std::string>& hosts) {
     std::vector<std::string> seeds;
-    for (const std::string& host : hosts) {
+    for (const std::string& host : split_seeds(hosts)) {
         const auto parts = split_host_port(seeds.emplace_back(with_default_port(host)));
         if (!parts || parts->host.empty() || parts->port == 0) {
             return Error{

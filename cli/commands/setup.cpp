@@ -117,7 +117,7 @@ class Setup {
         invitation_ = std::move(secret->invitation);
         exported_ = std::move(secret->exported);
         if (!invitation_ && !exported_) {
-            for (const std::string& seed : wanted_.join) {
+            for (const std::string& seed : split_seeds(wanted_.join)) {
                 seeds_.push_back(with_default_port(seed));
             }
             return {};

@@ -8,11 +8,10 @@
 
 #include "detector/base/result.hpp"
 #include "gossip/wire/endpoint.hpp"
+#include "membership/config/seed_spelling.hpp"
 #include "membership/os/own_addresses.hpp"
 
 namespace memberd::ctl {
-
-inline constexpr std::uint16_t kDefaultPort = 7747;
 
 // HOST:PORT for an address whose port may be missing.
 std::string with_default_port(const std::string& address);

@@ -63,7 +63,7 @@ Work and data
   ring lookup KEY...         the owner and the replica set of a shard key
   ring plan                  what would move if members came or went; changes nothing
 Act
-  join HOST:PORT...          makes the agent join a cluster through these seeds
+  join HOST[:PORT]...        makes the agent join a cluster through these seeds
   leave                      makes the agent leave the cluster and exit
   forget NAME...             removes members that are dead or have left from all lists
   tags set K=V...            sets tags of this member

@@ -162,7 +162,7 @@ is explained for as long as `memberctl events` has its death or its leave.
 
 You can ask any agent. It collects the evidence of the other members that were involved, and waits
 for them for up to 1 s. Times are local. Earlier incidents have one line each; --format json has all
-evidence.
+evidence. Members send only their newest evidence, so older deaths come from the agent's history.
 
 Examples
   memberctl why store-17
@@ -185,18 +185,21 @@ Examples
 )";
 
 inline constexpr std::string_view kJoin =
-    R"(Usage: memberctl join HOST:PORT...
-       memberctl join --forget HOST:PORT...
+    R"(Usage: memberctl join HOST[:PORT]...
+       memberctl join --forget HOST[:PORT]...
 
 Makes the agent join a cluster through these seeds. One seed that answers is enough. The agent
 remembers an address that works, and keeps it across restarts if it has a data directory. Exit code
 1 if no seed has accepted the agent within 5 s; then nothing has changed.
 
+A seed without a port has port 7747. Separate several with blanks or commas, and write an IPv6
+address in brackets.
+
 {join}
 
 Examples
-  memberctl join 10.0.0.7:7747
-  memberctl join seed.example:7747 10.0.0.8:7747
+  memberctl join 10.0.0.7
+  memberctl join seed.example,10.0.0.8:7750
 )";
 
 inline constexpr std::string_view kLeave =

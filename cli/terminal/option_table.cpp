@@ -219,7 +219,8 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
         {"setup", "--join", "HOST", &setup.join,
          "a seed: a machine that is in the cluster already. Or an invitation from `memberctl "
          "invite`. Or a file with an invitation, or with the secret of `memberctl export`; - is "
-         "standard input. Leave it out on the first machine. Seeds may be repeated"},
+         "standard input. Leave it out on the first machine. Seeds may be repeated, or be a list "
+         "with commas"},
         {"setup", "--cluster", "NAME", &setup.cluster,
          "name of the cluster. Needed only on the first machine; the others learn it when they "
          "join"},
@@ -248,7 +249,8 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
         {"invite", "--cancel", "ID", &options.invite.cancelled, "revokes an invitation"},
 
         {"export", "--seed", "HOST", &options.exports.seeds,
-         "a member through which new machines join, such as a DNS name. May be repeated. Default: "
+         "a member through which new machines join, such as a DNS name. May be repeated, or be a "
+         "list with commas. Default: "
          "the addresses of up to five members that aren't ephemeral. A member that is alone names "
          "its address in each of its networks"},
     };

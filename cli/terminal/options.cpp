@@ -21,6 +21,7 @@
 #include "gossip/wire/endpoint.hpp"
 #include "gossip/zmq/cluster_keys.hpp"
 #include "membership/config/duration.hpp"
+#include "membership/config/seed_spelling.hpp"
 #include "membership/config/version.hpp"
 #include "membership/config/words.hpp"
 
@@ -416,10 +417,13 @@ class Parser {
             return wrong_usage(
                 fmt::format("the id of a key has 8 hex digits, unlike '{}'", options_.keys.key_id));
         }
+        // The agent takes only HOST:PORT, in every version.
+        options_.join.addresses = expand_seeds(options_.join.addresses);
         for (const std::string& address : options_.join.addresses) {
             const auto parts = split_host_port(address);
             if (!parts || parts->host.empty() || parts->port == 0) {
-                return wrong_usage(fmt::format("an address must be HOST:PORT, not '{}'", address));
+                return wrong_usage(fmt::format(
+                    "a seed must be HOST or HOST:PORT (IPv6 in brackets), not '{}'", address));
             }
         }
         return {};

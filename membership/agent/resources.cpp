@@ -60,7 +60,10 @@ Result<Stored> open_data_dir(const std::string& directory,
     Result<LockFile> lock = LockFile::acquire(directory, "data directory");
     if (!lock) {
         Error error = lock.error();
-        error.text += error.code == ErrorCode::System ? chown_advice(directory + "/lock") : "";
+        error.text += error.code == ErrorCode::System ? chown_advice(directory + "/lock")
+                      : error.code == ErrorCode::Conflict
+                          ? "; a second agent needs its own: --data-dir DIR"
+                          : "";
         return error.code == ErrorCode::Conflict ? error : refuse(error);
     }
     stored.lock.emplace(*std::move(lock));
@@ -201,7 +204,11 @@ Result<AgentResources> open_all(const AgentConfig& config,
     Result<Lifeline> lifeline = config.lifeline ? Lifeline::open(*config.lifeline) : Lifeline();
     auto directory = lifeline ? RuntimeDir::acquire(config.runtime_dir) : lifeline.error();
     if (!directory) {
-        return directory.error();
+        Error error = directory.error();
+        if (error.code == ErrorCode::Conflict && !config.lifeline) {
+            error.text += "; a second agent needs its own: --runtime-dir DIR";
+        }
+        return error;
     }
     Result<Stored> stored = config.data_dir ? open_data_dir(*config.data_dir, files) : Stored{};
     if (!stored) {

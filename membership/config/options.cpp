@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include "membership/config/seed_spelling.hpp"
 #include "membership/config/setting_table.hpp"
 #include "membership/config/toml_file.hpp"
 #include "membership/os/text_lines.hpp"
@@ -24,6 +25,7 @@ class OptionsReader {
         if (toml_.error()) {
             return *toml_.error();
         }
+        options_.join = expand_seeds(options_.join);
         return std::move(options_);
     }
 
@@ -55,7 +57,10 @@ class OptionsReader {
         } else if constexpr (std::is_same_v<Option, std::optional<std::uint64_t>>) {
             option = toml_.count(key, value);
         } else if constexpr (std::is_same_v<Option, std::vector<std::string>>) {
-            option = toml_.texts(key, value, setting.elements);
+            // One string can list several seeds, so they need no array.
+            option = setting.name == "join" && value.is_string()
+                         ? Option{toml_.text(key, value)}
+                         : toml_.texts(key, value, setting.elements);
         } else if constexpr (std::is_same_v<Option, std::map<std::string, std::string>>) {
             option = toml_.tags(key, value);
         } else if ((setting.name == "weight" || setting.name == "phi_threshold") &&

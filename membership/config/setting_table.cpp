@@ -24,8 +24,10 @@ constexpr std::array kSettings{
             "where the agent listens for other members; default: 127.0.0.1:7747"},
     Setting{"advertise", &Options::advertise, nullptr, "--advertise", "HOST:PORT",
             "where other members reach this one; default: as --bind"},
-    Setting{"join", &Options::join, nullptr, "--join", "HOST:PORT",
-            "a seed, which is any other member; may be repeated", "\"HOST:PORT\""},
+    Setting{"join", &Options::join, nullptr, "--join", "HOST[:PORT]",
+            "a seed, which is any other member; default port: 7747. May be repeated, or be a list "
+            "with commas",
+            "\"HOST[:PORT]\""},
     Setting{"zone", &Options::zone, nullptr, "--zone", "ZONE",
             "failure domain, such as a data centre; replicas go to different zones"},
     Setting{"weight", &Options::weight, nullptr, "--weight", "W",

@@ -57,7 +57,7 @@ TEST_F(AgentInput, AnUnknownFlagIsAUsageError) {
 TEST_F(AgentInput, AFlagKeepsAnEmptyValueAndBrackets) {
     EXPECT_EQ(run({"--check-config", "--keys", ""}), 2);
     EXPECT_THAT(errors_, HasSubstr("--keys must not be empty"));
-    EXPECT_EQ(run({"--check-config", "--join", "[::1]"}), 2);
+    EXPECT_EQ(run({"--check-config", "--join", "::1"}), 2);
     EXPECT_THAT(errors_, HasSubstr("not \"[::1]\""));
 }
 
@@ -107,6 +107,7 @@ TEST_F(AgentInput, ARuntimeDirectoryInUseIsReportedWithItsProcess) {
 
     EXPECT_THAT(errors_,
                 HasSubstr("is in use by process " + std::to_string(first.process().pid())));
+    EXPECT_THAT(errors_, HasSubstr("--runtime-dir"));
     EXPECT_EQ(error_lines(), 1);
     EXPECT_FALSE(first.ask("info").is_null());
 }

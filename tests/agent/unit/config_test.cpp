@@ -80,8 +80,8 @@ TEST(AgentOptions, AnErrorInAFileNamesItsLine) {
     EXPECT_EQ(error("name = 7"), "f.toml:1: name must be a string, not a number without quotes");
     EXPECT_EQ(error("\n\ninsecure = \"yes\""),
               "f.toml:3: insecure must be true or false, not a string in quotes");
-    EXPECT_EQ(error("join = \"a:1\""),
-              "f.toml:1: join must be an array of \"HOST:PORT\", not a string in quotes");
+    EXPECT_EQ(error("join = 7747"),
+              "f.toml:1: join must be an array of \"HOST[:PORT]\", not a number without quotes");
     EXPECT_EQ(error("tags = {role = 1}"),
               "f.toml:1: role must be a string, not a number without quotes");
     EXPECT_EQ(

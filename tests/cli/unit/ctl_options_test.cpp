@@ -157,7 +157,7 @@ TEST(CtlOptions, RefusesEveryMistakeWithOneSentenceAndExitCodeTwo) {
                                Words{"ping"},
                                Words{"forget"},
                                Words{"join"},
-                               Words{"join", "host"},
+                               Words{"join", "7747"},
                                Words{"join", ":7747"},
                                Words{"join", "host:0"},
                                Words{"join", "host:99999"},

@@ -12,7 +12,7 @@ from tests.support.commands import must, run
 
 MEMBERD = sys.argv.pop(1)
 HELP = must(MEMBERD, "--help")
-ARGUMENTS = dict(re.findall(r"(?m)^  (--[a-z-]+) ?([A-Z:=]*)", HELP))
+ARGUMENTS = dict(re.findall(r"(?m)^  (--[a-z-]+) ?([A-Z:=\[\]]*)", HELP))
 
 
 def completions(*words):
@@ -27,7 +27,7 @@ class CommandLine(unittest.TestCase):
         self.assertLessEqual(max(map(len, HELP.splitlines())), 80)
 
     def test_the_help_names_the_value_of_each_option_that_needs_one(self):
-        self.assertEqual(ARGUMENTS["--join"], "HOST:PORT")
+        self.assertEqual(ARGUMENTS["--join"], "HOST[:PORT]")
         for flag, argument in ARGUMENTS.items():
             said = run(MEMBERD, "--version", flag)[1]
             self.assertEqual(f"{flag} needs one value" in said, bool(argument), f"{flag}: {said}")
