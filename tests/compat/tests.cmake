@@ -11,11 +11,21 @@ set_tests_properties(net:released-libraries PROPERTIES TIMEOUT 3600 COST 110)  #
 if(TARGET memberd::member)
   # Examples and test programs of released versions, as they were then.
   file(GLOB sources CONFIGURE_DEPENDS ${here}/programs/released/*/*.cpp)
+  find_library(LIBEVENT_PTHREADS event_pthreads)  # Part of libevent-dev, which a build for another architecture lacks.
+  if(NOT LIBEVENT_PTHREADS)
+    list(FILTER sources EXCLUDE REGEX "/http_cache\\.cpp$")
+  endif()
   foreach(source ${sources})
     string(REGEX REPLACE ".*/([^/]*)/([^/]*)\\.cpp$" "released_\\1_\\2" program ${source})
     add_executable(${program} ${source})
-    target_link_libraries(${program} PRIVATE memberd::testing)
     add_dependencies(subject_compat ${program})
+    if(program MATCHES "_http_cache$")
+      target_link_libraries(${program} PRIVATE memberd::client ${LIBEVENT_EXTRA} ${LIBEVENT_CORE} ${LIBEVENT_PTHREADS})
+      memberd_add_command(net ${program} ${MEMBERD_PYTHON} ${here}/../client/net/http_cache_test.py ${memberd} $<TARGET_FILE:${program}>)
+      memberd_mark_long(net:${program})
+    else()
+      target_link_libraries(${program} PRIVATE memberd::testing)
+    endif()
   endforeach()
   memberd_add_script(net released net/released_test.py ${memberd} ${programs})
 

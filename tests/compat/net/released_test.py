@@ -48,6 +48,8 @@ PROGRAMS = [
     ("0.7.0", "follow.py RUNTIME_DIR", "", '{"type": "snapshot", "epoch": '),
     ("0.8.0", "follow.py RUNTIME_DIR", "", '{"type": "snapshot", "epoch": '),
     ("0.8.0", "subscribe.py", "", "ash is alive"),
+    ("0.12.0", "cache yew 127.0.0.1:PORT 7000", "set a 1\nget a\n", "ready\na=1\na=1\n"),
+    ("0.12.0", "world", "", "all know that m7 is dead\n"),
 ]
 GO_ON = {"view_follower", "follow.py", "subscribe.py", "workers"}  # These don't end by themselves.
 
