@@ -173,7 +173,7 @@ def new_cluster(ports, services_of):
 
 
 def main():
-    releases = "0.11.0", "0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0", "0.4.0"
+    releases = "0.12.0", "0.11.0", "0.10.0", "0.9.0", "0.8.0", "0.7.0", "0.6.0", "0.5.0", "0.4.0"
     *ports, free = free_ports((len(releases) + 1) * len(NAMES) + 1)
     for release in releases:
         with new_cluster([ports.pop() for _ in NAMES], release) as runtime_dir:

@@ -38,6 +38,17 @@ BOOT_ID = "/proc/sys/kernel/random/boot_id"
 BODY = b"hello"
 # The report of a supervisor that has given up its lease.
 ENDED_TERM = {"term": {"service": "db", "began": "2001-02-03T04:05:06.000007Z", "end": "an operator moved it to birch"}}
+# The report of a standby's supervisor that couldn't take over.
+CANDIDACY = {
+    "candidacy": {
+        "service": "db",
+        "obstacle": "there is no network interface ens3",
+        "refused_write": "permission denied",
+        "places": 1,
+        "reports_role": True,
+        "renews_in_store": True,
+    }
+}
 # Its argument is the value of the member's tag. It runs until its input ends.
 JOIN = """import memberd, sys
 cluster = memberd.join("prod", "127.0.0.1:7747", name="elm", listen="127.0.0.1:7750", tags={"role": sys.argv[1]})

@@ -1,6 +1,6 @@
 """Today's programs open what releases have written: the table memberd_shards, the Redis driver's state, the headers of
 Forward, the secret of `memberctl export`, registrations of Consul's clients, the table of a restart, the history of
-events, and the folder of join().
+events, lost members, and the folder of join().
 
     released_formats_test.py BIN [TEST]...
 
@@ -23,6 +23,7 @@ import unittest
 import msgpack
 import xxhash
 
+from tests.compat.system.release_cluster import Cluster
 from tests.compat.system.released_formats import (
     ALARMS,
     BOOT_ID,
@@ -45,6 +46,7 @@ from tests.compat.system.released_formats import (
     ring_owners,
     running,
 )
+from tests.compat.system.save_incidents import tags_with_obstacles
 from tests.support import LIBRARY, SOURCES
 from tests.support.agents import Node, agent_folder, start_agent
 from tests.support.commands import must
@@ -150,6 +152,7 @@ class Of060(unittest.TestCase):
 
 class Of070(Of060):
     release = "0.7.0"
+    exported_phi_threshold = 8
 
     def start(self, name, *options):
         command = [PROGRAMS / "memberd", "--runtime-dir", self.root / name, *options]
@@ -202,6 +205,7 @@ class Of070(Of060):
             (info["profile"], info["store"], (folder / "store-password").read_text()),
             ("wan", f"etcd://memberd@127.0.0.1:2379?password={folder}/store-password", STORE_PASSWORD),
         )
+        self.assertEqual(info["phi"]["threshold"], self.exported_phi_threshold)
         until(lambda: ash.ask("info")["members"]["alive"] == 2, "birch joins", LIMIT_S)
 
     def test_a_registration_of_a_consul_client_opens_and_awaits_a_report_after_a_reboot(self):
@@ -337,6 +341,39 @@ class Of0110(Of0100):
             lambda: "cache" in [one["tags"].get("role") for one in ash.ask("members")], "ash has the new tag", LIMIT_S
         )
         self.assertEqual(join(self.root / "membership/python", "cache").stdout.readline(), folder)
+
+
+class Of0120(Of0110):
+    release = "0.12.0"
+    exported_phi_threshold = 12.5
+
+    def test_the_table_of_a_restart_keeps_a_death_unconfirmed(self):
+        def unconfirmed(table):
+            return [update[7] for update, *rest in table[3] if rest[3:] == [True]]
+
+        before = unconfirmed(self.install_table(self.saved / "restart-after-absence"))
+        ash = self.start_next_run(self.saved / "restart-after-absence")
+
+        self.assertTrue(before)
+        self.assertCountEqual(unconfirmed(self.next_table_of(ash)), before)
+
+    def test_an_upgraded_agent_remembers_its_lost_members_and_which_seed_was_a_member(self):
+        data = self.saved / "lost-members"
+        before = {name: (data / name).read_text() for name in ("lost", "seeds")}
+        ash = self.start_next_run(data)
+
+        self.assertEqual(ash.ask("info")["smaller_side"]["unlisted"], ["birch", "cedar"])
+        self.assertIn("127.0.0.1:7748", before["seeds"])
+        ash.stop_agent()
+        self.assertEqual({name: (data / name).read_text() for name in before}, before)
+
+    def test_an_obstacle_is_announced_as_the_release_does(self):
+        """A supervisor of the release outlasts the upgrade of its agent."""
+        saved = json.loads((self.saved / "obstacle-tags.json").read_text())
+        with contextlib.ExitStack() as stack:
+            tags = tags_with_obstacles(Cluster(stack, PROGRAMS, self.root / "today", LIBRARY))
+
+        self.assertLessEqual(saved.items(), tags.items())
 
 
 if __name__ == "__main__":

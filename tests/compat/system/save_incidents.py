@@ -10,7 +10,7 @@ import threading
 import msgpack
 
 from tests.compat.system.release_cluster import NAMES
-from tests.compat.system.released_formats import ENDED_TERM, JOIN, join_environment
+from tests.compat.system.released_formats import CANDIDACY, ENDED_TERM, JOIN, join_environment
 from tests.compat.system.save_gossip import relay
 from tests.support.commands import expect
 from tests.support.service_events import request_change
@@ -18,6 +18,14 @@ from tests.support.waits import wait_until
 
 COMMON = "--insecure", "--cluster", "prod", "--join", "127.0.0.1:7747"
 EVIDENCE, CUT_OFF = 15, 21  # a type of message, and a kind of its entries
+STANDBY_ROLE = {
+    "question": "tell",
+    "service": "db",
+    "slot": "slot/000",
+    "member": "ash",
+    "role": "standby",
+    "store_silent_s": 0,
+}
 CHECKED_SERVER = """import http.server, memberd, sys
 server = http.server.HTTPServer(("127.0.0.1", 8000), http.server.SimpleHTTPRequestHandler)
 me = memberd.connect(sys.argv[1]).serve("stopped", 8000, check="/")
@@ -25,15 +33,23 @@ server.serve_forever()
 """
 
 
+def history_if_written(cluster, files):
+    history = cluster.ask("history")
+    return sum(file.read_text().count("\n") for file in files) == len(history) and history
+
+
+def save_history(files, history, saved):
+    saved.mkdir()
+    for file in files:
+        shutil.copy(file, saved)
+    (saved / "history.jsonl").write_text("".join(json.dumps(event) + "\n" for event in history))
+
+
 def save_churn(cluster, _, target):
     """Both files of a history in which churn and lasting events alternate, and the agent's answer from its memory."""
 
     def services_of(name):
         return [one for member in cluster.ask("members") if member["name"] == name for one in member["services"]]
-
-    def history_if_written():
-        history = cluster.ask("history")
-        return sum(file.read_text().count("\n") for file in files) == len(history) and history
 
     root, saved = cluster.root, target / "churn"
     files = root / "ash.data/events.jsonl", root / "ash.data/churn.jsonl"
@@ -56,13 +72,48 @@ def save_churn(cluster, _, target):
         cluster.ask("leave", on=name)
         wait_until(lambda name=name: name not in cluster.states(), f"ash forgets {name}", 60)
     cluster.ask("tags_set", tags={"newest": "ash"})
-    history = wait_until(history_if_written, "ash writes its history")
+    history = wait_until(lambda: history_if_written(cluster, files), "ash writes its history")
     ash.kill()
     expect(files[1].read_text().count('"after"') > 2, "lasting events lie between the lines of churn")
-    saved.mkdir()
-    for file in files:
-        shutil.copy(file, saved)
-    (saved / "history.jsonl").write_text("".join(json.dumps(event) + "\n" for event in history))
+    save_history(files, history, saved)
+
+
+def save_deploy(cluster, _, target):
+    """Both files of a history in which the only instance of web drains, and its successor starts. That start names
+    the drain, which is churn from then on."""
+
+    root, saved = cluster.root, target / "deploy"
+    files = root / "ash.data/events.jsonl", root / "ash.data/churn.jsonl"
+    ash = cluster.agent("ash", 7747, *COMMON)
+    for request in (
+        {"op": "serve"},
+        {"op": "set", "number": 1, "state": "draining"},
+        {"op": "serve", "number": 2},
+        {"op": "stop", "number": 1},
+    ):
+        request_change(root / "ash", service="web", **request)
+    history = wait_until(lambda: history_if_written(cluster, files), "ash writes its history")
+    ash.kill()
+    expect('"drain_seq"' in files[0].read_text(), "a lasting event names the drain")
+    save_history(files, history, saved)
+
+
+def tags_with_obstacles(cluster):
+    """The tags of an agent whose standby has an obstacle, and can't write to the lease store."""
+
+    def tags():
+        cluster.ask("failover_question", **STANDBY_ROLE)
+        return json.dumps(cluster.ask("members")[0]["tags"])
+
+    cluster.agent("ash", 7747, *COMMON)
+    cluster.tell("ash", "report", report=CANDIDACY)
+    words = "blocked", "refused-write", "memberd-renews"
+    wait_until(lambda: all(word in tags() for word in words), lambda: f"ash announces all: {tags()}", 60)
+    return json.loads(tags())
+
+
+def save_obstacles(cluster, _, target):
+    (target / "obstacle-tags.json").write_text(json.dumps(tags_with_obstacles(cluster)) + "\n")
 
 
 def save_hangs(cluster, _, target):
@@ -115,6 +166,16 @@ def save_incident_tags(cluster, _, target):
     (target / "incident-tags.json").write_text(tags() + "\n")
 
 
+def start_ash_behind_relay(cluster):
+    """Returns the list that collects the messages of all connections to ash."""
+    frames = []
+    listener = cluster.stack.enter_context(socket.create_server(("127.0.0.1", 7747)))
+    cluster.stack.callback(listener.shutdown, socket.SHUT_RDWR)  # The relay's accept() would keep the port.
+    cluster.agent("ash", 7746, *COMMON, "--advertise", "127.0.0.1:7747")
+    threading.Thread(target=relay, args=(listener, 7746, frames), daemon=True).start()
+    return frames
+
+
 def save_cut_off(cluster, _, target):
     """The evidence that ash sends about itself after no peer has answered it."""
 
@@ -126,11 +187,7 @@ def save_cut_off(cluster, _, target):
                 return frame
         return None
 
-    frames = []
-    listener = cluster.stack.enter_context(socket.create_server(("127.0.0.1", 7747)))
-    cluster.stack.callback(listener.shutdown, socket.SHUT_RDWR)  # The relay's accept() would keep the port.
-    cluster.agent("ash", 7746, *COMMON, "--advertise", "127.0.0.1:7747")
-    threading.Thread(target=relay, args=(listener, 7746, frames), daemon=True).start()
+    frames = start_ash_behind_relay(cluster)
     peers = [cluster.agent(name, port, *COMMON) for port, name in enumerate(NAMES[1:], 7748)]
     wait_until(lambda: len(cluster.states()) == 3 and not cluster.ask("info")["doubt"], "all have joined")
     for peer in peers:

@@ -3,8 +3,8 @@
 
     save_release.py RELEASE BIN
 
-BIN has the programs of that release. Needs root, etcd, etcdctl, PostgreSQL, Redis, uvicorn, aiohttp and pydantic.
-Run it once after a release, after adding a step for each format that the release has brought.
+BIN has the programs of that release. Needs root, etcd, etcdctl, PostgreSQL, Redis, faketime, uvicorn, aiohttp and
+pydantic. Run it once after a release, after adding a step for each format that the release has brought.
 """
 
 import base64
@@ -37,6 +37,7 @@ from tests.compat.system.released_formats import (
     post_as_client,
     redis_server,
 )
+from tests.compat.system.save_absences import save_long_absence, save_lost_members, save_postponed_death, save_reboots
 from tests.compat.system.save_gossip import (
     save_addresses,
     save_damped_member,
@@ -46,7 +47,14 @@ from tests.compat.system.save_gossip import (
     save_restart_in_minority,
     save_traffic,
 )
-from tests.compat.system.save_incidents import save_churn, save_cut_off, save_hangs, save_incident_tags
+from tests.compat.system.save_incidents import (
+    save_churn,
+    save_cut_off,
+    save_deploy,
+    save_hangs,
+    save_incident_tags,
+    save_obstacles,
+)
 from tests.support import SOURCES
 from tests.support.agents import agent_folder, free_ports
 from tests.support.commands import expect, must
@@ -293,7 +301,8 @@ def save_export(cluster, _, target):
     must(memberctl, "keys", "generate", root / "keys")
     (root / "password").write_text(STORE_PASSWORD)
     (root / "memberd.toml").write_text(
-        f'cluster = "prod"\nprofile = "wan"\nstore = "etcd://memberd@127.0.0.1:2379?password={root}/password"\n'
+        f'cluster = "prod"\nprofile = "wan"\nphi_threshold = 12.5\n'
+        f'store = "etcd://memberd@127.0.0.1:2379?password={root}/password"\n'
     )
     cluster.agent("ash", 7747, "--keys", root / "keys", "--config", root / "memberd.toml")
     secret = must(memberctl, "--runtime-dir", root / "ash", "export", "--seed", "127.0.0.1:7747")
@@ -337,7 +346,8 @@ def save_driver_states(cluster, _, target):
                 ask_redis("set", age, "1" * 200)
                 expect(drive(cluster.programs, "check", saved / "state") == (0, ""), "the primary is healthy")
                 if kind == "snapshot":
-                    ask_redis("save")
+                    # Redis refuses that until it has reaped the child that has fed the replica.
+                    wait_until(lambda: ask_redis("save") == "OK", "Redis saves a snapshot")
                 shutil.copytree(data, saved / age)
             expect(drive(cluster.programs, "demote", saved / "state") == (0, ""), "the driver demotes Redis")
 
@@ -453,6 +463,12 @@ def main():
         # The other vectors are parts of messages, or have another protocol version.
         (root / "saved/messages.txt").write_text("".join(line for line in vectors if line.split()[1][2:4] == "01"))
         for step, own_ports in (
+            (save_lost_members, []),
+            (save_long_absence, []),
+            (save_reboots, []),
+            (save_postponed_death, []),
+            (save_deploy, []),
+            (save_obstacles, []),
             (save_churn, []),
             (save_hangs, []),
             (save_incident_tags, []),

@@ -19,6 +19,7 @@
 #include "membership/addons/status/gossip_status.hpp"
 #include "membership/addons/status/status_tags.hpp"
 #include "membership/agent/events/history.hpp"
+#include "membership/agent/events/past_events.hpp"
 #include "membership/member/core/owner_floor.hpp"
 #include "membership/member/diagnosis/peer_faults.hpp"
 #include "tests/compat/unit/released_files.hpp"
@@ -37,11 +38,13 @@ Document events_in(const std::string& path) {
 }
 
 // Opens a copy of the saved history, in which the file of churn has the name `churn_name`.
-Document history_of_0110(const std::string& churn_name, std::size_t events_max) {
+Document history_in(const std::string& saved,
+                    const std::string& churn_name,
+                    std::size_t events_max) {
     std::string folder = "/tmp/memberd-released-XXXXXX";
     EXPECT_NE(::mkdtemp(folder.data()), nullptr);
-    std::filesystem::copy(file_of("0.11.0", "churn/events.jsonl"), folder);
-    std::filesystem::copy(file_of("0.11.0", "churn/churn.jsonl"), folder + '/' + churn_name);
+    std::filesystem::copy(saved + "/events.jsonl", folder);
+    std::filesystem::copy(saved + "/churn.jsonl", folder + '/' + churn_name);
     History history(folder, events_max, tests::quiet_log());
     history.wait();
     Document events = Document::array();
@@ -56,7 +59,7 @@ TEST(Released, ChurnOf0110IsReadWholeAndInItsPlaceAmongTheLastingEvents) {
     const Document answered = events_in(file_of("0.11.0", "churn/history.jsonl"));
 
     for (const char* name : {"churn.jsonl", "churn.1.jsonl"}) {
-        const Document events = history_of_0110(name, History::kEventsMax);
+        const Document events = history_in(file_of("0.11.0", "churn"), name, History::kEventsMax);
         EXPECT_EQ(Document::diff(answered, events).dump(), "[]") << name;
     }
 }
@@ -65,13 +68,27 @@ TEST(Released, ChurnOf0110IsReadWholeAndInItsPlaceAmongTheLastingEvents) {
 TEST(Released, DroppedChurnIsMarkedAs0110Does) {
     const std::size_t count = events_in(file_of("0.11.0", "churn/history.jsonl")).size();
 
-    const Document events = history_of_0110("churn.jsonl", count - 1);
+    const Document events = history_in(file_of("0.11.0", "churn"), "churn.jsonl", count - 1);
 
     const auto mark = std::find_if(events.begin(), events.end(), [](const Document& event) {
         return event.at("type") == "pruned" && event.contains("seq") && event.contains("time");
     });
     ASSERT_NE(mark, events.end());
     EXPECT_THAT(ctl::event_text(*mark, {}), testing::HasSubstr("churn"));
+}
+
+TEST(Released, ADeployOf0120IsReadWholeAndItsStartNamesItsDrain) {
+    const std::string saved = file_of("0.12.0", "deploy");
+    const Document answered = events_in(saved + "/history.jsonl");
+    const Document& drain = answered.at(3);
+    ASSERT_EQ(drain.at("instance").at("state"), "draining");
+    EventPacker packer;
+
+    const Document events = history_in(saved, "churn.jsonl", History::kEventsMax);
+    const PastEvent start(events_in(saved + "/events.jsonl").back(), Retention::Lasting, packer);
+
+    EXPECT_EQ(Document::diff(answered, events).dump(), "[]");
+    EXPECT_EQ(start.drain_seq, drain.at("seq").get<std::uint64_t>());
 }
 
 TEST(Released, HangsThat0110HasSavedAreUnderstoodAndWrittenInTheSameWay) {
@@ -123,6 +140,18 @@ TEST(Released, ANameThat0110HasRefusedIsReadFromTags) {
     EXPECT_EQ(findings[0].kind, kNameTakenFinding);
     EXPECT_THAT(name_taken_fault(findings[0], {"ash"}).text,
                 testing::ContainsRegex("birch.*:7749 was refused.*:7748 was the member"));
+}
+
+TEST(Released, ObstaclesOf0120AreReadFromTags) {
+    const StatusTags facts = status_tags_in(
+        Document::parse(text_of(file_of("0.12.0", "obstacle-tags.json"))).get<MemberTags>());
+
+    EXPECT_THAT(
+        facts.obstacles,
+        testing::UnorderedElementsAre(
+            MemberFinding{obstacle_kind::kBlocked, "db", "there is no network interface ens3"},
+            MemberFinding{obstacle_kind::kRefusedWrite, "db", "permission denied"}));
+    EXPECT_TRUE(facts.renews_in_store);
 }
 
 TEST(Released, TheReasonThat0110AnnouncesForTheEndOfATermIsRead) {

@@ -43,8 +43,9 @@ namespace {
 
 using testing::HasSubstr;
 
-constexpr const char* kReleases[] = {"0.11.0", "0.10.0", "0.9.0", "0.8.0", "0.7.0",       "0.6.0",
-                                     "0.5.0",  "0.4.0",  "0.3.0", "0.1.0", "before-0.1.0"};
+constexpr const char* kReleases[] = {"0.12.0", "0.11.0", "0.10.0", "0.9.0",
+                                     "0.8.0",  "0.7.0",  "0.6.0",  "0.5.0",
+                                     "0.4.0",  "0.3.0",  "0.1.0",  "before-0.1.0"};
 
 // The documents that the agent answered, by operation.
 std::map<std::string, Document> answers(const std::string& release) {
@@ -94,7 +95,13 @@ TEST(Released, MessagesOfMembersAreUnderstoodAndWrittenInTheSameWay) {
                                                {"0.11.0", "messages.txt", 30U},
                                                {"0.11.0", "traffic.txt", 6U},
                                                {"0.11.0", "holds.txt", 1U},
-                                               {"0.11.0", "cut-off.txt", 1U}}) {
+                                               {"0.11.0", "cut-off.txt", 1U},
+                                               {"0.12.0", "messages.txt", 31U},
+                                               {"0.12.0", "traffic.txt", 6U},
+                                               {"0.12.0", "holds.txt", 1U},
+                                               {"0.12.0", "cut-off.txt", 1U},
+                                               {"0.12.0", "reboots.txt", 1U},
+                                               {"0.12.0", "postponed-death.txt", 1U}}) {
         const auto messages = named_bytes(file_of(release, file));
         EXPECT_GE(messages.size(), count);
         for (const auto& [name, bytes] : messages) {
@@ -126,8 +133,8 @@ TEST(Released, StateFilesOpenWhole) {
     EXPECT_EQ(state->overrides.tags.at("commanded"), "yes");
     EXPECT_EQ(state->overrides.seeds.size(), 1U);
 
-    for (const char* release :
-         {"0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"}) {
+    for (const char* release : {"0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0",
+                                "0.10.0", "0.11.0", "0.12.0"}) {
         SCOPED_TRACE(release);
         FileCalls calls = system_file_calls();
         calls.rename = [](const char* from, const char*) {
@@ -183,7 +190,8 @@ INSTANTIATE_TEST_SUITE_P(Of,
                                          "0.8.0",
                                          "0.9.0",
                                          "0.10.0",
-                                         "0.11.0"));
+                                         "0.11.0",
+                                         "0.12.0"));
 
 TEST_P(ReleasedFolder, HasTheWholeHistory) {
     const std::string lines = text_of(folder_ + "/events.jsonl");
