@@ -28,35 +28,49 @@ bool is_text(const std::string& key) {
 
 }  // namespace
 
-Ring KeyOwners::ring_of(const SharedView& view, const std::string& service) {
-    Ring ring;
+// The loop may put off the update of its own ring while no subscriber reads it. Until then, the
+// members' ring is cached here like that of a service.
+Ring KeyOwners::ring_of(const Snapshot& snapshot, const std::optional<std::string>& service) {
+    if (!service && !snapshot.is_ring_old) {
+        const std::lock_guard lock(mutex_);
+        rings_.erase(service);
+        return snapshot.ring;
+    }
+    KnownRing known{{}, service ? Ring() : snapshot.ring};
     {
         const std::lock_guard lock(mutex_);
-        if (const auto known = rings_.find(service); known != rings_.end()) {
-            ring = known->second;
+        if (const auto found = rings_.find(service); found != rings_.end()) {
+            known = found->second;
         }
     }
-    ring = service_ring(view, service, ring);
+    if (known.view.lock() == snapshot.view) {
+        return known.ring;
+    }
+    known = {snapshot.view, service ? service_ring(*snapshot.view, *service, known.ring)
+                                    : members_ring(*snapshot.view, known.ring)};
     const std::lock_guard lock(mutex_);
     if (rings_.size() >= kRingsMax && !rings_.contains(service)) {
         rings_.clear();
     }
-    rings_.insert_or_assign(service, ring);
-    return ring;
+    rings_.insert_or_assign(service, known);
+    return known.ring;
 }
 
 HttpResponse KeyOwners::answer(const Snapshot& snapshot, const HttpRequest& request) {
-    const auto service = request.query.find("service");
+    std::optional<std::string> service;
+    if (const auto named = request.query.find("service"); named != request.query.end()) {
+        service = named->second;
+    }
     const auto [first, last] = request.query.equal_range("key");
     const auto copies = request.query.contains("copies") ? number_in(request, "copies")
                                                          : std::optional<std::uint64_t>(1);
-    if (service == request.query.end() || first == last) {
-        return http_error(400, "ask for /v1/owners?service=NAME&key=KEY");
+    if (first == last) {
+        return http_error(400, "ask for /v1/owners?key=KEY, or /v1/owners?service=NAME&key=KEY");
     }
     if (!copies || *copies == 0) {
         return http_error(400, "copies must be a number from 1");
     }
-    const Ring ring = ring_of(*snapshot.view, service->second);
+    const Ring ring = ring_of(snapshot, service);
     Document owners = Document::object();
     for (auto key = first; key != last; ++key) {
         if (!is_text(key->second)) {
@@ -68,7 +82,7 @@ HttpResponse KeyOwners::answer(const Snapshot& snapshot, const HttpRequest& requ
             list.push_back({{"name", owner->name}, {"address", owner->address}});
         }
     }
-    return http_json({{"service", service->second},
+    return http_json({{"service", service ? Document(*service) : Document()},
                       {"digest", hex16(ring.digest())},
                       {"owners", std::move(owners)}});
 }

@@ -1,11 +1,13 @@
-// Looks up the owners of a service's keys for programs that have no ring of their own: see
-// /v1/owners in HTTP_API.md.
+// Looks up the owners of keys, among the members or a service's instances, for programs that have
+// no ring of their own: see /v1/owners in HTTP_API.md.
 //
 // All functions may be called from any thread.
 #pragma once
 
 #include <map>
+#include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 
 #include "membership/addons/status/snapshot.hpp"
@@ -18,14 +20,20 @@ namespace memberd {
 
 class KeyOwners {
   public:
-    // Rebuilds the service's ring if the service has changed, which takes a while.
+    // The first request for a ring after a change of the view may pass over all members.
     HttpResponse answer(const Snapshot& snapshot, const HttpRequest& request);
 
   private:
-    Ring ring_of(const SharedView& view, const std::string& service);
+    struct KnownRing {
+        std::weak_ptr<const SharedView> view;  // from which the ring was made
+        Ring ring;
+    };
+
+    Ring ring_of(const Snapshot& snapshot, const std::optional<std::string>& service);
 
     std::mutex mutex_;
-    std::map<std::string, Ring> rings_;  // by service: its ring at the latest request
+    // The ring at the latest request: by service, or without one that of the members.
+    std::map<std::optional<std::string>, KnownRing> rings_;
 };
 
 }  // namespace memberd

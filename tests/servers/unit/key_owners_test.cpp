@@ -1,0 +1,76 @@
+// /v1/owners. key_lookup_test.py compares its answers with those of memberctl.
+#include "membership/servers/http/key_owners.hpp"
+
+#include <memory>
+#include <string>
+
+#include <gtest/gtest.h>
+#include <nlohmann/json.hpp>
+
+#include "tests/support/unit/service_samples.hpp"
+
+namespace memberd {
+namespace {
+
+std::shared_ptr<const SharedView> view_of_names(std::initializer_list<const char*> names) {
+    Members members;
+    for (const char* name : names) {
+        members.emplace(name, sample_member(name, {}));
+    }
+    return std::make_shared<const SharedView>(View(1, 1, "", std::move(members)));
+}
+
+Snapshot snapshot_of_names(std::initializer_list<const char*> names) {
+    Snapshot snapshot;
+    snapshot.view = view_of_names(names);
+    snapshot.ring = members_ring(*snapshot.view, Ring());
+    return snapshot;
+}
+
+HttpResponse ask_owners(const Snapshot& snapshot, const std::string& query) {
+    static KeyOwners owners;  // No answer may depend on earlier ones.
+    HttpRequest request;
+    EXPECT_TRUE(read_target("/v1/owners?" + query, request));
+    return owners.answer(snapshot, request);
+}
+
+Document owners_answer(const Snapshot& snapshot, const std::string& query) {
+    return Document::parse(*ask_owners(snapshot, query).body);
+}
+
+TEST(KeyOwners, AnswersForTheMembersOfTheViewWhileTheLoopsRingIsOld) {
+    Snapshot snapshot = snapshot_of_names({"ash", "birch", "cedar"});
+    snapshot.is_ring_old = true;
+
+    snapshot.view = view_of_names({"ash", "elm"});
+    const Document first = owners_answer(snapshot, "key=a&copies=3");
+    const Document repeated = owners_answer(snapshot, "key=a&copies=3");
+    snapshot.view = view_of_names({"fir"});
+    const Document later = owners_answer(snapshot, "key=a&copies=3");
+
+    EXPECT_EQ(first, owners_answer(snapshot_of_names({"ash", "elm"}), "key=a&copies=3"));
+    EXPECT_EQ(repeated, first);
+    EXPECT_EQ(later, owners_answer(snapshot_of_names({"fir"}), "key=a&copies=3"));
+    EXPECT_NE(later, first);
+}
+
+TEST(KeyOwners, AKeyHasNoOwnerOnAnEmptyRing) {
+    EXPECT_EQ(owners_answer(snapshot_of_names({}), "key=a")["owners"].dump(), R"({"a":[]})");
+}
+
+// A script's unset variable must not turn a service's owners into members.
+TEST(KeyOwners, AnEmptyServiceIsNotTheMembersRing) {
+    const Snapshot snapshot = snapshot_of_names({"ash"});
+
+    EXPECT_EQ(owners_answer(snapshot, "key=a")["owners"]["a"].size(), 1U);
+    EXPECT_EQ(owners_answer(snapshot, "service=&key=a")["owners"]["a"].size(), 0U);
+}
+
+TEST(KeyOwners, RefusesAQuestionWithoutAKeyInUtf8OrWithoutCopies) {
+    for (const char* query : {"", "service=web", "key=%ff", "key=a&copies=0", "key=a&copies=x"}) {
+        EXPECT_EQ(ask_owners(snapshot_of_names({"ash"}), query).status, 400) << query;
+    }
+}
+
+}  // namespace
+}  // namespace memberd
