@@ -89,10 +89,13 @@ memberd_optimise(memberd_lease $<$<CONFIG:Debug>:-O1>)
 target_link_libraries(memberd_lease PUBLIC memberd_client memberd_gossip)
 
 # The web page becomes a string in the program.
-set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS servers/http/page.html servers/http/member_list.js)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS servers/http/page.html)
 file(READ servers/http/page.html MEMBERD_PAGE)
-file(READ servers/http/member_list.js member_list)
-string(REPLACE [[<script src="member_list.js">]] "<script>${member_list}" MEMBERD_PAGE "${MEMBERD_PAGE}")
+foreach(script member_list.js key_lookup.js)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS servers/http/${script})
+  file(READ servers/http/${script} code)
+  string(REPLACE "<script src=\"${script}\">" "<script>${code}" MEMBERD_PAGE "${MEMBERD_PAGE}")
+endforeach()
 configure_file(servers/http/page.cpp.in page.cpp @ONLY)
 
 file(GLOB MEMBERD_AGENT_SOURCES CONFIGURE_DEPENDS addons/*/*.cpp agent/*.cpp agent/*/*.cpp servers/*.cpp servers/*/*.cpp)

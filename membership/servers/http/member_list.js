@@ -73,9 +73,8 @@ function details({member, instances}) {
     : html('dl', {}, pairs.map(([term, text]) => [html('dt', {}, term), html('dd', {}, text)])), rest);
   const facts = [['State', `${member.state} for ${duration(age(member))}${member.cause ? `: ${member.cause}` : ''}`],
     ['Answers in', member.state === 'alive' && typeof member.rtt_ms === 'number' && `${member.rtt_ms.toFixed(1)} ms`],
-    ['Owns', !shown_at && known.shares.has(member.name) && `${percent(known.shares.get(member.name))} of the cluster’s ring`],
     ['Tags', tags_of(member).map(tag_text).join(', ')]];
-  return html('tr', {class: 'details'}, html('td', {colspan: 6}, html('div', {},
+  return html('tr', {class: 'details'}, html('td', {colspan: 7}, html('div', {},
     part('Instances', instances.map(instance => [`${instance.service}/${instance.number}`, instance_text(instance)])),
     part('Recent events', events.slice(0, EVENTS_OF_MEMBER).map(e => [`${duration(now_s() - time_of(e.time))} ago`, unbroken(event_text(e))]),
       events.length > EVENTS_OF_MEMBER ? `And ${events.length - EVENTS_OF_MEMBER} earlier: “memberctl events” lists them.`
@@ -87,10 +86,12 @@ function member_row(row) {
   const {member, instances, condition} = row;
   const is_open = query.get('member') === member.name;
   const version = known.versions.get(member.name + member.id);
+  const share = shown_at ? undefined : known.shares.get(member.name);
   const cell = content => html('td', {class: !content?.length && 'none'}, content?.length ? content : '–');
   return [html('tr', {'data-member': member.name, class: is_open && 'open'},
     html('td', {}, html('button', {type: 'button', 'aria-expanded': String(is_open)}, member.name), ephemeral_s(member) > 0 && html('small', {}, 'ephemeral')),
     html('td', {class: tone_of(condition)}, condition, member.state !== 'alive' && ` for ${duration(age(member))}`),
+    html('td', {class: share === undefined ? 'share none' : 'share'}, share === undefined ? '–' : [percent(share), html('span', {}, ' of the keys')]),
     [member.address, member.zone, version, service_labels(instances)].map(cell)), is_open && details(row)];
 }
 
@@ -101,7 +102,7 @@ function show_members() {
   const shown = rows.filter((row, i) => i < rows_max || row.member.name === query.get('member'));
   $('members').hidden = false;
   patch($('count'), [(rows.length < all.length ? `${rows.length} of ` : '') + count(all.length, 'member')]);
-  patch($('rows'), rows.length ? shown.map(member_row) : [html('tr', {}, html('td', {colspan: 6}, 'No member matches the filter.'))]);
+  patch($('rows'), rows.length ? shown.map(member_row) : [html('tr', {}, html('td', {colspan: 7}, 'No member matches the filter.'))]);
   $('more').hidden = shown.length === rows.length;
   patch($('more'), [`Show more (${rows.length - shown.length} not shown)`]);
 }

@@ -381,6 +381,24 @@ class Among2000Members(unittest.TestCase):
             self.assertTrue(browser.value("document.querySelector('#ring').textContent.includes('zone-2')"))
             self.assertEqual(browser.problems, [])
 
+    def step_the_web_page_follows_the_death_of_a_keys_owner(self):
+        def owner_of(key):
+            return self.ctl_json("ring", "lookup", key)[0]["owner"]
+
+        def expect_on_page(owner):
+            shown = "document.querySelector('#owners b')?.textContent"
+            self.assertTrue(browser.wait_for(f"{shown} === '{owner}'", PATIENCE_S), browser.value(shown))
+
+        key = next(key for key in map(str, range(100)) if owner_of(key) not in (STEADY, self.agent.name))
+        victim = owner_of(key)
+        with Browser() as browser:
+            browser.open("http://{}:{}/?key={}".format(*self.agent.http, key))
+            expect_on_page(victim)
+            self.feeder.kill([int(victim[5:10])])
+            wait_until(lambda: owner_of(key) != victim, f"{victim} loses its keys", PATIENCE_S)
+            expect_on_page(owner_of(key))
+            self.assertEqual(browser.problems, [])
+
     def step_a_newcomer_gets_the_whole_list(self):
         self.wait_for_truth(self.agent)
         newcomer = self.cluster.start_agent("newcomer", seed=self.agent.address)

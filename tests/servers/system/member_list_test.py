@@ -72,7 +72,7 @@ class MemberList(unittest.TestCase):
             [row[1].split()[0] for row in rows], ["dead", *["unhealthy"] * 3, "maintenance", *["alive"] * 35]
         )
         self.assertEqual(
-            rows[4], ["ip-10-20-0-41", "maintenance", "192.0.2.242:7747", "eu-west-1a", "0.10.0", "cache web"]
+            rows[4], ["ip-10-20-0-41", "maintenance", "2.6 %", "192.0.2.242:7747", "eu-west-1a", "0.10.0", "cache web"]
         )
         self.open("alone")
         self.assertEqual(self.texts("#count, #rows button"), ["1 member", "store-2"])
@@ -116,6 +116,10 @@ class MemberList(unittest.TestCase):
             action()
             return cpu_s() - before
 
+        def look_up(key):
+            self.type("key", key)
+            self.assertTrue(self.page.wait_for(f"document.querySelector('#owners code')?.textContent === '{key}'"))
+
         self.open("huge")
         self.assertEqual(self.texts("#more"), ["Show more (9900 not shown)"])
         self.click("#more")
@@ -125,8 +129,12 @@ class MemberList(unittest.TestCase):
         keystroke_s = min(cost_s(lambda text=text: self.type("name", text)) for text in ("-", "-8", "-9", "-99"))
         redraw_s = min(cost_s(lambda: self.page.value("show()")) for _ in range(2))
         self.type("name", "-9999")
+        lookup_s = min(cost_s(lambda key=key: look_up(key)) for key in ("a", "b", "c", "d"))
 
-        print(f"CPU time: {keystroke_s:.3f} s for a keystroke, {redraw_s:.3f} s for the whole page")
+        print(f"CPU time: {keystroke_s:.3f} s for a keystroke, {lookup_s:.3f} s for a key, {redraw_s:.3f} s for all")
+        self.assertEqual(self.texts("#rows .share"), ["0.010 %"])
+        self.assertEqual(self.texts("#owner-mark title"), [self.texts("#owners b")[0] + " owns the key"])
+        self.assertLess(lookup_s, 0.3)
         self.assertEqual(self.texts("#count"), ["1 of 10000 members"])
         self.assertLess(keystroke_s, 0.3)
         self.assertLess(redraw_s, 2)

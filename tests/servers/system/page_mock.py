@@ -342,7 +342,15 @@ def documents(state):
         "status": status_of(state, members, services),
     }
     versions = [{"name": one["name"], "version": "0.10.0"} for one in members]
-    return {"versions": versions, "overview": overview, "status": overview["status"], "events": events, "why": why}
+    owners = {"owners": {"any": [{"name": one["name"]} for one in live[-3:]]}}  # the same for each key
+    return {
+        "versions": versions,
+        "overview": overview,
+        "status": overview["status"],
+        "events": events,
+        "why": why,
+        "owners": owners,
+    }
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -362,8 +370,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         key = self.path.split("?")[0].removeprefix("/v1/").split("/")[0]
         if self.path.split("?")[0] == "/":
             kind, body = "text/html", PAGE.read_bytes()
-        elif self.path == "/member_list.js":
-            kind, body = "text/javascript", PAGE.with_name("member_list.js").read_bytes()
+        elif self.path in ("/member_list.js", "/key_lookup.js"):
+            kind, body = "text/javascript", PAGE.with_name(self.path[1:]).read_bytes()
         elif key in self.server.documents:
             document = self.server.documents[key]
             if key == "overview":

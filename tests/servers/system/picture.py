@@ -28,7 +28,7 @@ SERVICES = {
     "fir": ("web", 8080),
 }
 PAGE = "127.0.0.1:7780"
-HEIGHT = 1240  # with the list of members
+HEIGHT = 1300  # with the list of members
 LIVED_S, DEAD_S = 60, 30  # The page shows these times.
 
 
@@ -76,7 +76,7 @@ def main(programs: pathlib.Path) -> None:
         try:
             clients = [serve(root, name) for name in SERVICES]
             with browser.Browser(1440, 900) as page:
-                page.open(f"http://{PAGE}/")
+                page.open(f"http://{PAGE}/?key=user:4711")
                 time.sleep(LIVED_S)
                 agents["cedar"].kill()
                 time.sleep(DEAD_S)

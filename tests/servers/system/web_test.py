@@ -172,7 +172,8 @@ class Page(unittest.TestCase):
             page.value("document.querySelector('#rows button').click()")
             self.assertRegex(
                 page.value("document.querySelector('#rows').innerText"),
-                r"(?s)^m3\tdead for .*store/1\s+gone.*ago\s+dead.*store started.*m0\talive\t[\d.:]+\tz0\t\d+\.\d+",
+                r"(?s)^m3\tdead for .*store/1\s+gone.*ago\s+dead.*store started.*"
+                r"m0\talive\t\d+ %\t[\d.:]+\tz0\t\d+\.\d+",
             )
 
             nodes[3].start_agent()
