@@ -88,9 +88,12 @@ class WatchdogProcess {
         }
     }
 
-    void report(WatchdogReport::Kind kind, std::int32_t program = 0, std::int32_t value = 0) const {
+    void report(WatchdogReport::Kind kind,
+                std::int32_t program = 0,
+                std::int32_t value = 0,
+                pid_t process = 0) const {
         // Never waits: a frozen supervisor must not delay the watchdog.
-        const WatchdogReport message{kind, program, value};
+        const WatchdogReport message{kind, program, value, process};
         ::send(socket_, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
     }
 
@@ -348,7 +351,7 @@ class WatchdogProcess {
             if (!is_helper(program) && is_stopping()) {
                 left_ = {WatchdogReport::Kind::Ended, program, status};
             } else {
-                report(WatchdogReport::Kind::Ended, program, status);
+                report(WatchdogReport::Kind::Ended, program, status, pid);
             }
         }
     }

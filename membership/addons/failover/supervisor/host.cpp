@@ -86,12 +86,17 @@ void Host::run_checks(Instant now) {
         return presence_.check(index).kind == checks::Check::Kind::Command;
     };
     while (const auto due = presence_.next_due(now)) {
-        is_command(*due) ? watchdog_.start(kFirstCheck + *due, 0, kNever)
-                         : network_checks_.start(*due, presence_.check(*due));
+        if (is_command(*due)) {
+            // Discards the output of a run that has timed out.
+            static_cast<void>(watchdog_.take_output(kFirstCheck + *due));
+            watchdog_.start(kFirstCheck + *due, 0, kNever);
+        } else {
+            network_checks_.start(*due, presence_.check(*due));
+        }
     }
     while (const auto late = presence_.next_late(now)) {
         is_command(*late) ? watchdog_.signal(kFirstCheck + *late, SIGKILL)
-                          : network_checks_.stop(*late);
+                          : network_checks_.forget(*late);
     }
     network_checks_.work(now);
     while (const auto ended = network_checks_.next_ended()) {
@@ -128,12 +133,16 @@ std::optional<WatchdogReport> Host::next_report() {
         if (program < kFirstCheck) {
             return report;
         }
-        if (report->kind == WatchdogReport::Kind::Ended) {
+        const std::size_t index = program - kFirstCheck;
+        if (report->kind == WatchdogReport::Kind::Started) {
+            presence_.command_started(index, report->value);
+        } else if (report->kind == WatchdogReport::Kind::Ended &&
+                   presence_.awaits_command(index, report->process)) {
             presence_.check_ended(
-                os_now(), program - kFirstCheck,
+                os_now(), index,
                 checks::finding_of_command(report->value, watchdog_.take_output(program)));
         } else if (report->kind == WatchdogReport::Kind::Failed) {
-            presence_.check_ended(os_now(), program - kFirstCheck,
+            presence_.check_ended(os_now(), index,
                                   {false, std::generic_category().message(report->value)});
         }
     }

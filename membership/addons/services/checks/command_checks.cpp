@@ -30,12 +30,12 @@ CommandChecks::~CommandChecks() {
     }
 }
 
-void CommandChecks::start(std::size_t id, const checks::Check& check) {
+pid_t CommandChecks::start(std::size_t id, const checks::Check& check) {
     forget(id);
     Pipe output;
     if (!output.open()) {
         ended_.push_back({id, {false, std::generic_category().message(errno)}});
-        return;
+        return 0;
     }
     ::fcntl(output.reader.get(), F_SETFL, O_NONBLOCK);
     CommandLine program = shell_command_line(check.target);
@@ -43,23 +43,15 @@ void CommandChecks::start(std::size_t id, const checks::Check& check) {
     const Spawned spawned = spawn(program, {}, SIGKILL);
     if (spawned.pid < 0) {
         ended_.push_back({id, {false, std::generic_category().message(spawned.error)}});
-        return;
+        return 0;
     }
     running_[spawned.pid] = {id, true, std::move(output.reader), ""};
-}
-
-void CommandChecks::stop(std::size_t id) {
-    for (const auto& [pid, running] : running_) {
-        if (running.id == id && running.is_wanted) {
-            kill_helper(pid);
-        }
-    }
+    return spawned.pid;
 }
 
 void CommandChecks::forget(std::size_t id) {
     for (auto& [pid, running] : running_) {
-        if (running.id == id) {
-            running.is_wanted = false;
+        if (running.id == id && std::exchange(running.is_wanted, false)) {
             kill_helper(pid);
         }
     }

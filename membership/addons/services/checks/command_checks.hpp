@@ -29,10 +29,9 @@ class CommandChecks {
     CommandChecks& operator=(const CommandChecks&) = delete;
     ~CommandChecks();
 
-    // The caller chooses the id. An earlier check with the same id is cancelled.
-    void start(std::size_t id, const checks::Check& check);
-    // Kills a check that has timed out. next_ended() still reports the check.
-    void stop(std::size_t id);
+    // The caller chooses the id. An earlier check with the same id is cancelled. Returns the
+    // command's process, or 0 if there is none; next_ended() then has the reason.
+    pid_t start(std::size_t id, const checks::Check& check);
     // Kills a check, and reports no result.
     void forget(std::size_t id);
 

@@ -40,12 +40,15 @@ Duration detection_time(const Check& check) {
 }
 
 void CheckSchedule::begin(Instant now) {
+    StuckRuns stuck = std::move(stuck_);
     *this = CheckSchedule(std::move(check_), id_);
+    stuck_ = std::move(stuck);
     next_ = now;
 }
 
 void CheckSchedule::end() {
     next_ = late_at_ = kNever;
+    process_ = 0;
     is_running_ = false;
 }
 
@@ -56,13 +59,26 @@ bool CheckSchedule::is_due(Instant now) {
     must_spread_ = must_spread_ || now - next_ >= kNotablyLate;
     is_running_ = true;
     was_late_ = false;
+    began_at_ = now;
     late_at_ = now + limit_of(check_);
-    return true;
+    stuck_.refresh();
+    is_held_back_ = !stuck_.allow_start(now);
+    return !is_held_back_;
 }
 
 bool CheckSchedule::is_late(Instant now) {
     if (!is_running_ || now < late_at_) {
         return false;
+    }
+    stuck_.refresh();
+    if (is_held_back_ && stuck_.allow_start(began_at_)) {
+        is_running_ = false;  // The stuck process has ended, so a real run gives the next result.
+        next_ = now;
+        return false;
+    }
+    stuck_text_ = stuck_.text();
+    if (process_ != 0) {
+        stuck_.add(began_at_, process_);
     }
     was_paused_ = now - late_at_ >= kNotablyLate;
     late_at_ = kNever;
@@ -75,6 +91,7 @@ void CheckSchedule::ended(Instant now, const Finding& finding) {
         return;
     }
     is_running_ = false;
+    process_ = 0;
     late_at_ = kNever;
     has_result_ = true;
     is_in_doubt_ = false;
@@ -97,6 +114,8 @@ void CheckSchedule::ended(Instant now, const Finding& finding) {
     is_well_ = is_well_ ? failures_ < check_.unhealthy_after : successes_ >= check_.healthy_after;
     if (was_late_) {
         reason_ = "no result within " + std::to_string(limit_of(check_) / milliseconds(1)) + " ms";
+        // The pids belong to the outcome, so that the cluster learns of them.
+        reason_ += stuck_text_.empty() ? "" : ", and " + stuck_text_;
     } else if (!has_passed) {
         reason_ = finding.reason.empty() ? "it has failed" : finding.reason;
     } else if (is_well_) {
@@ -118,6 +137,7 @@ void CheckSchedule::ended(Instant now, const Finding& finding) {
 
 void CheckSchedule::ended_in_doubt(Instant now, const std::string& reason) {
     if (std::exchange(is_running_, false)) {
+        process_ = 0;
         late_at_ = kNever;
         has_result_ = is_in_doubt_ = true;
         reason_ = announced_reason_ = reason;

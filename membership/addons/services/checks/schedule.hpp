@@ -3,10 +3,12 @@
 
 #include <cstddef>
 #include <string>
+#include <sys/types.h>
 #include <utility>
 
 #include "detector/base/time.hpp"
 #include "membership/addons/services/checks/check.hpp"
+#include "membership/addons/services/checks/stuck_runs.hpp"
 
 namespace memberd::checks {
 
@@ -27,9 +29,17 @@ class CheckSchedule {
 
     void end();
 
-    // True once each time the check is due; it then counts as running.
+    // True once each time the caller must start the check; it then counts as running. While
+    // StuckRuns allows no start, a run has no process, and times out like any other.
     bool is_due(Instant now);
-    // True once if the running check takes too long and must be stopped.
+
+    // The running check is a command, and this is its process.
+    void started(pid_t process) { process_ = is_running_ ? process : 0; }
+
+    // 0 if no command runs. The exit of any other process is no result.
+    [[nodiscard]] pid_t process() const { return process_; }
+
+    // True once if the running check takes too long. The caller then calls ended(), and stops it.
     bool is_late(Instant now);
     void ended(Instant now, const Finding& finding);
     // The check can't tell, so the program stays as healthy or unhealthy as it was.
@@ -71,7 +81,12 @@ class CheckSchedule {
     bool must_spread_ = true;  // other checks may have begun at the same time
     Instant next_ = kNever;
     Instant late_at_ = kNever;
+    Instant began_at_;  // of the latest run
+    pid_t process_ = 0;
+    StuckRuns stuck_;
+    std::string stuck_text_;  // at the latest deadline
     bool is_running_ = false;
+    bool is_held_back_ = false;  // The run has no process, because earlier ones are stuck.
     bool was_late_ = false;
     bool was_paused_ = false;  // This process stood still at the timeout.
     bool has_timed_out_ = false;

@@ -421,14 +421,14 @@ class FileFollower {
                     // this process.
                     presence.check_ended(now, *due, {true, ""});
                 } else if (is_command(*due)) {
-                    commands_.start(id, presence.check(*due));
+                    presence.command_started(*due, commands_.start(id, presence.check(*due)));
                 } else {
                     network_.start(id, presence.check(*due));
                 }
             }
             while (const auto late = presence.next_late(now)) {
                 const std::size_t id = service->first_id() + *late;
-                is_command(*late) ? commands_.stop(id) : network_.stop(id);
+                is_command(*late) ? commands_.forget(id) : network_.forget(id);
             }
         }
     }

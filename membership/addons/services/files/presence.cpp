@@ -178,6 +178,7 @@ std::optional<std::size_t> Presence::next_due(Instant now) {
 std::optional<std::size_t> Presence::next_late(Instant now) {
     for (std::size_t i = 0; i < check_count(); ++i) {
         if (schedule(i).is_late(now)) {
+            check_ended(now, i, {});
             return i;
         }
     }

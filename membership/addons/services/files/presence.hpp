@@ -100,8 +100,16 @@ class Presence {
 
     // The index of a check that must be started now. Returns each once.
     std::optional<std::size_t> next_due(Instant now);
-    // The index of a check that takes too long and must be stopped. Returns each once.
+    // The index of a check that has missed its deadline, and must be stopped. Returns each once.
+    // The deadline is the check's result, because a killed process may never end.
     std::optional<std::size_t> next_late(Instant now);
+
+    void command_started(std::size_t index, pid_t process) { schedule(index).started(process); }
+
+    // Whether the exit of this process is the check's result: false after its deadline.
+    bool awaits_command(std::size_t index, pid_t process) {
+        return schedule(index).process() == process;
+    }
 
     void check_ended(Instant now, std::size_t index, const checks::Finding& finding);
 
