@@ -203,6 +203,13 @@ def test_a_rate_limiter_leaves_the_verdict_of_a_check(cluster):
             self.wfile.write(f"HTTP/1.0 {answer} X\r\n\r\n".encode())
             counts[self.path, answer] += 1
 
+    def expect_shown(result, reason):
+        def is_shown(probe):
+            checks = [check for report in ash.ask("checks", probe.library) for check in report["checks"]]
+            return [(check["result"], check["reason"]) for check in checks] == [(result, reason)]
+
+        cluster.expect(f"has {result} in `memberctl checks`", is_shown)
+
     def await_refusals(count):
         counts.clear()
         cluster.expect("is checked on", lambda probe: counts[f"/{probe.library}", 429] >= count)
@@ -216,13 +223,16 @@ def test_a_rate_limiter_leaves_the_verdict_of_a_check(cluster):
     await_refusals(4)  # Three failures would be enough.
     cluster.check("stays ready", lambda probe: {one["state"] for one in ash.instances(probe.library)} == {"ready"})
     cluster.check("keeps its keys", lambda probe: not probe.got("left"))
+    expect_shown("passed", "status 429 changes no result; answer 503 to fail")
     status = 503
     expect_out(cluster, birch, "its check fails: status 503")
     status = 429
     await_refusals(2)
     expect_out(cluster, birch, "its check fails: status 503")
+    expect_shown("failed", "status 429 changes no result; before: status 503")
     status = 200
     expect_keys_back(cluster)
+    expect_shown("passed", "")
 
 
 def test_short_pauses_of_a_process_move_no_key(cluster):

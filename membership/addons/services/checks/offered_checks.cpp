@@ -113,7 +113,9 @@ void OfferedChecks::run_checks(Instant now) {
         // A rate limiter's refusal says nothing about the program behind it, so the previous
         // verdict stays, with its reason. Status 503 is a failure: programs send it on purpose.
         checks::CheckSchedule& schedule = found->second.schedule;
+        found->second.refusal.clear();
         if (ended->finding.is_in_doubt) {
+            found->second.refusal = checks::outcome_in(ended->finding.reason);
             schedule.ended_in_doubt(now, schedule.announced_reason());
         } else {
             schedule.ended(now, ended->finding);
@@ -138,6 +140,14 @@ void OfferedChecks::send_next() {
     }
     for (auto& [id, checked] : all_) {
         const checks::CheckSchedule& schedule = checked.schedule;
+        if (std::exchange(checked.told_refusal, checked.refusal) != checked.refusal) {
+            // An older agent would take a `checked` without a problem for a passed check.
+            send(Document{{"op", "rate_limited"},
+                          {"service", checked.entry["service"]},
+                          {"number", checked.entry["number"]},
+                          {"refusal", checked.refusal}});
+            return;
+        }
         if (!schedule.is_well() && !schedule.is_sick()) {
             continue;  // Report nothing until the check has passed, or failed often enough.
         }

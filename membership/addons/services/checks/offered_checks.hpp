@@ -59,6 +59,8 @@ class OfferedChecks {
         Document entry;
         checks::CheckSchedule schedule;
         std::optional<std::string> told;  // the problem last reported to the agent; "": healthy
+        std::string refusal = {};         // such as "status 429", if that was the latest answer
+        std::string told_refusal = {};
     };
 
     void take_over(Instant now, const Document& wanted);

@@ -69,12 +69,21 @@ struct RequestedCheck {
         false;  // `problem` is a timeout of a program that was ready: see hangs.hpp
     // Until this time or the first result, the program counts as starting.
     Instant awaited_until = kNever;
+    std::string refusal = {};  // such as "status 429", while that answer leaves `problem` as it was
 
     [[nodiscard]] bool is_awaited() const { return awaited_until != kNever && !problem; }
 
     // True if the check fails, and not as `has_timed_out` says.
     [[nodiscard]] bool is_rejected() const {
         return problem && !problem->empty() && !has_timed_out;
+    }
+
+    // What `memberctl checks` shows beside the result.
+    [[nodiscard]] std::string reason() const {
+        const std::string failure = problem.value_or("");
+        return refusal.empty()   ? failure
+               : failure.empty() ? refusal + " changes no result; answer 503 to fail"
+                                 : refusal + " changes no result; before: " + failure;
     }
 };
 

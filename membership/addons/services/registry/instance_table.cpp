@@ -117,7 +117,7 @@ void InstanceTable::add_check_reports(std::vector<Document>& reports) const {
                                   {"result", !check.problem           ? "none"
                                              : check.problem->empty() ? "passed"
                                                                       : "failed"},
-                                  {"reason", check.problem.value_or("")}};
+                                  {"reason", check.reason()}};
             reports.push_back({{"source", instance_name(member_, registered.offered)},
                                {"service", registered.offered.service},
                                {"waits_for", ""},

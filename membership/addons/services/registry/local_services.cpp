@@ -165,10 +165,10 @@ Document LocalServices::answer(Instant now,
     if (op == "set" || op == "stop") {
         return with_ignored_keys(change(now, fd, request, changes), request);
     }
-    if (op == "checks") {  // Only the helper process uses this op and the next two.
+    if (op == "checks") {  // Only the helper process uses this op and the next three.
         return Document{{"ok", true}, {"checks", wanted_checks()}};
     }
-    if (op == "checked") {
+    if (op == "checked" || op == "rate_limited") {
         return on_check_result(request, changes);
     }
     if (op == "files") {

@@ -78,8 +78,12 @@ void RegisteredService::apply_options(const Document& request) {
 }
 
 void RegisteredService::apply_check_result(const Document& request) {
-    // A timeout may leave an instance ready, but never makes one ready that starts or has failed.
     RequestedCheck& check = status.check;
+    if (text_at(request, "op") == "rate_limited") {
+        check.refusal = text_at(request, "refusal");
+        return;
+    }
+    // A timeout may leave an instance ready, but never makes one ready that starts or has failed.
     check.has_timed_out =
         true_at(request, "timed_out") && !check.is_awaited() && !check.is_rejected();
     check.problem = text_at(request, "problem");

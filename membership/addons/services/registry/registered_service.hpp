@@ -82,7 +82,7 @@ struct RegisteredService {
 
     // Applies what only `serve` says.
     void apply_options(const Document& request);
-    // Applies the helper's request `checked`.
+    // Applies the helper's request `checked` or `rate_limited`.
     void apply_check_result(const Document& request);
     // Applies what a request of the program says about its health, its drain and its addresses.
     void apply_status(Instant now, const Document& request);
