@@ -211,21 +211,16 @@ class Setup {
         }
         if (!present_.phi_threshold && exported_->phi_threshold > kPhiThresholdDefault) {
             set("phi_threshold", fmt::format("{}", exported_->phi_threshold));
+            session_.console().print_advice(fmt::format(
+                "Copying phi_threshold = {} from the export. Before a downgrade to 0.11 or older, "
+                "remove it from {}.\n",
+                exported_->phi_threshold, file_.string()));
         }
         // Ansible runs the same command on the seeds too. The first member may be the only one.
-        const std::vector<OwnAddress> own = own_addresses();
         const auto bind = parse_endpoint(present_.bind.value_or(""));
-        if (!bind || present_.cluster != exported_->cluster) {
-            return;
+        if (bind && present_.cluster == exported_->cluster) {
+            std::erase_if(seeds_, [&bind](const auto& seed) { return is_own_seed(seed, *bind); });
         }
-        const auto is_own = [&](const Endpoint& address) {
-            return address.port == bind->port &&
-                   (bind->is_wildcard() ? is_among(address, own) : address == *bind);
-        };
-        std::erase_if(seeds_, [&is_own](const std::string& seed) {
-            const std::vector<Endpoint> addresses = resolve_seeds({seed});
-            return !addresses.empty() && std::all_of(addresses.begin(), addresses.end(), is_own);
-        });
     }
 
     Status check_ephemeral() {

@@ -147,4 +147,14 @@ std::vector<Endpoint> resolve_seeds(const std::vector<std::string>& seeds) {
     return addresses;
 }
 
+bool is_own_seed(const std::string& seed, const Endpoint& bind) {
+    const std::vector<OwnAddress> own = own_addresses();
+    const auto is_own = [&](const Endpoint& address) {
+        return address.port == bind.port &&
+               (bind.is_wildcard() ? is_among(address, own) : address == bind);
+    };
+    const std::vector<Endpoint> addresses = resolve_seeds({seed});
+    return !addresses.empty() && std::all_of(addresses.begin(), addresses.end(), is_own);
+}
+
 }  // namespace memberd::ctl

@@ -39,4 +39,7 @@ std::string silent_inviter_text(std::span<const Endpoint> addresses);
 // The addresses of those seeds whose names resolve.
 [[nodiscard]] std::vector<Endpoint> resolve_seeds(const std::vector<std::string>& seeds);
 
+// Whether every address of the seed leads to the agent that listens at `bind` on this machine.
+bool is_own_seed(const std::string& seed, const Endpoint& bind);
+
 }  // namespace memberd::ctl

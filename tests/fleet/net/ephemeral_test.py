@@ -354,7 +354,8 @@ def test_an_export_lets_machines_in_and_never_replaces_working_keys(cluster):
     old = export()
     assert set_up("birch", old[:-9].encode())[0] == 2 and not (cluster.folder / "birch/keys").exists()
     assert "command lines" in memberctl("setup", "--dir", cluster.folder / "birch", "--join", old.strip())[1]
-    assert set_up("birch", old.replace("\n", "\r\n").encode("utf-16"))[0] == 0
+    code, said = set_up("birch", old.replace("\n", "\r\n").encode("utf-16"))
+    assert code == 0 and "Copying phi_threshold = 12.5 from the export" in said, said
     assert sorted(file.suffix for file in (cluster.folder / "birch/keys").iterdir()) == [
         "",
         ".key",
