@@ -328,7 +328,10 @@ void Agent::on_clock_set() {
 }
 
 void Agent::tick() {
-    if (machine_.runtime_dir.recreate_if_removed()) {
+    const bool is_removed = machine_.runtime_dir.is_removed();
+    const Status recreated = is_removed ? machine_.runtime_dir.recreate() : Status();
+    announcer_.set_runtime_dir_error(recreated ? "" : recreated.error().text);
+    if (is_removed && recreated) {
         core_.log->warn("the directory {} was removed, so this agent starts again",
                         machine_.runtime_dir.path());
         member_.departure.start_again();

@@ -22,6 +22,7 @@
 #include "membership/addons/status/service_status.hpp"
 #include "membership/agent/resources.hpp"
 #include "membership/local_api/json_fields.hpp"
+#include "membership/local_api/reason_codes.hpp"
 #include "membership/member/core/forget_member.hpp"
 #include "membership/member/diagnosis/lost_members.hpp"
 #include "membership/os/atomic_file.hpp"
@@ -235,12 +236,22 @@ StatusTags StatusAnnouncer::facts() const {
     return facts;
 }
 
+void StatusAnnouncer::set_runtime_dir_error(const std::string& error) {
+    const std::string problem = error.empty() ? ""
+                                              : wording_of(ReasonCode::NoRuntimeDir) +
+                                                    ", and can't be created again (" + error + ")";
+    if (std::exchange(runtime_dir_problem_, problem) != problem && !problem.empty()) {
+        core_.log->error("programs can't reach this agent until you restart it: {}", problem);
+    }
+}
+
 void StatusAnnouncer::add_saving_findings(std::vector<MemberFinding>& findings) const {
     const std::string data_dir = core_.config.data_dir.value_or("");
     std::vector<MemberFinding> errors{
         {finding::kDataDir, data_dir, parts_.saving.error()},
         {finding::kDataDir, core_.config.keys.value_or(""), parts_.rotation.save_error()},
-        {finding::kDataDir, data_dir, parts_.history.error()}};
+        {finding::kDataDir, data_dir, parts_.history.error()},
+        {finding::kDataDir, folder_of_path(vips_path_), runtime_dir_problem_}};
     for (const auto& [path, error] : parts_.saving.disk().unsaved()) {
         errors.push_back({finding::kDataDir, folder_of_path(path), error});
     }

@@ -95,6 +95,9 @@ class StatusAnnouncer {
         configured_at_ = config_problem_.empty() ? core_.wall : configured_at_;
     }
 
+    // Why the agent can't create its removed runtime directory again, or empty. Logs a new error.
+    void set_runtime_dir_error(const std::string& error);
+
     // When the agent last applied its whole configuration: at its start, or at a reload.
     [[nodiscard]] WallTime configured_at() const { return configured_at_; }
 
@@ -121,6 +124,7 @@ class StatusAnnouncer {
     StatusTags told_;
     Instant count_at_;  // the earliest next announcement of a higher failure count
     std::string config_problem_;
+    std::string runtime_dir_problem_;
     WallTime configured_at_ = core_.started.wall;
     Pace save_pace_ = file_pace();
     Pace churn_pace_ = churn_file_pace();

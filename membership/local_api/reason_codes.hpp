@@ -23,6 +23,8 @@ enum class ReasonField {
     Check,     // `reason` of a health check
     Driver,    // the first line of a driver's check
     Wait,      // why a candidate doesn't run its service
+    Obstacle,  // why a candidate couldn't take over
+    Finding,   // the detail of a member's finding
     Seed,      // `error` of a seed
     Agent,     // the agent's status in systemd
 };
@@ -52,6 +54,9 @@ enum class ReasonCode {
     RoleChanges,
     SupervisorFailed,
     Stopped,
+    StartFailed,
+    SupervisorEnded,
+    NoRuntimeDir,
     KeyRefused,
     Ready,
     Other,  // only for people to read; it has no row
@@ -101,6 +106,9 @@ inline constexpr std::array<ReasonWording, static_cast<std::size_t>(ReasonCode::
     {ReasonField::Wait, ReasonCode::RoleChanges, "its role changes"},
     {ReasonField::Wait, ReasonCode::SupervisorFailed, "its supervisor has failed, and restarts"},
     {ReasonField::Wait, ReasonCode::Stopped, "stopped *"},
+    {ReasonField::Obstacle, ReasonCode::StartFailed, "its last start has failed: *"},
+    {ReasonField::Obstacle, ReasonCode::SupervisorEnded, "its supervisor was killed*"},
+    {ReasonField::Finding, ReasonCode::NoRuntimeDir, "its runtime directory was removed*"},
     {ReasonField::Seed, ReasonCode::KeyRefused, "*accepts no key*"},
     {ReasonField::Agent, ReasonCode::Ready, "memberd ready*"},
 }};

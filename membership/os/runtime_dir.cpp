@@ -215,16 +215,16 @@ RuntimeDir::RuntimeDir(RuntimeDir&& other) noexcept
       readers_path_(std::exchange(other.readers_path_, {})),
       lock_(std::move(other.lock_)) {}
 
-bool RuntimeDir::recreate_if_removed() const {
-    if (lock_.is_in(path_)) {
-        return false;
-    }
+Status RuntimeDir::recreate() const {
     const bool is_replaced = access(path_.c_str(), F_OK) == 0;
     const Result<LockFile> lock = make_and_lock(path_, 0700);
-    if (lock && !is_replaced && !is_default_in_tmp(path_)) {
+    if (!lock) {
+        return lock.error();
+    }
+    if (!is_replaced && !is_default_in_tmp(path_)) {
         lock_.copy_permissions_to(*lock);
     }
-    return static_cast<bool>(lock);
+    return {};
 }
 
 RuntimeDir::~RuntimeDir() {

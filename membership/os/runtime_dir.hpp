@@ -57,10 +57,12 @@ class RuntimeDir {
 
     [[nodiscard]] const std::string& path() const { return path_; }
 
+    [[nodiscard]] bool is_removed() const { return !lock_.is_in(path_); }
+
     // Creates a removed directory again, with the group and mode that it had. Removed parents get
-    // mode 0700, because theirs is unknown. True if the directory was removed, and acquire() can
-    // lock it now. This object doesn't keep that lock, and has no sockets there.
-    [[nodiscard]] bool recreate_if_removed() const;
+    // mode 0700, because theirs is unknown. Succeeds if acquire() can lock the directory now. This
+    // object doesn't keep that lock, and has no sockets there.
+    [[nodiscard]] Status recreate() const;
 
     // The subdirectory `read`. Empty if the paths of its sockets would be too long.
     [[nodiscard]] const std::string& readers_path() const { return readers_path_; }

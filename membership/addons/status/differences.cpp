@@ -13,6 +13,7 @@
 #include "membership/addons/status/agent_advice.hpp"
 #include "membership/addons/status/gossip_status.hpp"
 #include "membership/config/words.hpp"
+#include "membership/local_api/reason_codes.hpp"
 #include "membership/member/diagnosis/peer_faults.hpp"
 #include "membership/os/folder_owner.hpp"
 
@@ -98,6 +99,22 @@ constexpr std::array kFindingWords{
 // For a kind of fault that only a later version of memberd knows.
 constexpr FindingWords kUnknownFinding{"", "{0} reports a fault that this agent can't explain.",
                                        "memberctl"};
+
+// Unlike a full disk, this is repaired by a restart, in which systemd creates the directory.
+constexpr FindingWords kNoRuntimeDir{finding::kDataDir,
+                                     "{0} can't save its state: {2}. It is still a member, but its "
+                                     "programs can't reach it until you restart memberd.",
+                                     "systemctl restart memberd"};
+
+const FindingWords& words_of_finding(const MemberFinding& found) {
+    if (reason_code(ReasonField::Finding, found.detail) == ReasonCode::NoRuntimeDir) {
+        return kNoRuntimeDir;
+    }
+    const auto* const known =
+        std::find_if(kFindingWords.begin(), kFindingWords.end(),
+                     [&found](const auto& words) { return words.kind == found.kind; });
+    return known == kFindingWords.end() ? kUnknownFinding : *known;
+}
 
 bool is_about_service(const MemberFinding& found) {
     return found.kind == finding::kMissing || found.kind == finding::kNoCandidate ||
@@ -185,10 +202,7 @@ void find_reported_faults(const StatusSources& sources, std::vector<Fault>& faul
             faults.push_back(name_taken_fault(found, names));
             continue;
         }
-        const auto* const known =
-            std::find_if(kFindingWords.begin(), kFindingWords.end(),
-                         [&kind = found.kind](const auto& words) { return words.kind == kind; });
-        const FindingWords& words = known == kFindingWords.end() ? kUnknownFinding : *known;
+        const FindingWords& words = words_of_finding(found);
         const std::string word = shell_word(
             found.kind == finding::kDeferredFile ? stem_of(found.subject) : found.subject);
         faults.push_back(

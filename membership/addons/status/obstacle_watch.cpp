@@ -4,6 +4,7 @@
 
 #include "membership/addons/status/service_status.hpp"
 #include "membership/addons/status/status_keeper.hpp"
+#include "membership/local_api/reason_codes.hpp"
 
 namespace memberd {
 namespace {
@@ -16,7 +17,7 @@ std::string obstacle_of_candidate(const CandidateReport& report, const LocalFact
     if (facts.is_in_maintenance || (report.has_ended && is_heard)) {
         return "";  // A supervisor before 0.12 reports only its role.
     }
-    return report.has_ended                   ? "its supervisor was killed, or has given up"
+    return report.has_ended ? wording_of(ReasonCode::SupervisorEnded) + ", or has given up"
            : report.reports_role && !is_heard ? "its supervisor is silent, and may be frozen"
                                               : report.obstacle;
 }

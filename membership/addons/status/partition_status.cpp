@@ -63,11 +63,11 @@ void find_partition_faults(const StatusSources& sources, std::vector<Fault>& fau
 }
 
 void note_partition_signs(const Document& info, std::vector<std::string>& notes) {
-    // With a problem, the status says already that this member may be partitioned.
     if (const Document& side = at(info, "smaller_side");
-        side.is_object() && at(side, "unlisted").empty() && text_at(info, "problem").empty()) {
+        side.is_object() && at(side, "unlisted").empty()) {
         notes.emplace_back(
-            "At least half of the members died together, as in a partition, so they won't expire.");
+            "At least half of the members died together, as in a partition, so they won't expire. "
+            "If they are gone for good, run `memberctl forget NAME...`.");
     }
     if (const Document& seeds = at(info, "unmet_seeds"); at(seeds, "may_be_other_half") == false) {
         notes.push_back(unmet_seeds_text(seeds));

@@ -3,12 +3,14 @@
 #include <algorithm>
 #include <cstddef>
 #include <map>
+#include <string_view>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
 #include "detector/base/number.hpp"
 #include "membership/config/words.hpp"
+#include "membership/local_api/reason_codes.hpp"
 
 namespace memberd {
 namespace {
@@ -74,9 +76,21 @@ MembersByObstacle members_by_obstacle(const ServiceStatus& status, const IsWante
     return groups;
 }
 
+// These two obstacles outlast their cause, so the operator must be told how to end them.
+std::string_view remedy_of_obstacle(const std::string& obstacle) {
+    const ReasonCode code = reason_code(ReasonField::Obstacle, obstacle);
+    return code == ReasonCode::StartFailed
+               ? " Repair the cause, and then restart the supervisor there."
+           : code == ReasonCode::SupervisorEnded
+               ? " Start it again there, or restart memberd there if that standby is no longer "
+                 "wanted."
+               : "";
+}
+
 std::string blocked_text(const std::string& service, const MembersByObstacle::value_type& group) {
-    return fmt::format("{} can't fail over to {}: {}.", service,
-                       few_of(group.second, kNamesInFault), group.first);
+    return fmt::format("{} can't fail over to {}: {}.{}", service,
+                       few_of(group.second, kNamesInFault), group.first,
+                       remedy_of_obstacle(group.first));
 }
 
 void keep_first_obstacles(std::vector<std::string>& sentences) {

@@ -46,11 +46,12 @@ TEST_F(RemovedRuntimeDir, GetsItsGroupAndModeBackWhateverTheUmask) {
     // Only root may choose any group, and only in a namespace that maps it.
     const gid_t group = chown(path_.c_str(), geteuid(), 6000) == 0 ? 6000 : getegid();
     ASSERT_EQ(chmod(path_.c_str(), 03775), 0);
-    EXPECT_FALSE(directory->recreate_if_removed());
+    EXPECT_FALSE(directory->is_removed());
     std::filesystem::remove_all(path_);
     umask(077);
 
-    EXPECT_TRUE(directory->recreate_if_removed());
+    EXPECT_TRUE(directory->is_removed());
+    EXPECT_TRUE(directory->recreate());
 
     EXPECT_EQ(mode_of(path_), 03775U);
     EXPECT_EQ(status_of(path_).st_gid, group);
@@ -63,7 +64,8 @@ TEST_F(RemovedRuntimeDir, StaysClosedIfItsParentWasRemovedToo) {
     ASSERT_EQ(chmod(path_.c_str(), 0755), 0);
     std::filesystem::remove_all(parent_);
 
-    EXPECT_TRUE(directory->recreate_if_removed());
+    EXPECT_TRUE(directory->is_removed());
+    EXPECT_TRUE(directory->recreate());
 
     EXPECT_EQ(mode_of(parent_), 0700U);
 }
@@ -74,7 +76,8 @@ TEST_F(RemovedRuntimeDir, KeepsTheModeOfADirectoryThatHasReplacedIt) {
     std::filesystem::remove_all(path_);
     ASSERT_EQ(mkdir(path_.c_str(), 0711), 0);
 
-    EXPECT_TRUE(directory->recreate_if_removed());
+    EXPECT_TRUE(directory->is_removed());
+    EXPECT_TRUE(directory->recreate());
 
     EXPECT_EQ(mode_of(path_), 0711U);
 }

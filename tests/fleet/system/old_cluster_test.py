@@ -203,6 +203,19 @@ def check_a_long_partition(site):
     assert small[0].return_count() > 0
 
 
+def check_half_of_the_machines_are_switched_off_for_good(site):
+    small, large = partition_without_a_seed(site)
+    for machine in large:
+        machine.stop_agent(signal.SIGKILL)
+    site.pass_days(4)
+    small[0].expect_status(3, "If they are gone for good, run `memberctl forget NAME...`")
+
+    small[0].must("forget", *(machine.name for machine in large))
+
+    for machine in small:
+        machine.expect_status(0)
+
+
 def check_restarts_in_a_long_partition(site):
     small, large = partition_without_a_seed(site)
     for how in signal.SIGKILL, signal.SIGUSR1, signal.SIGKILL:
@@ -276,7 +289,7 @@ def check_a_rejecting_firewall(site):
     for days in 0, 4:
         site.pass_days(days)
         expect_no_rotation(small[0], "sees only 2 of 5")
-    small[0].expect_status(1, "as in a partition")
+    small[0].expect_status(1, "as in a partition", "If they are gone for good, run `memberctl forget NAME...`")
 
     large[0].must("keys", "rotate")
     site.heal()

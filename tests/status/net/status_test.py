@@ -141,7 +141,7 @@ class Status(unittest.TestCase):
         self.expect(2, mail + store + death + r"\nmail  nobody\n(?s:.*)")
         self.set_flag("mail-fails", False)
         self.etcd.start()
-        standby = r"mail can't fail over to \w+: its last start has failed: exit code 3\.\n    .*\n"
+        standby = r"mail can't fail over to \w+: its last start has failed: exit code 3\. Repair .*\n    .*\n"
         self.expect(1, f"({standby})?{death}\n(?s:.*)")
 
         code, text = self.memberctl("ash", "--json")
@@ -154,7 +154,8 @@ class Status(unittest.TestCase):
         self.expect(
             3,
             r"All other agents have ended, or a firewall rejects the connections of cedar\.\n"
-            r"    on ash: read its agent's output; if systemd runs it: systemctl status memberd\n\n"
+            r"    on ash: read its agent's output; if systemd runs it: systemctl status memberd\n"
+            r"At least half .* If they are gone for good, run `memberctl forget NAME\.\.\.`\.\n\n"
             r"In this machine's own view, which other members may not share:\nNo member serves api: (?s:.*)",
         )
         self.agents["cedar"].kill()

@@ -6,9 +6,11 @@ Needs root, iproute2 and nftables.
 """
 
 import contextlib
+import signal
 import time
 
 from tests.status.system.small_site import run_checks
+from tests.support.commands import must
 
 
 def fill_disk(machine):
@@ -45,6 +47,20 @@ def check_a_runtime_file_that_cannot_be_written(site):
     ash.ctl("maintenance", "on")
     ash.expect("", "ash can't save its state", "run/maintenance", "exit 1")
     (ash.runtime_dir / "maintenance").rmdir()
+    ash.expect("", "exit 0")
+
+
+def check_a_runtime_directory_that_cannot_be_made_again(site):
+    ash, birch = site.boot(2)
+    inside = "nsenter", "--mount", "--target", str(birch.agent.pid)
+    must(*inside, "mount", "--rbind", "-o", "ro", birch.folder, birch.folder)  # as in the packaged unit
+    birch.runtime_dir.rename(birch.folder / "gone")
+    said = ash.expect("", "birch can't save its state: its runtime directory was removed", "Read-only", "exit 1")
+    assert "on birch: systemctl restart memberd" in said and "Repair" not in said, said
+    assert ash.member("birch")["state"] == "alive"
+    assert birch.log.read_text().count("its runtime directory was removed") == 1
+    birch.stop_agent(signal.SIGUSR1)
+    birch.start_agent()
     ash.expect("", "exit 0")
 
 

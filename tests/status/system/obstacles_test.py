@@ -77,8 +77,14 @@ def check_a_frozen_and_a_killed_supervisor(site):
     ash.expect("", "then birch exit 0")
     standby.kill()
     expect_obstacle(ash, "its supervisor was killed")
-    supervise(birch)
+    ash.expect("", "Start it again there, or restart memberd there")
+    standby = supervise(birch)
     ash.expect("", "then birch exit 0")
+    standby.kill()
+    expect_obstacle(ash, "its supervisor was killed")
+    birch.stop_agent(signal.SIGUSR1)
+    birch.start_agent()
+    ash.expect("", "db ash exit 0")
 
 
 def check_an_orderly_stop_and_maintenance_are_no_obstacles(site):
@@ -101,6 +107,7 @@ def check_a_failed_start(site):
     cedar.expect("", "then birch exit 0")
     cedar.ctl("move", "db", "--to", "birch")
     expect_obstacle(cedar, "its last start has failed: exit code 1")
+    cedar.expect("", "Repair the cause, and then restart the supervisor there")
     repaired.touch()
     for member in ("birch", "ash"):
         cedar.expect(f"move db --to {member}", "exit 0")

@@ -9,6 +9,7 @@
 
 #include "detector/base/time.hpp"
 #include "membership/addons/leases/rules/store.hpp"
+#include "membership/local_api/reason_codes.hpp"
 
 namespace memberd::failover {
 
@@ -55,9 +56,10 @@ class RecentFailures {
 
     [[nodiscard]] std::string obstacle(Instant now) const {
         const std::string start = promotion_error_.empty() ? command_.at(now) : promotion_error_;
+        const std::string failed = wording_of(ReasonCode::StartFailed);
         return !fence_.at(now).empty() ? "its fence command fails: " + fence_.at(now)
-               : !start.empty()        ? "its last start has failed: " + start
-               : was_never_ready_      ? "its last start has failed: it never became ready"
+               : !start.empty()        ? failed + start
+               : was_never_ready_      ? failed + "it never became ready"
                                        : "";
     }
 
