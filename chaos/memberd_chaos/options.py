@@ -54,6 +54,8 @@ def pauses(text: str) -> Pauses:
     shortest, dots, longest = text.partition("..")
     if dots and not (shortest and longest):
         raise argparse.ArgumentTypeError(f"{text!r} is no range such as 3s..8s")
+    if shortest[-1:].isdigit():  # 5..10m begins at 5m.
+        shortest += longest.lstrip("0123456789. ")
     found = Pauses(duration(shortest), duration(longest or shortest))
     if found.shortest_s > found.longest_s:
         raise argparse.ArgumentTypeError(f"{text!r} must begin with the shorter time, as 3s..8s does")

@@ -52,6 +52,10 @@ class Options(unittest.TestCase):
         self.assertTrue(0.5 <= min(drawn) < 2 and 58 < max(drawn) <= 60)
         self.assertEqual(parse("kill --every 1.5")[0].every.draw(chance), 1.5)
 
+    def test_a_single_unit_counts_for_both_ends_of_a_range(self):
+        for text, ends in ("5..10m", (300, 600)), ("250..500ms", (0.25, 0.5)), ("5s..10m", (5, 600)), ("3..8", (3, 8)):
+            self.assertEqual(parse(f"kill --every {text}")[0].every, ends)
+
     def test_a_wrong_command_line_gets_advice(self):
         for arguments, advice in {
             "kill cedar": "write --member cedar",
