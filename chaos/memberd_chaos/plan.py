@@ -14,7 +14,7 @@ from .local_api import Document, ask
 from .processes import agents_here
 from .report import Report, listed, share_text
 from .system import Failed, is_own_address
-from .victims import Selection
+from .victims import Selection, WrongCount
 from .view import MEMBERS_RING, STORE_SERVICE, View, ask_memberctl, found_by_discovery, host_of
 
 # The agent's rules, from detector/timing.cpp and membership/member/core/crash_loop.hpp.
@@ -66,12 +66,10 @@ class Plan:
         down = [name for name in view.members if view.state_of(name) in ("suspect", "dead")]
         at_most = self.options.at_most or victim_count
         if victim_count > at_most:
-            wish = (
-                f"the zone has {victim_count} live members"
-                if self.options.zone
-                else f"there are {victim_count} victims"
-            )
-            raise Failed(f"{wish}, but --at-most allows only {at_most} to be down")
+            limit = f"but --at-most allows only {at_most} to be down"
+            if self.options.zone:
+                raise Failed(f"the zone has {victim_count} live members, {limit}")
+            raise WrongCount(f"there are {victim_count} victims, {limit}")
         absent = view.absent()
         if len(down) + len(absent) + victim_count > at_most:
             causes = [f"dead or suspect already: {listed(down)}"] * bool(down)

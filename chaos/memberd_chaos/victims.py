@@ -14,7 +14,7 @@ from .view import MEMBERS_RING, View, ask_memberctl
 
 
 class WrongCount(Failed):
-    """The cluster is too small for --count or --victims."""
+    """The cluster or --at-most is too small for --count or --victims. In the first round, this ends the run."""
 
 
 class Choice(NamedTuple):

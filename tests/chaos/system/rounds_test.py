@@ -79,7 +79,10 @@ def trial_victims_are_named_or_counted_and_a_released_seed_keeps_its_victims():
     assert victims("--random --count 4") == ["birch", "cedar", "elm", "fir"]
     assert "mail loses its last ready instance" in must(*tool("freeze --victims birch cedar --dry-run"))
     refused("kill --victims birch oak", "no member named oak")
-    refused("kill --victims birch cedar --at-most 1", "there are 2 victims, but --at-most allows only 1")
+    refused(
+        "kill --victims birch cedar --at-most 1 --every 0s --rounds 2",
+        "there are 2 victims, but --at-most allows only 1",
+    )
     refused("kill --service mail --count 3", "only birch and cedar can be chosen")
     for all_five in "--random --count 5", "--random --count 100% --every 0s", "--victims ash birch cedar elm fir":
         refused(f"kill {all_five}", "no member would be left alive")
