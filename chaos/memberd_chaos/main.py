@@ -111,9 +111,9 @@ def play_round(
             trial.run(lambda: confirm(options, report), cleanup)
             return trial
     except (Failed, OSError, Stopped) as error:
-        report.is_interrupted = isinstance(error, Stopped)
+        report.is_interrupted = isinstance(error, Stopped) or is_output_closed(error)
         report.conclude("not_tried", str(error))
-        if isinstance(error, Stopped) or is_output_closed(error):
+        if report.is_interrupted:
             raise
         if isinstance(error, WrongCount) and not options.first_plan:
             report.is_interrupted = True
@@ -151,14 +151,14 @@ def run(options: argparse.Namespace) -> int:
     summary = Summary(options)
     try:
         play_rounds(options, summary)
-        ignore_signals()
-        exit_code = summary.exit_code()
+        return summary.exit_code()
     except Stopped as stop:
-        exit_code = stop.exit_code
-    if options.repeats and summary.rounds:
-        summary.note_deaths_between_rounds()
-        summary.show()
-    return exit_code
+        return stop.exit_code
+    finally:
+        ignore_signals()
+        if options.repeats and summary.rounds:
+            summary.note_deaths_between_rounds()
+            summary.show()
 
 
 def main() -> int:

@@ -29,7 +29,7 @@ class Round(NamedTuple):
     death_known_s: float | None  # the time until the last death of a victim
     keys_moved: float | None
     as_before_s: float | None
-    verdict: str | None  # None if a signal has interrupted the round
+    verdict: str | None  # None if a signal or a closed output has interrupted the round
 
     def badness(self) -> tuple[int, float, float]:
         return EXIT_CODES[self.verdict or "not_tried"], self.death_known_s or 0, self.as_before_s or 0
@@ -155,6 +155,11 @@ class Summary:
 
     def show(self) -> None:
         stream = sys.stderr if self._options.json else sys.stdout
-        print("", *map(printable, self.lines()), sep="\n", file=stream, flush=True)
+        text = "\n".join(["", *map(printable, self.lines())])
+        try:
+            print(text, file=stream, flush=True)
+        except BrokenPipeError:  # Ctrl-C also ends the reader of a pipe, such as tee.
+            print(text, file=sys.stderr)
+            raise
         if self._options.json:
             print(json.dumps(self.document()), flush=True)

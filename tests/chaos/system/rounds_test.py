@@ -118,6 +118,21 @@ def trial_the_summary_has_a_death_in_a_pause_and_an_interrupted_first_round():
     assert json.loads(process.communicate()[0].splitlines()[-1])["other_deaths"] == ["cedar"]
 
 
+def trial_the_summary_goes_to_stderr_if_ctrl_c_has_also_ended_the_reader_of_stdout():
+    start_three()
+    for fault, line, row in (
+        ("kill --every 1h..2h", "The next round is due", "done"),
+        ("freeze --for 1h --every 1h", "birch is frozen", "interrupted"),
+    ):
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+        process = subprocess.Popen(tool(f"{fault} --member birch --yes"), text=True, **pipes)
+        assert any(line in said for said in process.stdout)
+        process.stdout.close(), process.send_signal(signal.SIGINT)
+        said = process.stderr.read()
+        assert process.wait() == 128 + signal.SIGPIPE and f"  {row}\n" in said and "repeats this run" in said, said
+        await_whole_cluster()
+
+
 def trial_a_closed_terminal_repairs_all_victims():
     start_three(), start("elm", 4)
     for fault in LONG_FAULTS:
