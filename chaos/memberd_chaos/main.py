@@ -163,7 +163,7 @@ def run(options: argparse.Namespace) -> int:
 
 def main() -> int:
     options = parse_options()
-    options.first_plan = None
+    options.first_plan, options.has_seen_parent = None, False
     for number in SIGNALS:
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # nohup(1) ignores it.
             signal.signal(number, stop_at_signal)

@@ -21,6 +21,8 @@ from .view import MEMBERS_RING, STORE_SERVICE, View, ask_memberctl, found_by_dis
 FLAP_WINDOW_S = 600
 CRASH_WINDOW_S, CRASH_LOOP_STARTS = 300, 5
 VERDICT_S = 180  # more than a round of kill needs for its verdict, apart from an outage
+# A parent's head start after a kill. The long one delays Ctrl-C, so it needs a parent's restart in an earlier round.
+QUICK_PARENT_S, SLOW_PARENT_S = 2, 15
 NO_RESTART = "only its parent, such as systemd, will restart the agent"
 
 
@@ -117,6 +119,7 @@ class Plan:
             options.fault,
             options.seconds,
             options.every.longest_s + (options.max_outage or 0) + VERDICT_S if options.starts_victims else None,
+            SLOW_PARENT_S if options.has_seen_parent else QUICK_PARENT_S,
             options.loss,
             self.victims[name]["id"],
             {member["id"]: host_of(member) for member in self.victims.values()},

@@ -20,7 +20,6 @@ from .system import Failed, now, require_root, run
 
 START_TIMEOUT_S = 20
 BACKSTOP_S = 10
-PARENT_S = 2  # A parent that restarts its agent at once has done so this long after the kill.
 
 
 class Restart(Protocol):
@@ -137,8 +136,12 @@ class LateCommandRestart(CommandRestart):
     """Gives the parent a head start, even after an early Ctrl-C: its own agent would find the runtime directory
     locked."""
 
+    def __init__(self, agent: Agent, process: Process, head_start_s: float) -> None:
+        super().__init__(agent, process)
+        self._head_start_s = head_start_s
+
     def hold(self) -> None:
-        self._parents_until = now() + PARENT_S
+        self._parents_until = now() + self._head_start_s
 
     def release(self) -> None:
         while listener_in(self._agent.runtime_dir) is None and now() < self._parents_until:
@@ -159,10 +162,10 @@ def restart_for(agent: Agent, process: Process, seconds: float) -> Restart:
     return CommandRestart(agent, process)
 
 
-def late_restart_for(agent: Agent, process: Process) -> Restart:
+def late_restart_for(agent: Agent, process: Process, head_start_s: float) -> Restart:
     """Never delays a restart by the agent's parent."""
     if unit := unit_of(agent):
         return UnitStart(agent, unit)
     if is_joined_by_program(agent):
         raise Failed("it belongs to a program that has called memberd.join()")
-    return LateCommandRestart(agent, process)
+    return LateCommandRestart(agent, process, head_start_s)

@@ -65,7 +65,7 @@ class Trial:
         self._check, self._has_verdict = None, False
         try:
             if self._watch_until(self._are_victims_back, due - now()):
-                self._awaits_start = False
+                self._note_restart_by_parent()
             self._ask_for_repair()
             self._watch_repair()
             problem = self._watch_recovery()
@@ -127,6 +127,9 @@ class Trial:
 
     def _can_start(self, connection: Connection) -> bool:
         return self._options.starts_victims and not connection.obstacle
+
+    def _note_restart_by_parent(self) -> None:
+        self._awaits_start, self._options.has_seen_parent = False, True
 
     def _ask_for_repair(self) -> None:
         self._is_injected, self._awaits_start = self._is_injected or self._awaits_start, False
@@ -202,7 +205,7 @@ class Trial:
         elif not self._watch_until(self._is_kill_known, RECOVERY_S, SETTLE_S):
             raise Failed(f"not all say within {RECOVERY_S} s that {listed(self._plan.victims)} is dead")
         if self._are_victims_back():
-            self._awaits_start = False
+            self._note_restart_by_parent()
             return self._watch_recovery()
         self._watch_outage_end()
         for connection in self._connections:

@@ -50,6 +50,11 @@ def agent_states():
     return [state[0] for state in run("ps", "-C", "memberd", "-o", "stat=")[1].split() if state[0] != "Z"]
 
 
+def is_child_of_wrapper(node):
+    agent = int(pathlib.Path(node.runtime_dir, "lock").read_text())
+    return int(must("ps", "-o", "ppid=", agent)) == node.agent.pid
+
+
 def await_whole_cluster():
     until(lambda: len(found := agent_states()) == len(NODES) and "T" not in found, "all agents run", 60)
     until(lambda: not any(map(rules, NODES)), "no member is cut off", 60)
@@ -173,8 +178,14 @@ def trial_a_parent_restarts_its_agent_itself_also_after_an_early_ctrl_c():
     process = begin("kill --member birch --every 1h", "birch is killed")
     process.terminate(), process.communicate()
     await_whole_cluster()
-    agent = int(pathlib.Path(birch.runtime_dir, "lock").read_text())
-    assert int(must("ps", "-o", "ppid=", agent)) == birch.agent.pid
+    assert is_child_of_wrapper(birch)
+
+
+def trial_a_slow_parent_also_restarts_the_victim_of_the_last_round():
+    start("ash", 1), start("cedar", 2)
+    birch = start("birch", 3, wrapper=["sh", "-c", 'while :; do "$@"; sleep 6; done', "sh"])
+    assert rounds("kill --member birch --every 15s --rounds 2")[-1]["rounds"] == {"done": 2}
+    assert is_child_of_wrapper(birch)
 
 
 def trial_a_victim_stays_down_with_at_most_in_a_single_round_or_if_its_command_is_lost():
