@@ -43,6 +43,8 @@ class FakeEtcd:
         self.has_login, self.refusal = True, None  # refusal: the status and text of every answer
         # A login takes much of a processor, even if the client has gone away meanwhile.
         self.processor, self.login_takes_s, self.login_count = threading.Lock(), 0, 0
+        self.write_takes_s = 0  # as with a slow disk. The write is applied even if the client has gone away
+        self.read_takes_s = 0
         self.start()
 
     def start(self):
@@ -172,8 +174,12 @@ class FakeGateway(http.server.BaseHTTPRequestHandler):
             )
         elif self.path == "/v3/watch":
             self.watch(store, request["create_request"], is_known)
+        elif self.path == "/v3/kv/range" and is_known:  # memberd asks this only to see whether etcd answers.
+            time.sleep(store.read_takes_s)
+            self.answer({"header": {}})
         elif self.path == "/v3/kv/txn" and is_known:
             writes = any("request_put" in operation for operation in request.get("success", []))
+            time.sleep(store.write_takes_s if writes else store.read_takes_s)
             self.fail(429, "mvcc: database space exceeded") if writes and store.is_full else self.answer(
                 store.transact(request)
             )

@@ -63,8 +63,8 @@ Result<Document> Admin::ask(const std::string& path,
     return Error{is_refused ? ErrorCode::Conflict : ErrorCode::Unavailable, answer.problem};
 }
 
-Status Admin::check_quorum() {
-    return status_of(ask("kv/range", {{"key", failover::to_base64("memberd/")}}));
+Status Admin::check_quorum(std::chrono::milliseconds limit) {
+    return status_of(ask("kv/range", {{"key", failover::to_base64("memberd/")}}, limit));
 }
 
 Result<std::vector<EtcdMember>> Admin::etcd_members() {

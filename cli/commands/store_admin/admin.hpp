@@ -49,7 +49,12 @@ class Admin {
   public:
     explicit Admin(failover::StoreAddress address);
 
-    Status check_quorum();
+    // For the answer of one endpoint.
+    static constexpr std::chrono::milliseconds kLimit = std::chrono::seconds(2);
+    // The same while etcd's writes are slow, because its reads wait for them.
+    static constexpr std::chrono::milliseconds kLimitWhileSlow = std::chrono::seconds(10);
+
+    Status check_quorum(std::chrono::milliseconds limit = kLimit);
 
     Result<std::vector<EtcdMember>> etcd_members();
     Status add_learner(const std::string& peer_url);
@@ -74,7 +79,7 @@ class Admin {
     // Tries each endpoint once.
     Result<Document> ask(const std::string& path,
                          const Document& request,
-                         std::chrono::milliseconds limit = std::chrono::seconds(2));
+                         std::chrono::milliseconds limit = kLimit);
 
     failover::StoreAddress address_;
     failover::NameCache names_;

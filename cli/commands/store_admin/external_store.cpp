@@ -130,8 +130,12 @@ int run_bucket(ctl::Session& session, const failover::S3Address& bucket, const s
                 : fmt::format(". It last answered {} ago", duration_text(from_seconds(silent_s)))));
     }
     const std::chrono::duration<double> took = std::chrono::steady_clock::now() - begin;
-    if (const std::string refusal = find_refused_writes(session); !refusal.empty()) {
-        return session.refuse(name + " doesn't work: " + refusal);
+    const Result<WriteFaults> writes = find_write_faults(session);
+    if (!writes) {
+        return session.fail(writes.error());
+    }
+    if (!writes->refusal.empty()) {
+        return session.refuse(name + " doesn't work: " + writes->refusal);
     }
     std::string text = fmt::format("The store works. It is {}, and answered after {:.2f} s.\n",
                                    name, took.count());
@@ -224,22 +228,31 @@ int run_named_store(ctl::Session& session, const std::string& address, std::stri
     if (parsed->bucket) {
         return run_bucket(session, *parsed->bucket, name);
     }
-    if (const Status answers = check_answer(session, *parsed); !answers) {
-        return session.refuse(name + ", doesn't work: " + answers.error().text);
+    const Result<WriteFaults> writes = find_write_faults(session);
+    if (!writes) {
+        return session.fail(writes.error());
     }
     Admin admin(*parsed);
+    const bool is_slow = !writes->slowness.empty();
+    if (const Status answers = check_answer(session, *parsed);
+        !answers && !(is_slow && admin.check_quorum(Admin::kLimitWhileSlow))) {
+        return session.refuse(name + ", doesn't work: " + answers.error().text +
+                              (is_slow ? ". " + writes->slowness : ""));
+    }
     const Admin::Alarms alarms = admin.alarms();
     if (const std::string refusal =
-            alarms.empty() ? find_refused_writes(session) : alarm_text(alarms.begin()->first);
+            alarms.empty() ? writes->refusal : alarm_text(alarms.begin()->first);
         !refusal.empty()) {
         return session.refuse(name + ", doesn't work: " + refusal);
     }
     const auto health = admin.health();
     const std::string version = health ? ctl::printable(health->version) : "";
-    const std::string advice = advice_on_version(version);
-    return session.print(
-        {{"works", true}, {"version", version}},
-        "The store works. It is " + name + ".\n" + (advice.empty() ? "" : '\n' + advice + '\n'));
+    std::string text = "The store works. It is " + name + ".\n";
+    for (const std::string& paragraph : {writes->slowness, advice_on_version(version)}) {
+        text += paragraph.empty() ? "" : '\n' + paragraph + '\n';
+    }
+    return session.print({{"works", true}, {"version", version}, {"warning", writes->slowness}},
+                         text);
 }
 
 }  // namespace memberd::store

@@ -141,21 +141,27 @@ std::string alarm_text(const std::string& alarm) {
         alarm == Admin::kFullAlarm ? "Compact and defragment it" : "Repair its data");
 }
 
-std::string find_refused_writes(ctl::Session& session) {
+Result<WriteFaults> find_write_faults(ctl::Session& session) {
     const auto overview = session.overview({{"omit", Document::array({"members"})}, {"detail", 0}});
     if (!overview) {
-        return "";
+        return overview.error();
     }
+    const Document& status = at(*overview, "status");
     const std::string self = text_at(at(*overview, "info"), "name");
-    for (const Document& fault :
-         ctl::faults_with_code(at(*overview, "status"), obstacle_kind::kRefusedWrite)) {
+    WriteFaults found;
+    for (const Document& fault : ctl::faults_with_code(status, obstacle_kind::kRefusedWrite)) {
         if (at(fault, "level") == static_cast<int>(FaultLevel::Unserved) ||
             std::ranges::count(texts_of(at(fault, "members")), self) > 0) {
             const std::string text = text_at(fault, "text");
-            return "it answers only reads. " + ctl::printable(text.substr(0, text.size() - 1));
+            found.refusal =
+                "it answers only reads. " + ctl::printable(text.substr(0, text.size() - 1));
         }
     }
-    return "";
+    for (const Document& fault : ctl::faults_with_code(status, obstacle_kind::kSlowWrites)) {
+        found.slowness = ctl::printable(text_at(fault, "text")) +
+                         " Give etcd a faster disk, or one that no busy program shares.";
+    }
+    return found;
 }
 
 Result<Health> ask_health(const std::string& endpoint, const ClusterFacts& facts) {
@@ -167,16 +173,18 @@ Result<Health> ask_health(const std::string& endpoint, const ClusterFacts& facts
     return Admin(address).health();
 }
 
-Report inspect_store(const ClusterFacts& facts) {
+Report inspect_store(const ClusterFacts& facts, const WriteFaults& writes) {
     Report result;
     result.facts = facts;
+    result.warning = writes.slowness;
     const failover::StoreAddress address = facts.store();
     if (address.endpoints.empty()) {
         result.problem = "none of its machines can be reached";
         return result;
     }
     Admin admin(address);
-    if (Status works = admin.check_quorum(); !works) {
+    const auto limit = writes.slowness.empty() ? Admin::kLimit : Admin::kLimitWhileSlow;
+    if (Status works = admin.check_quorum(limit); !works) {
         result.problem = works.error().text;
     }
     if (const auto etcd_members = admin.etcd_members()) {
@@ -322,6 +330,9 @@ std::string report_text(const Report& report, const ctl::Look& look) {
         }
         text += '\n' + table.render(look);
     }
+    if (!report.warning.empty()) {
+        text += '\n' + ctl::wrapped(report.warning, 0, look.columns) + '\n';
+    }
     const std::string next = next_sentence(report);
     return next.empty() ? text
                         : text + '\n' + ctl::wrapped("Next: " + next, 0, look.columns) + '\n';
@@ -354,13 +365,10 @@ Document report_document(const Report& report) {
                             {"bytes", is_here ? health->second.bytes : 0},
                             {"version", is_here ? health->second.version : ""}});
     }
-    return {{"works", report.works()},
-            {"state", state_sentence(report)},
-            {"next", next_sentence(report)},
-            {"may_fail", may_fail(report)},
-            {"address", failover::to_text(voters_address(report))},
-            {"quota_bytes", kQuotaBytes},
-            {"machines", machines}};
+    return {{"works", report.works()},      {"state", state_sentence(report)},
+            {"warning", report.warning},    {"next", next_sentence(report)},
+            {"may_fail", may_fail(report)}, {"address", failover::to_text(voters_address(report))},
+            {"quota_bytes", kQuotaBytes},   {"machines", machines}};
 }
 
 int run_store(ctl::Session& session) {
@@ -380,10 +388,14 @@ int run_store(ctl::Session& session) {
     if (Status usable = check_access(facts->found, facts->key_folder); !usable) {
         return session.refuse(usable.error().text);
     }
+    const Result<WriteFaults> writes = find_write_faults(session);
+    if (!writes) {
+        return session.fail(writes.error());
+    }
     session.console().progress("asking the machines of the store ...");
-    Report report = inspect_store(*facts);
+    Report report = inspect_store(*facts, *writes);
     if (report.works()) {
-        report.problem = find_refused_writes(session);
+        report.problem = writes->refusal;
     }
     session.console().progress("");
     session.print(report_document(report), report_text(report, session.console().look()));

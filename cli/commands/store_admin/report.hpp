@@ -13,6 +13,12 @@
 
 namespace memberd::store {
 
+// What the supervisors report about their writes.
+struct WriteFaults {
+    std::string refusal;   // why the store doesn't work although it answers reads; may be empty
+    std::string slowness;  // a warning with its remedy, in whole sentences; may be empty
+};
+
 struct Report {  // NOLINT(bugprone-exception-escape): see ClusterFacts
     ClusterFacts facts;
     std::vector<EtcdMember> etcd_members;  // empty: no voter answers
@@ -20,19 +26,20 @@ struct Report {  // NOLINT(bugprone-exception-escape): see ClusterFacts
     std::vector<std::string> full;         // the ids of members that have no space left
     std::string problem;                   // why the store can't be used; empty: it works
     std::set<std::string> learners;        // that answer; only without a member list
+    std::string warning;                   // WriteFaults::slowness
 
     [[nodiscard]] bool works() const { return problem.empty() && full.empty(); }
 };
 
 // Asks all machines of the store. Takes up to 2 s for each that doesn't answer.
-Report inspect_store(const ClusterFacts& facts);
+Report inspect_store(const ClusterFacts& facts, const WriteFaults& writes = {});
 
 // What an alarm of etcd means, and what to do, without a full stop.
 std::string alarm_text(const std::string& alarm);
 
-// Why the store doesn't work although it answers reads, as the supervisors report it. Empty if they
-// can write. This command never writes itself, because a monitor may have read-only credentials.
-std::string find_refused_writes(ctl::Session& session);
+// Asks the agent. This command never writes itself, because a monitor may have read-only
+// credentials.
+Result<WriteFaults> find_write_faults(ctl::Session& session);
 
 // The status of one etcd member, which answers even without a leader.
 Result<Health> ask_health(const std::string& endpoint, const ClusterFacts& facts);

@@ -116,6 +116,7 @@ inline constexpr const char* kBlocked = "blocked";  // `detail`: why this member
 inline constexpr const char* kEnded = "ended";      // the same, if its supervisor is gone
 inline constexpr const char* kRefusedWrite = "refused-write";  // `detail`: the lease store's error
 inline constexpr const char* kSilentSystemd = "silent-systemd";  // of a holder or a hot standby
+inline constexpr const char* kSlowWrites = "slow-writes";        // to the lease store
 inline constexpr const char* kSurplus = "surplus-holders";       // `detail`: the number of places
 
 }  // namespace obstacle_kind

@@ -59,6 +59,13 @@ std::vector<MemberFinding> ObstacleWatch::find(Instant now,
                          {obstacle_kind::kSurplus, report.service, std::to_string(report.places)});
         }
     }
+    // One service stands for all, because they share the lease store.
+    for (const CandidateReport& report : facts.candidates) {
+        if (report.has_slow_writes && facts.supervised.contains(report.service)) {
+            found.insert(found.begin(), {obstacle_kind::kSlowWrites, report.service});
+            break;
+        }
+    }
     return found;
 }
 

@@ -368,7 +368,7 @@ double missing_share(const ServiceStatus& service) {
 // failovers depend, and continues by the share of a service, or of the members, that a fault hits.
 void sort_worst_first(const StatusSources& sources,
                       const ServiceStatuses& services,
-                      const std::optional<Fault>& store_fault,
+                      const Faults& store_faults,
                       Faults& faults) {
     constexpr std::size_t kFaultsOnEveryScreen = 4;
     const auto badness = [&, is_cut = faults.size() > kFaultsOnEveryScreen](const Fault& fault) {
@@ -377,10 +377,10 @@ void sort_worst_first(const StatusSources& sources,
         }
         const auto service = services.find(fault.service);
         const auto all = static_cast<double>(std::max<std::size_t>(sources.members.size(), 1));
-        return std::tuple(fault.level, store_fault && fault.text == store_fault->text,
-                          service != services.end()
-                              ? missing_share(service->second)
-                              : static_cast<double>(fault.members.size()) / all);
+        return std::tuple(
+            fault.level, std::ranges::count(store_faults, fault.text, &Fault::text) > 0,
+            service != services.end() ? missing_share(service->second)
+                                      : static_cast<double>(fault.members.size()) / all);
     };
     std::stable_sort(faults.begin(), faults.end(),
                      [&](const Fault& a, const Fault& b) { return badness(a) > badness(b); });
@@ -389,16 +389,14 @@ void sort_worst_first(const StatusSources& sources,
 // The faults that this agent sees, the worst first.
 Faults all_faults(const StatusSources& sources,
                   const ServiceStatuses& services,
-                  const std::optional<Fault>& store_fault) {
+                  const Faults& store_faults) {
     Faults faults;
     for (const auto& [service, service_status] : services) {
         if (auto outage = find_outage(service, service_status, sources.now.wall)) {
             faults.push_back(*std::move(outage));
         }
     }
-    if (store_fault) {
-        faults.push_back(*store_fault);
-    }
+    faults.insert(faults.end(), store_faults.begin(), store_faults.end());
     for (const auto& [service, service_status] : services) {
         for (Fault& weakness : find_degradation(service, service_status, sources.now.wall)) {
             faults.push_back(std::move(weakness));
@@ -416,7 +414,7 @@ Faults all_faults(const StatusSources& sources,
     find_broken_links(sources, faults);
     find_failing_connections(sources, faults);
     adapt_advice_to_loopback(sources, faults);
-    sort_worst_first(sources, services, store_fault, faults);
+    sort_worst_first(sources, services, store_faults, faults);
     return faults;
 }
 
@@ -498,14 +496,14 @@ ClusterStatus cluster_status(const StatusSources& sources) {
     for (const std::string_view own : {kStoreService, kStoreSetupService}) {
         status.own_services.insert(status.services.extract(std::string(own)));
     }
-    const std::optional<Fault> store_fault = find_store_fault(sources);
-    status.store = store_fault ? store_fault->level : FaultLevel::None;
+    const Faults store_faults = find_store_faults(sources);
+    status.store = failure_level(store_faults);
     find_unknown_status(sources, status.faults);
     if (status.faults.empty()) {
-        status.faults = all_faults(sources, status.services, store_fault);
+        status.faults = all_faults(sources, status.services, store_faults);
     } else if (text_at(sources.info, "problem_kind") != "doubt") {
         // An agent in doubt accuses no member, so it doesn't even have a view of its own side.
-        status.own_view = all_faults(sources, status.services, store_fault);
+        status.own_view = all_faults(sources, status.services, store_faults);
         std::erase_if(status.own_view,
                       [](const Fault& fault) { return fault.level != FaultLevel::Unserved; });
     }

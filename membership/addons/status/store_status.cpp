@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <chrono>
+#include <optional>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "membership/addons/leases/rules/lease_timing.hpp"
 #include "membership/addons/status/status_tags.hpp"
 #include "membership/config/own_services.hpp"
 #include "membership/config/words.hpp"
@@ -68,11 +70,16 @@ struct StoreUsers {
     std::string silent_since;  // the earliest
     std::vector<std::string> refused;
     std::string refusal;
+    std::vector<std::string> slow;
     bool answers_others = false;
     bool writes_for_others = false;
     bool has_other_holder = false;  // With a bucket, that holder may not have asked for hours.
 
     void add(const std::string& name, const StatusTags& facts) {
+        if (std::ranges::count(facts.obstacles, obstacle_kind::kSlowWrites, &MemberFinding::kind) >
+            0) {
+            slow.push_back(name);
+        }
         const auto write =
             std::ranges::find(facts.obstacles, obstacle_kind::kRefusedWrite, &MemberFinding::kind);
         if (write != facts.obstacles.end()) {
@@ -130,6 +137,18 @@ Fault silent_store_fault(const StoreUsers& users, WallTime now) {
     return fault;
 }
 
+Fault slow_store_fault(const StoreUsers& users) {
+    return {.level = FaultLevel::Warning,
+            .text = fmt::format("The lease store is slow: the writes of {} keep taking more than "
+                                "{:g} s. A takeover may take a minute, or fail.",
+                                few_of(users.slow, kNamesInFault),
+                                seconds(failover::kStoreAnswerLimit)),
+            .next = "memberctl store",
+            .members = users.slow,
+            .title = "The lease store is slow",
+            .code = obstacle_kind::kSlowWrites};
+}
+
 }  // namespace
 
 std::size_t StoreStatus::count(MemberHealth state) const {
@@ -165,18 +184,30 @@ StoreStatus store_status(const SharedMembers& members,
     return stores.empty() ? StoreStatus() : stores.rbegin()->second;
 }
 
-std::optional<Fault> find_store_fault(const StatusSources& sources) {
+std::vector<Fault> find_store_faults(const StatusSources& sources) {
     StoreUsers users;
     for (const auto& [name, member] : sources.members) {
         if (member.is_on_ring()) {
             users.add(name, status_tags_in(member.tags));
         }
     }
+    std::vector<Fault> faults;
     if (!users.refused.empty()) {
-        return refusing_store_fault(users);
+        faults.push_back(refusing_store_fault(users));
+    } else if (!users.unanswered.empty()) {
+        faults.push_back(silent_store_fault(users, sources.now.wall));
+    } else if (auto fault = find_fault_of_own_store(sources, users.answers_others)) {
+        faults.push_back(*std::move(fault));
     }
-    return users.unanswered.empty() ? find_fault_of_own_store(sources, users.answers_others)
-                                    : silent_store_fault(users, sources.now.wall);
+    if (!users.slow.empty()) {
+        faults.push_back(slow_store_fault(users));
+    }
+    return faults;
+}
+
+FaultLevel failure_level(const std::vector<Fault>& faults) {
+    const bool fails = !faults.empty() && faults.front().code != obstacle_kind::kSlowWrites;
+    return fails ? faults.front().level : FaultLevel::None;
 }
 
 }  // namespace memberd

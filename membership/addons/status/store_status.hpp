@@ -4,8 +4,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <string>
+#include <vector>
 
 #include "membership/addons/status/fault.hpp"
 #include "membership/addons/status/status.hpp"
@@ -40,6 +40,9 @@ StoreStatus store_status(const SharedMembers& members,
                          const LostServices& lost,
                          const Declarations& declared);
 
-std::optional<Fault> find_store_fault(const StatusSources& sources);
+// The worst first.
+std::vector<Fault> find_store_faults(const StatusSources& sources);
+// How badly the store fails, by those faults. A store that is only slow doesn't fail.
+FaultLevel failure_level(const std::vector<Fault>& faults);
 
 }  // namespace memberd

@@ -87,11 +87,11 @@ TEST(StoreFault, TakesOnlyASupervisorThatKeepsAskingTheStoreAsEvidenceThatItWork
         members["birch"] = member_announcing(
             "birch", {.waits = {"db"}, .store_silent_since = "1970-01-01T00:00:00Z"});
 
-        const auto fault = find_store_fault({members, {}, {}, Document::object(), {}});
+        const auto faults = find_store_faults({members, {}, {}, Document::object(), {}});
 
-        ASSERT_TRUE(fault);
-        EXPECT_EQ(fault->level, renews ? FaultLevel::Warning : FaultLevel::Unserved);
-        EXPECT_TRUE(fault->text.starts_with("The lease store has not answered birch for"));
+        ASSERT_EQ(faults.size(), 1U);
+        EXPECT_EQ(faults[0].level, renews ? FaultLevel::Warning : FaultLevel::Unserved);
+        EXPECT_TRUE(faults[0].text.starts_with("The lease store has not answered birch for"));
     }
 }
 

@@ -121,16 +121,21 @@ class LeaseHelper {
         if (reason.empty() && !lease_.is_held() && !lease_.holders().empty()) {
             reason = lease_.holders() + " has it";
         }
-        const Duration more =
-            lease_.may_acquire_soon(now) ? extra_store_wait(options_.wait) : Duration();
-        if (now - more >= give_up_at_) {
-            lose("the lease was not acquired in time" + (reason.empty() ? "" : ": " + reason));
-            lease_.request_silence_note();
-            is_ending_ = true;  // A pending write may still acquire the lease.
+        if (lease_.is_wait_over(now, give_up_at_, options_.wait)) {
+            give_up(now, lease_.is_held() ? "the lease store is too slow" : reason);
         } else if (!reason.empty() && reason != said_) {
             said_ = reason;
             say("waiting " + reason);
         }
+    }
+
+    void give_up(Instant now, const std::string& reason) {
+        lose("the lease was not acquired in time" + (reason.empty() ? "" : ": " + reason));
+        if (!lease_.is_held()) {
+            lease_.request_silence_note();
+        }
+        is_ending_ = true;  // A pending write may still acquire the lease.
+        step(now);
     }
 
     // The agent drops the report when its connection closes. The link needs no place in poll(),
@@ -181,7 +186,7 @@ class LeaseHelper {
         if (ready[0].revents != 0) {
             const ssize_t size = ::read(STDIN_FILENO, said.data(), said.size());
             is_ending_ = size <= 0;
-            if (size > 0) {  // Only "done" has a meaning.
+            if (size > 0 && is_granted_) {  // Only "done" has a meaning.
                 lease_.on_job_done();
             }
         }

@@ -16,6 +16,7 @@
 #include "membership/addons/failover/store/http_client.hpp"
 #include "membership/addons/failover/store/store_address.hpp"
 #include "membership/addons/failover/store/store_client.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/os/text_lines.hpp"
@@ -26,8 +27,6 @@ namespace {
 using Clock = std::chrono::steady_clock;
 using std::chrono::milliseconds;
 
-// Short enough to ask three endpoints before a holder must stop, if the first two are frozen.
-constexpr milliseconds kAnswerLimit{700};
 constexpr milliseconds kWatchSilence{3000};
 // A login costs etcd much CPU time, and after its restart all clients need one at once. So the
 // timeout is long, holders log in first, and candidates wait for a random time of up to
@@ -190,7 +189,7 @@ class EtcdStore final : public StoreClient {
     // Returns the answer's text.
     Result<std::string> ask(const std::string& body, bool is_urgent) {
         const auto ask_once = [&] {
-            return asked_.post({"/v3/kv/txn", body, token(), kAnswerLimit});
+            return asked_.post({"/v3/kv/txn", body, token(), kStoreAnswerLimit});
         };
         EtcdGateway::Answer answer = ask_once();
         bool is_new = false;  // the login

@@ -12,6 +12,7 @@
 #include "membership/addons/failover/process/async_task.hpp"
 #include "membership/addons/failover/process/programs.hpp"
 #include "membership/addons/failover/supervisor/recent_failures.hpp"
+#include "membership/addons/failover/supervisor/slow_writes.hpp"
 #include "membership/base/wall_time.hpp"
 #include "membership/local_api/reason_codes.hpp"
 #include "membership/os/os_clock.hpp"
@@ -131,6 +132,7 @@ class Executor {
         while (const auto news = links_.store.next()) {
             if (news->is_reply) {
                 failures_.on_reply(os_now(), news->reply);
+                slow_writes_.on_reply(os_now(), news->reply);
             }
             supervisor_.on_store_news(os_now(), *news);
         }
@@ -174,6 +176,7 @@ class Executor {
         report.places = options.lease.count;
         report.reports_role = supervisor_.reports_role();
         report.renews_in_store = options.lease.store.allows_frequent_writes();
+        report.has_slow_writes = report.renews_in_store && slow_writes_.is_lasting(os_now());
         host_.presence().set_candidacy(report);
     }
 
@@ -403,6 +406,7 @@ class Executor {
 
     void carry_out(const Transaction& transaction) {
         failures_.on_sent(transaction);
+        slow_writes_.on_sent(os_now(), transaction);
         links_.store.send(transaction);
     }
 
@@ -421,6 +425,7 @@ class Executor {
     SideCommand fence_;
     bool is_fencing_ = false;
     RecentFailures failures_;
+    SlowWrites slow_writes_;
     std::string term_began_;                            // RFC 3339; empty until the program serves
     std::string end_reason_;                            // of the present term
     std::string run_;                                   // the latest result of find_run()

@@ -181,18 +181,28 @@ void Supervisor::wait(Instant now, const Health& health) {
         candidacy_.set_waits_for("");
         term_.claim();
         renew_deadlines(now);
-    } else if (!lease_.is_held() && !exit_.ending()) {
-        candidacy_.explain(now, obstacle, health, lease_, out_);
-        const bool is_close = lease_.may_acquire_soon(now);
-        if (now - (is_close ? extra_store_wait(options_.wait) : Duration()) >= exit_.give_up_at()) {
-            say("the lease was not acquired in time");
-            lease_.request_silence_note();
-            exit_.decide(kFailure);
+    } else if (!exit_.ending()) {
+        if (!lease_.is_held()) {
+            candidacy_.explain(now, obstacle, health, lease_, out_);
+        }
+        if (lease_.is_wait_over(now, exit_.give_up_at(), options_.wait)) {
+            give_up(now);
         }
     }
     if (exit_.ending() && is_idle()) {
         // A finished --once job waits longer for the store: if unrecorded, it would run again.
-        exit_.leave_by(now + (options_.lease.once ? kDoneLimit : kReleaseTimeout));
+        exit_.leave_by(now + (lease_.has_done_job() ? kDoneLimit : kReleaseTimeout));
+    }
+}
+
+void Supervisor::give_up(Instant now) {
+    exit_.decide(kFailure);
+    if (lease_.is_held()) {
+        say("the lease was not acquired in time: the lease store is too slow");
+        release(now);
+    } else {
+        say("the lease was not acquired in time");
+        lease_.request_silence_note();
     }
 }
 

@@ -152,6 +152,8 @@ class Supervisor {
     void report_state(Instant now, const Health& health);
     [[nodiscard]] std::string find_obstacle(const Health& health) const;
     void wait(Instant now, const Health& health);
+    // Ends the wait of --wait.
+    void give_up(Instant now);
     void keep_standby(Instant now, const Health& health);
     void hold(Instant now, const Health& health);
     void renew_deadlines(Instant now);

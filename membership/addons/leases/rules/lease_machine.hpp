@@ -94,6 +94,8 @@ class LeaseMachine {
     // The holder's job has ended by itself. Call this before release().
     void on_job_done() { holder_.on_job_done(view_); }
 
+    [[nodiscard]] bool has_done_job() const { return holder_.has_done_job(); }
+
     // True if another holder has finished the job, and the job isn't due again yet.
     [[nodiscard]] bool is_job_done(Instant now) const {
         return !is_held() && candidate_.is_job_done(now, view_);
@@ -121,6 +123,16 @@ class LeaseMachine {
     // True if the next reply or answer may let this candidate acquire a lease.
     [[nodiscard]] bool may_acquire_soon(Instant now) const {
         return is_wanted_ && !is_held() && candidate_.may_acquire_soon(now, view_);
+    }
+
+    // Whether a process that has not started its command must give up. Its `wait` ends at `end`,
+    // also if it holds a lease that is too old for a start. While only the store's next reply is
+    // missing, a shorter wait lasts kStoreWaitMin.
+    [[nodiscard]] bool is_wait_over(Instant now,
+                                    Instant end,
+                                    const std::optional<Duration>& wait) const {
+        const bool is_close = is_held() || may_acquire_soon(now);
+        return now - (is_close ? extra_store_wait(wait) : Duration::zero()) >= end;
     }
 
     // True from the acquisition until the store shows `free` or another holder, also past the TTL.

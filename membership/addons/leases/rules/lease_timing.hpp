@@ -19,6 +19,11 @@ inline constexpr Duration kStartWithin = std::chrono::seconds(2);
 inline constexpr Duration kStopAfter = std::chrono::seconds(4);
 inline constexpr Duration kKillAfter = std::chrono::milliseconds(4600);
 
+// etcd gets this long for an answer: short enough to ask three endpoints before a holder must stop,
+// if the first two are frozen. A slower write needs a second request, and soon outlasts
+// kStartWithin.
+inline constexpr std::chrono::milliseconds kStoreAnswerLimit{700};
+
 // Candidates and witnesses wait 10 % longer than the holder's TTL, because clock rates differ.
 constexpr Duration takeover_delay(Duration ttl) {
     return ttl * 11 / 10;

@@ -424,7 +424,8 @@ void Presence::send_report() {
             {"places", candidacy_.places},
             {"reports_role", candidacy_.reports_role},
             {"renews_in_store", candidacy_.renews_in_store},
-            {"systemd_silent", candidacy_.is_systemd_silent}};
+            {"systemd_silent", candidacy_.is_systemd_silent},
+            {"slow_writes", candidacy_.has_slow_writes}};
     }
     agent_link_.set_report(report_.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
 }

@@ -23,6 +23,7 @@ struct CandidateReport {
     bool reports_role = false;       // once a second, so that silence means a frozen supervisor
     bool renews_in_store = false;    // as with etcd, so it notices an outage of the store at once
     bool is_systemd_silent = false;  // of a holder or a hot standby; else that is the obstacle
+    bool has_slow_writes = false;    // Its writes to the lease store keep taking too long.
     bool has_ended = false;          // set by the agent
 
     bool operator==(const CandidateReport&) const = default;
