@@ -17,7 +17,6 @@ namespace memberd::ctl {
 namespace {
 
 constexpr auto kLookForIt = std::chrono::milliseconds(100);
-constexpr Duration kSurvivesStart = std::chrono::seconds(1);  // A program may crash at its start.
 constexpr Duration kArrivalLimit = std::chrono::seconds(30);
 // A lock has no service instance that would show its start. So the move of a lock counts as
 // successful if the new holder keeps the lease for this long.
@@ -33,41 +32,50 @@ Arrival::Arrival(Session& session, std::string service)
     if (session.options().runtime_dir.empty() || session.options().runtime_dir.starts_with('/')) {
         [[maybe_unused]] const int is_left = ::chdir("/");
     }
-    const auto members = session_.members_with(service_);
-    const Document shown = members ? instances_of(*members, service_) : Document::array();
-    is_shown_ = std::any_of(shown.begin(), shown.end(), [](const Document& instance) {
-        return failed_start_of(instance).empty();
-    });
+    // Without an answer, wait() learns the same from the lease store.
+    if (const auto members = session_.members_with(service_)) {
+        const Document shown = instances_of(*members, service_);
+        is_shown_ = std::any_of(shown.begin(), shown.end(), [](const Document& instance) {
+            return failed_start_of(instance).empty();
+        });
+    }
 }
 
-std::string Arrival::state_on(const std::string& member) {
-    const auto members = session_.members_with(service_);
-    for (const Document& instance :
-         members ? instances_of(*members, service_) : Document::array()) {
+Result<std::string> Arrival::state_on(const std::string& member) {
+    const auto members = session_.unless_absent(session_.members_with(service_));
+    if (!members) {
+        return members.error();
+    }
+    for (const Document& instance : instances_of(members->value_or(Document::array()), service_)) {
         if (text_at(instance, "member") == member && failed_start_of(instance).empty()) {
             return text_at(instance, "state");
         }
     }
-    return "";
+    return std::string();
 }
 
-bool Arrival::has_agent(const std::string& member) {
-    const auto members = session_.members_quietly();
-    return members && members->find(member) != nullptr;
+Result<bool> Arrival::has_agent(const std::string& member) {
+    const auto members = session_.unless_absent(session_.members_quietly());
+    if (!members) {
+        return members.error();
+    }
+    return members->has_value() && (*members)->find(member) != nullptr;
 }
 
 Status Arrival::wait(failover::StoreClient& store,
                      const failover::LeaseMove& move,
-                     Duration poll_interval) {
+                     Duration poll_interval,
+                     const std::function<bool()>& is_cancelled) {
     const std::string to = failover::name_from_store(move.to);
     const Instant begin = os_now();
     const auto end = [&] { return begin + (is_shown_ ? kArrivalLimit : kUnseenLimit); };
-    std::string state;
+    Result<std::string> state = std::string();
     Instant seen_at = kNever;
-    for (Instant ask_at = begin; os_now() < end(); std::this_thread::sleep_for(kLookForIt)) {
+    for (Instant ask_at = begin; os_now() < end() && !is_cancelled();
+         std::this_thread::sleep_for(kLookForIt)) {
         state = state_on(to);
         // An unhealthy instance counts as running: the move has worked, though a check fails.
-        const bool runs = !state.empty() && state != "draining";
+        const bool runs = state && !state->empty() && *state != "draining";
         seen_at = runs ? std::min(seen_at, os_now()) : kNever;
         if (runs && os_now() >= seen_at + kSurvivesStart) {
             return {};
@@ -84,7 +92,11 @@ Status Arrival::wait(failover::StoreClient& store,
         }
         // If the store marks the lease as a service's, expect an instance on the new holder, even
         // if the old holder listed none: the service may still have been starting there.
-        is_shown_ = is_shown_ || (entries->contains(failover::keys::kService) && has_agent(to));
+        if (!is_shown_ && state && entries->contains(failover::keys::kService)) {
+            const Result<bool> is_member = has_agent(to);
+            is_shown_ = is_member && *is_member;
+            state = is_member ? state : is_member.error();
+        }
         const failover::LeaseRecord value = failover::parse_record(lease->second.value);
         if (value.state == failover::RecordState::Free || value.member != move.to) {
             return Error{ErrorCode::Conflict,
@@ -93,8 +105,14 @@ Status Arrival::wait(failover::StoreClient& store,
                                      service_, to, shell_word(service_))};
         }
     }
+    if (!state) {
+        return Error{
+            ErrorCode::Unavailable,
+            fmt::format("{} has acquired the lease, but it is unknown whether {} runs there: {}",
+                        to, service_, state.error().text)};
+    }
     // An instance in any state counts as arrived, since an operator may have drained it.
-    const bool is_missing = is_shown_ && state.empty();
+    const bool is_missing = is_shown_ && state->empty();
     return is_missing
                ? Error{ErrorCode::Unavailable,
                        fmt::format("{1} holds the lease, but the cluster doesn't see {0} there "

@@ -126,12 +126,6 @@ std::string host_name() {
     return name.data();
 }
 
-// How far the clock of this machine is behind those of the other members.
-Duration clock_behind(Session& session) {
-    const auto info = session.ask_quietly("info", Document::value_t::object);
-    return from_seconds(info ? number_at(*info, "clock_behind_s").value_or(0) : 0);
-}
-
 }  // namespace
 
 bool is_watched() {
@@ -253,7 +247,7 @@ failover::LeaseMachineOptions lease_options(Session& session, const StoreChoice&
     if (options.once) {
         const Moment now = os_moment();
         // Uses the cluster's time: with a wrong clock, this machine would repeat a finished job.
-        const Duration utc = unix_time(now.wall) + clock_behind(session);
+        const Duration utc = unix_time(now.wall) + choice.clock_behind;
         result.once = {*options.once, utc - now.at.time_since_epoch()};
     }
     return result;

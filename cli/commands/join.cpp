@@ -33,9 +33,11 @@ int run_join(Session& session) {
         return run_join_forget(session);
     }
     const auto is_in = [&session](const Document& answer) {
+        if (!true_at(answer, "joined")) {
+            return std::string();
+        }
         const auto info = session.ask_quietly("info", Document::value_t::object);
-        return !true_at(answer, "joined") || !info || is_reached(*info) ? ""
-                                                                        : unreached_sentence(*info);
+        return !info ? info.error().text : is_reached(*info) ? "" : unreached_sentence(*info);
     };
     const Result<Document> answer =
         session.change("join", {{"addresses", session.options().join.addresses}}, is_in, kJoinTakes,

@@ -72,9 +72,18 @@ int follow_leader(Session& session,
     failover::Holders holders(witnessed_leases_of(session, lease_name), properties);
     std::optional<Document> shown;
     while (!session.console().is_closed()) {
-        const auto entries = failover::find_holders(store, holders, session.options().timeout);
+        const auto entries = failover::ask_store(store, {}, session.options().timeout);
         if (!entries) {
             return session.fail(entries.error());
+        }
+        // While the agent is silent, the last line stands.
+        const Status polled = holders.poll(os_now(), *entries);
+        if (!polled && !shown) {
+            return session.fail(polled.error());
+        }
+        if (!holders.is_sure()) {
+            std::this_thread::sleep_for(kAskEvery);
+            continue;
         }
         if (!shown || *shown != holders.list()) {
             shown = holders.list();
@@ -95,12 +104,14 @@ int follow_leader(Session& session,
 // Names the members that can't run the service, or run it without a lease. An agent before 0.3
 // doesn't know `active` in a service file, so systemd runs the unit there all the time.
 void name_others(Session& session, const std::string& service, const Document& holders) {
-    const Result<Document> asked = session.members_with(service);
-    const Document members = asked ? *asked : Document::array();
-    for (const std::string& failed : failed_starts(members, service)) {
+    const Result<Document> members = session.members_with(service);
+    if (!members) {
+        return;  // These warnings are only a detail.
+    }
+    for (const std::string& failed : failed_starts(*members, service)) {
         session.console().print_error("memberctl leader: " + printable(failed) + '.');
     }
-    for (const Document& instance : instances_of(members, service)) {
+    for (const Document& instance : instances_of(*members, service)) {
         const std::string member = text_at(instance, "member");
         const bool is_holder = std::any_of(
             holders.begin(), holders.end(),
@@ -114,17 +125,28 @@ void name_others(Session& session, const std::string& service, const Document& h
     }
 }
 
+// While the lease store is unreachable, the witnesses still know the holders. If they know of none,
+// the error is `cause`.
+Result<Document> witnessed_holders(Session& session,
+                                   const std::string& lease_name,
+                                   const Error& cause) {
+    const auto witnessed = witnessed_leases_of(session, lease_name)();
+    if (!witnessed || witnessed->holders.empty()) {
+        return cause;
+    }
+    return to_document(*witnessed);
+}
+
 }  // namespace
 
 int run_leader(Session& session) {
     const auto address = find_store(session).address;
     if (!address) {
-        // While the lease store is unreachable, the witnesses still know the holders.
-        const Document kept =
-            to_document(witnessed_leases_of(session, session.options().run.lease_name)());
-        return kept.empty() || session.options().leader.watch
-                   ? session.fail(address.error())
-                   : session.print(kept, leader_text(kept));
+        const Result<Document> kept =
+            session.options().leader.watch
+                ? address.error()
+                : witnessed_holders(session, session.options().run.lease_name, address.error());
+        return kept ? session.print(*kept, leader_text(*kept)) : session.fail(kept.error());
     }
     const std::string& name = session.options().run.offer.service;
     const std::string lease_name = find_lease(session, *address);
@@ -135,14 +157,14 @@ int run_leader(Session& session) {
     failover::Holders holders(witnessed_leases_of(session, lease_name),
                               failover::properties_of(*address));
     const auto entries = failover::find_holders(*store, holders, session.options().timeout);
-    const Document list =
-        entries ? holders.list() : to_document(witnessed_leases_of(session, lease_name)());
-    if (!entries && list.empty()) {
-        return session.fail(entries.error());
+    const Result<Document> found =
+        entries ? holders.list() : witnessed_holders(session, lease_name, entries.error());
+    if (!found) {
+        return session.fail(found.error());
     }
+    const Document& list = *found;
     if (list.empty() && !session.is_json()) {
-        const auto members = session.members_with(name);
-        std::vector<std::string> why = failed_starts(members ? *members : Document(), name);
+        std::vector<std::string> why = ask_for_failed_starts(session, name);
         if (const std::string stuck = entries ? failover::stuck_text(name, *entries) : "";
             !stuck.empty()) {
             why = {stuck};

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <optional>
-#include <set>
 #include <vector>
 
 #include <fmt/format.h>
@@ -49,19 +48,37 @@ std::optional<failover::LeaseMove> find_vacant_lease(const failover::Entries& en
 }
 
 // Asks for all members, because none has an instance of the service while its lease is vacant.
-bool is_followed(Session& session) {
-    const auto members = session.members_quietly();
-    return members && followed_services(*members).contains(session.options().run.offer.service);
+Result<bool> is_followed(Session& session) {
+    const auto members = session.unless_absent(session.members_quietly());
+    if (!members) {
+        return members.error();
+    }
+    return members->has_value() &&
+           followed_services(**members).contains(session.options().run.offer.service);
 }
 
-// Which lease moves, from where.
+// Refuses --lost for a member that gossip shows alive: its holder may still run.
+Status check_lost(Session& session, const std::string& lease_name) {
+    const auto witnessed = witnessed_leases_of(session, lease_name)();
+    if (!witnessed) {
+        return witnessed.error();
+    }
+    for (const std::string& lost : session.options().run.lost) {
+        if (witnessed->alive.contains(failover::name_in_store(lost))) {
+            return Error{ErrorCode::Conflict, lost + " is alive: switch it off first"};
+        }
+    }
+    return {};
+}
+
+// Which lease moves, from where. `follows`: the service has `follow`.
 Result<failover::LeaseMove> find_move(Session& session,
                                       const std::string& lease_name,
                                       const failover::Entries& entries,
-                                      const Document& holders) {
+                                      const Document& holders,
+                                      bool follows) {
     const RunOptions& options = session.options().run;
     const std::string& name = options.offer.service;
-    const bool follows = is_followed(session);  // Force would put the address on a replica.
     failover::LeaseMove move{"", failover::name_in_store(options.to), "",
                              session.options().move.force && !follows};
     if (entries.contains(failover::keys::kOff)) {
@@ -70,11 +87,8 @@ Result<failover::LeaseMove> find_move(Session& session,
             fmt::format("{0} is switched off. To switch it on: memberctl start {0}", name)};
     }
     if (!options.lost.empty()) {
-        const std::set<std::string> alive = witnessed_leases_of(session, lease_name)().alive;
-        for (const std::string& lost : options.lost) {
-            if (alive.contains(failover::name_in_store(lost))) {
-                return Error{ErrorCode::Conflict, lost + " is alive: switch it off first"};
-            }
+        if (const Status is_lost = check_lost(session, lease_name); !is_lost) {
+            return is_lost.error();
         }
         const Result<failover::LeaseMove> found = failover::find_lost_lease(entries, options.lost);
         return found ? Result<failover::LeaseMove>(
@@ -99,8 +113,7 @@ Result<failover::LeaseMove> find_move(Session& session,
     }
     if (move.lease.empty()) {
         const std::string stuck = failover::stuck_text(name, entries);
-        const auto members = session.members_with(name);
-        std::vector<std::string> why = failed_starts(members ? *members : Document(), name);
+        std::vector<std::string> why = ask_for_failed_starts(session, name);
         why.insert(why.begin(), name + " runs nowhere");
         if (follows) {
             why.push_back(promotion_first_text(name));
@@ -117,16 +130,18 @@ Result<failover::LeaseMove> find_move(Session& session,
 }
 
 // Why the machine that should run the service next didn't answer.
-std::string why_refused(Session& session, const std::string& service, const std::string& unfit) {
+std::string why_refused(Session& session,
+                        const std::string& service,
+                        const std::string& unfit,
+                        bool follows) {
     const std::string& to = session.options().run.to;
-    const auto members = session.members_quietly();
-    for (const Document& instance : members ? instances_of(*members, service) : Document::array()) {
-        const std::string why = failed_start_of(instance);
-        if (text_at(instance, "member") == to && !why.empty()) {
-            return fmt::format("{} doesn't run on {}: {}", service, to, why);
+    if (const auto members = session.members_quietly()) {
+        for (const Document& instance : instances_of(*members, service)) {
+            const std::string why = failed_start_of(instance);
+            if (text_at(instance, "member") == to && !why.empty()) {
+                return fmt::format("{} doesn't run on {}: {}", service, to, why);
+            }
         }
-    }
-    if (members) {
         const MemberEntry* const found = members->find(to);
         if (found == nullptr) {
             return fmt::format("there is no member {}{}", to, suggestion_for(to, members->names()));
@@ -138,8 +153,8 @@ std::string why_refused(Session& session, const std::string& service, const std:
     }
     if (!unfit.empty()) {
         return unfit + ". " +
-               (is_followed(session) ? promotion_first_text(service)
-                                     : "With --force it takes over anyway, and data may be lost");
+               (follows ? promotion_first_text(service)
+                        : "With --force it takes over anyway, and data may be lost");
     }
     return fmt::format(
         "{0} doesn't wait for the lease of {1}. There, `memberctl services {1}` may say why", to,
@@ -149,10 +164,11 @@ std::string why_refused(Session& session, const std::string& service, const std:
 // The reason that the holder's instance announces, which may explain a slow stop.
 std::string reason_of_holder(Session& session, const std::string& holder) {
     const std::string& service = session.options().run.offer.service;
-    const auto members = session.members_with(service);
-    for (const Document& instance : members ? instances_of(*members, service) : Document::array()) {
-        if (text_at(instance, "member") == holder) {
-            return text_at(instance, "reason");
+    if (const auto members = session.members_with(service)) {
+        for (const Document& instance : instances_of(*members, service)) {
+            if (text_at(instance, "member") == holder) {
+                return text_at(instance, "reason");
+            }
         }
     }
     return "";
@@ -210,6 +226,52 @@ int move_at_start(Session& session,
                              '\n');
 }
 
+int carry_out(Session& session,
+              failover::StoreClient& store,
+              const std::string& lease_name,
+              const failover::Entries& entries,
+              const failover::LeaseMove& move,
+              bool follows,
+              Duration poll_interval) {
+    const std::string& name = session.options().run.offer.service;
+    const Duration timeout = session.options().timeout;
+    const std::string from = failover::name_from_store(move.from);
+    const std::string& to = session.options().run.to;
+    Arrival arrival(session, name);
+    const Instant begin = os_now();
+    const Result<bool> is_accepted = failover::begin_move(store, move, kAcceptLimit, timeout);
+    if (!is_accepted) {
+        return session.fail(is_accepted.error());
+    }
+    if (!*is_accepted) {
+        const auto now = failover::ask_store(store, {}, timeout);
+        const bool may_be_unfit = now && !move.is_forced;
+        return session.refuse(why_refused(
+            session, name, may_be_unfit ? failover::unfit_text(name, *now, move) : "", follows));
+    }
+    if (!session.options().run.lost.empty()) {
+        const auto freed = failover::free_lost_lease(store, entries, move, timeout);
+        if (!freed) {
+            return session.fail(freed.error());
+        }
+    }
+    const Result<bool> is_done = hand_over(session, store, lease_name, move, begin);
+    if (!is_done) {
+        return session.fail(is_done.error());
+    }
+    if (!*is_done) {
+        return session.refuse(why_not_moved(session, store, from));
+    }
+    const double took = seconds(os_now() - begin);
+    const Status arrived = arrival.wait(store, move, poll_interval);
+    if (!arrived) {
+        return session.refuse(arrived.error().text);
+    }
+    return session.print(
+        {{"from", from}, {"to", to}, {"seconds", took}},
+        fmt::format("{} moved from {} to {} in {:.1f} s.\n", name, from, to, took));
+}
+
 }  // namespace
 
 int run_move(Session& session) {
@@ -217,61 +279,31 @@ int run_move(Session& session) {
     if (!address) {
         return session.fail(address.error());
     }
-    const std::string& name = session.options().run.offer.service;
-    const Duration timeout = session.options().timeout;
     const std::string lease_name = find_lease(session, *address);
     const auto store = open_store(session, *address, lease_name);
     failover::Holders holders(witnessed_leases_of(session, lease_name),
                               failover::properties_of(*address));
-    const auto entries = failover::find_holders(*store, holders, timeout);
+    const auto entries = failover::find_holders(*store, holders, session.options().timeout);
     if (!entries) {
         return session.fail(entries.error());
     }
-    if (session.options().move.force && entries->contains(failover::keys::kOff) &&
-        !is_followed(session)) {
+    // Force would put the address of a followed service on a replica. Without --force, the replica
+    // refuses the move by itself.
+    const Result<bool> followed = is_followed(session);
+    if (!followed && session.options().move.force) {
+        return session.fail(followed.error());
+    }
+    const bool follows = followed && *followed;
+    if (session.options().move.force && entries->contains(failover::keys::kOff) && !follows) {
         return move_at_start(session, *store, *entries);
     }
     const Result<failover::LeaseMove> move =
-        find_move(session, lease_name, *entries, holders.list());
+        find_move(session, lease_name, *entries, holders.list(), follows);
     if (!move) {
-        return session.refuse(move.error().text);
+        return session.fail(move.error());
     }
-    const std::string from = failover::name_from_store(move->from);
-    const std::string& to = session.options().run.to;
-    Arrival arrival(session, name);
-    const Instant begin = os_now();
-    const Result<bool> is_accepted = failover::begin_move(*store, *move, kAcceptLimit, timeout);
-    if (!is_accepted) {
-        return session.fail(is_accepted.error());
-    }
-    if (!*is_accepted) {
-        const auto now = failover::ask_store(*store, {}, timeout);
-        const bool may_be_unfit = now && !move->is_forced;
-        return session.refuse(why_refused(
-            session, name, may_be_unfit ? failover::unfit_text(name, *now, *move) : ""));
-    }
-    if (!session.options().run.lost.empty()) {
-        const auto freed = failover::free_lost_lease(*store, *entries, *move, timeout);
-        if (!freed) {
-            return session.fail(freed.error());
-        }
-    }
-    const Result<bool> is_done = hand_over(session, *store, lease_name, *move, begin);
-    if (!is_done) {
-        return session.fail(is_done.error());
-    }
-    if (!*is_done) {
-        return session.refuse(why_not_moved(session, *store, from));
-    }
-    const double took = seconds(os_now() - begin);
-    const Status arrived =
-        arrival.wait(*store, *move, failover::properties_of(*address).poll_interval);
-    if (!arrived) {
-        return session.refuse(arrived.error().text);
-    }
-    return session.print(
-        {{"from", from}, {"to", to}, {"seconds", took}},
-        fmt::format("{} moved from {} to {} in {:.1f} s.\n", name, from, to, took));
+    return carry_out(session, *store, lease_name, *entries, *move, follows,
+                     failover::properties_of(*address).poll_interval);
 }
 
 }  // namespace memberd::ctl

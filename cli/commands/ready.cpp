@@ -23,9 +23,11 @@ int run_ready(Session& session) {
                                                         printable(member)));
     }
     const Result<Document> answer = change_state(session, {{"state", "ready"}});
-    const Document changed = answer ? *answer : Document();
+    if (!answer) {
+        return session.fail(answer.error());
+    }
     std::string others;  // instances that still aren't ready, and why
-    for (const Document& instance : array_at(changed, "instances")) {
+    for (const Document& instance : array_at(*answer, "instances")) {
         if (const std::string state = text_at(instance, "state"); state != "ready") {
             const std::string reason = reason_of_instance(instance);
             others +=

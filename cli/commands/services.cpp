@@ -140,6 +140,11 @@ std::vector<std::string> failed_starts(const Document& members, const std::strin
     return result;
 }
 
+std::vector<std::string> ask_for_failed_starts(Session& session, const std::string& service) {
+    const Result<Document> members = session.members_with(service);
+    return members ? failed_starts(*members, service) : std::vector<std::string>();
+}
+
 int badness_of_instance(const std::string& state) {
     return state == "ready" ? 0 : state == "draining" ? 1 : 2;
 }

@@ -24,6 +24,8 @@ std::string failed_start_of(const Document& instance);
 // A sentence for each machine that can't start the service, such as "db doesn't run on elm:
 // redis-server.service has failed (exit-code)". An empty `service` means all.
 std::vector<std::string> failed_starts(const Document& members, const std::string& service = "");
+// The same as a detail of a message: empty if the agent doesn't tell.
+std::vector<std::string> ask_for_failed_starts(Session& session, const std::string& service);
 
 // The table of all services: how many instances are ready, and where they are. `history` has the
 // events of the last hour, to count those that ended; or is null if the agent keeps none.

@@ -14,6 +14,7 @@
 #include "cli/commands/join_secret.hpp"
 #include "cli/commands/setup_address.hpp"
 #include "cli/commands/setup_keys.hpp"
+#include "cli/commands/setup_membership.hpp"
 #include "cli/commands/setup_needs.hpp"
 #include "cli/commands/setup_start.hpp"
 #include "cli/commands/store_admin/certificates.hpp"
@@ -239,31 +240,12 @@ class Setup {
         return met && wanted_.store == "" ? store::installation::check_etcd_available() : met;
     }
 
-    // Refuses another cluster's name without --force: a typing error would take a working machine
-    // out of its cluster.
     Status stay_in_cluster() {
         if (wanted_.cluster.empty() || wanted_.force || !wanted_.dir.empty()) {
             return {};
         }
-        Session present(session_.options(), session_.console());  // ends before the restart
-        const Result<Document> info = present.ask_quietly("info", Document::value_t::object);
-        if (info && invitation_ &&
-            at(*info, "tags")
-                .contains(std::string(kInvitationTag) + key_id_text(invitation_->guest.id))) {
-            return Error{ErrorCode::Conflict,
-                         "this is the machine that invites: run the command on the new one"};
-        }
-        const std::uint64_t alive = info ? count_at(at(*info, "members"), "alive").value_or(0) : 0;
-        const bool has_other_keys = invitation_ && !has_invited_keys();
-        if (alive < 2 || (text_at(*info, "cluster") == wanted_.cluster && !has_other_keys)) {
-            return {};
-        }
-        return Error{
-            ErrorCode::Conflict,
-            fmt::format("this machine is in the cluster \"{}\" with {}{}; to take it out, "
-                        "add --force",
-                        printable(text_at(*info, "cluster")), count_text(alive - 1, "other"),
-                        has_other_keys ? " and other keys" : "")};
+        return check_stays_in_cluster(session_, {present_.cluster.value_or(""), wanted_.cluster,
+                                                 invitation_, invitation_ && !has_invited_keys()});
     }
 
     // The first machine of a cluster creates the encryption keys; later machines receive them.

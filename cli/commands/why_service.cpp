@@ -475,9 +475,13 @@ int run_why_service(Session& session) {
         return session.fail(history.error());
     }
     about.history = std::move(history->events);
-    if (const auto members = session.listed_overview({{"detail", 0}})) {
-        about.overview = members->rest();
-        about.overview["members"] = members_concerned(*members, about.service);
+    const auto members = session.unless_absent(session.listed_overview({{"detail", 0}}));
+    if (!members) {
+        return session.fail(members.error());
+    }
+    if (members->has_value()) {
+        about.overview = (*members)->rest();
+        about.overview["members"] = members_concerned(**members, about.service);
         warn_of_problem(session, at(about.overview, "info"));
     }
     std::string stuck;
@@ -492,7 +496,9 @@ int run_why_service(Session& session) {
             const failover::StoreReply reply = client->run({});
             if (reply.is_answered) {
                 answered_at = os_now();
-                holders.poll(answered_at, reply.entries);
+                if (const Status polled = holders.poll(answered_at, reply.entries); !polled) {
+                    return session.fail(polled.error());
+                }
                 stuck = failover::stuck_text(about.service, reply.entries);
             }
             std::this_thread::sleep_for(kLookAtServiceEvery);

@@ -8,6 +8,9 @@
 
 namespace memberd::ctl {
 
+// The answer to `promises`. An absent or older agent extends no leases; a silent one is an error.
+Result<Document> ask_for_extensions(Session& session);
+
 // `session` must outlive the function.
 failover::FindWitnessedLeases witnessed_leases_of(Session& session, const std::string& service);
 

@@ -18,10 +18,10 @@ namespace memberd::ctl {
 namespace {
 
 // The requests that change something, at the agent or in the cluster.
-constexpr std::array<std::string_view, 16> kChanges{
-    "forget",      "invite",     "invite_end", "join",      "join_forget",     "keys_reload",
-    "keys_rotate", "leave",      "order",      "order_end", "maintenance_off", "maintenance_on",
-    "service_set", "tags_reset", "tags_set",   "tags_unset"};
+constexpr std::array<std::string_view, 17> kChanges{
+    "forget",      "invite",     "invite_end", "join",       "join_forget",      "keys_reload",
+    "keys_rotate", "leave",      "order",      "order_end",  "maintenance_off",  "maintenance_on",
+    "service_set", "tags_reset", "tags_set",   "tags_unset", "maintenance_moved"};
 
 constexpr std::chrono::milliseconds kLookEvery{100};
 constexpr std::chrono::milliseconds kAskWhetherStartingAfter{1000};
@@ -142,6 +142,7 @@ Session::Encoded Session::send(std::string_view op,
                                Document::value_t kind,
                                const Document& arguments,
                                Duration longer) {
+    is_agent_silent_ = false;
     const Result<Client*> connected = client();
     if (!connected) {
         return connected.error();
@@ -154,6 +155,7 @@ Session::Encoded Session::send(std::string_view op,
             if (const Status reachable = check_reachable(directory_); !reachable) {
                 return reachable.error();
             }
+            is_agent_silent_ = true;
             return Error{ErrorCode::Unavailable,
                          fmt::format("the agent in {} did not answer within {}: it may be stopped "
                                      "or overloaded",
@@ -223,12 +225,15 @@ Session::Encoded Session::encoded_overview(const Document& parts) {
     if (!members) {
         return members.error();
     }
-    const auto snapshot = ask("snapshot", Document::value_t::object);
+    const auto snapshot = unless_absent(ask("snapshot", Document::value_t::object));
+    if (!snapshot) {
+        return snapshot.error();
+    }
     auto info = ask("info", Document::value_t::object);
     if (!info) {
         return info.error();
     }
-    Document whole = snapshot ? *snapshot : Document::object();
+    Document whole = snapshot->value_or(Document::object());
     whole["members"] = *std::move(members);
     whole["info"] = *std::move(info);
     return Document::to_msgpack(whole);

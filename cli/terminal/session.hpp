@@ -4,6 +4,10 @@
 //
 // A command reports success only when it has observed the effect. So change() takes the request
 // together with the way to observe it.
+//
+// Silence has no value: an agent that doesn't answer in time says nothing about the cluster. A
+// command that needs the answer calls ask(), and passes the error on. One that also works without
+// an agent calls unless_absent(). Only a detail of a message may be left out after any error.
 #pragma once
 
 #include <functional>
@@ -66,6 +70,16 @@ class Session {
                                  const Document& arguments = Document::object(),
                                  Duration longer = Duration::zero());
 
+    // For the result of the latest request. Has no value if this user has no agent to ask, or if an
+    // older agent lacks the request. Keeps the error if an agent runs, but has not answered.
+    template <typename T>
+    [[nodiscard]] Result<std::optional<T>> unless_absent(Result<T> answer) const {
+        if (!answer && is_agent_silent_) {
+            return answer.error();
+        }
+        return answer ? std::optional<T>(*std::move(answer)) : std::optional<T>();
+    }
+
     // All members. members() shows progress, as ask() does.
     Result<MemberList> members();
     Result<MemberList> members_quietly();
@@ -110,6 +124,7 @@ class Session {
     Console& console_;
     std::string directory_;
     std::optional<Client> client_;
+    bool is_agent_silent_ = false;  // at the latest request
 };
 
 }  // namespace memberd::ctl

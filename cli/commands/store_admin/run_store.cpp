@@ -83,6 +83,10 @@ Duration uptime_of(const Document& info) {
     return from_seconds(number_at(info, "uptime_s").value_or(seconds(kAlone)));
 }
 
+Duration clock_behind_of(const Document& info) {
+    return from_seconds(number_at(info, "clock_behind_s").value_or(0));
+}
+
 Error no_store() {
     return {ErrorCode::NotFound,
             "a lease store is needed: `memberctl setup --store` begins one on this machine, and "
@@ -188,7 +192,12 @@ StoreChoice find_store(Session& session) {
         named = environment_variable("MEMBERD_STORE");
     }
     if (!named.empty()) {
-        return {failover::parse_store_address(named), member, false, is_setting, true};
+        return {failover::parse_store_address(named),
+                member,
+                false,
+                is_setting,
+                true,
+                info ? clock_behind_of(*info) : Duration::zero()};
     }
     // After a boot, this machine may still offer a store that a restore has replaced. Acquiring a
     // lease there would make two holders, so first wait for gossip about a newer store.
@@ -197,7 +206,8 @@ StoreChoice find_store(Session& session) {
         info = session.ask_quietly("info", Document::value_t::object);
     }
     if (!info) {
-        return {no_store(), member, false};
+        const auto absent = session.unless_absent(info);
+        return {absent ? no_store() : absent.error(), member, !absent};
     }
     if (true_at(*info, "expects_others") && !true_at(*info, "joined") &&
         uptime_of(*info) < kAlone) {
@@ -207,6 +217,7 @@ StoreChoice find_store(Session& session) {
     StoreChoice result{cluster_store(session, member), member, false};
     result.may_come = !result.address && (result.address.error().code == ErrorCode::Unavailable ||
                                           uptime_of(*info) < kAlone);
+    result.clock_behind = clock_behind_of(*info);
     return result;
 }
 

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "detector/base/result.hpp"
+#include "detector/base/time.hpp"
 #include "membership/addons/failover/store/store_address.hpp"
 #include "membership/addons/failover/store/store_client.hpp"
 
@@ -18,10 +19,12 @@ struct StoreChoice {
     bool may_come = false;    // There is no address yet, but it is worth waiting for one.
     bool is_setting = false;  // The address is the agent's setting, which a reload may change.
     bool is_named = false;    // A flag, setting or variable names it, so there is no other.
+    Duration clock_behind = Duration::zero();  // this machine's, against those of the other members
 };
 
 // From --store, else the agent's setting `store`, else the environment variable MEMBERD_STORE, else
-// the cluster's own store.
+// the cluster's own store. If the agent is silent and no flag or variable names a store, the error
+// says that: the cluster may well have one.
 StoreChoice find_store(Session& session);
 
 // Lets a long-running command adopt new endpoints from the agent's setting `store`, but only those

@@ -37,10 +37,10 @@ Document to_document(const WitnessedLeases& witnessed) {
     return result;
 }
 
-void Holders::poll(Instant now, const Entries& entries) {
+Status Holders::poll(Instant now, const Entries& entries) {
     is_sure_ = true;
     list_ = Document::array();
-    std::optional<WitnessedLeases> witnessed;
+    std::optional<Result<WitnessedLeases>> asked;
     for (const auto& [key, entry] : entries) {
         if (!is_lease_key(key)) {
             continue;
@@ -55,8 +55,13 @@ void Holders::poll(Instant now, const Entries& entries) {
             continue;
         }
         const bool is_silent = now >= seen.first_at + silence_;
-        if (!witnessed && (!seen.was_renewed || is_silent)) {
-            witnessed = find_witnessed_();
+        if (!asked && (!seen.was_renewed || is_silent)) {
+            asked = find_witnessed_();
+        }
+        const WitnessedLeases* const witnessed = asked && *asked ? &**asked : nullptr;
+        if (is_silent && witnessed == nullptr) {
+            is_sure_ = false;
+            return asked->error();
         }
         const bool is_extended = witnessed && witnessed->holders.contains(key) &&
                                  witnessed->holders.at(key) == value.member;
@@ -72,6 +77,7 @@ void Holders::poll(Instant now, const Entries& entries) {
                              {"slot", lease_number(key)}});
         }
     }
+    return {};
 }
 
 Result<Entries> ask_store(StoreClient& store, const Transaction& transaction, Duration timeout) {
@@ -95,7 +101,9 @@ Result<Entries> find_holders(StoreClient& store, Holders& holders, Duration time
         if (!entries) {
             return entries;
         }
-        holders.poll(os_now(), *entries);
+        if (const Status polled = holders.poll(os_now(), *entries); !polled) {
+            return polled.error();
+        }
         if (holders.is_sure()) {
             return entries;
         }

@@ -26,7 +26,8 @@ struct WitnessedLeases {
     std::set<std::string> alive;                 // members
 };
 
-using FindWitnessedLeases = std::function<WitnessedLeases()>;
+// Fails if the agent is silent. An absent agent extends no leases.
+using FindWitnessedLeases = std::function<Result<WitnessedLeases>()>;
 
 // The holders in the format of Holders::list(), for use while the lease store is unreachable.
 Document to_document(const WitnessedLeases& witnessed);
@@ -42,7 +43,8 @@ class Holders {
           silence_(properties.allows_frequent_writes() ? kTakeoverDelay : Duration::zero()) {}
 
     // The caller passes fresh entries several times a second until is_sure(): usually for 0.5 s.
-    void poll(Instant now, const Entries& entries);
+    // Fails if only the agent could tell whether a holder runs, and it is silent.
+    Status poll(Instant now, const Entries& entries);
 
     [[nodiscard]] bool is_sure() const { return is_sure_; }
 
