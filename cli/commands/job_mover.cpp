@@ -24,17 +24,20 @@ constexpr Duration kQuickAnswer = std::chrono::milliseconds(200);
 constexpr Duration kSlowAnswer = std::chrono::milliseconds(1500);
 // A command may take 30 s to end.
 constexpr Duration kEndLimit = std::chrono::seconds(60);
+constexpr Duration kLookAtMaintenanceEvery = std::chrono::milliseconds(500);
 
 }  // namespace
 
 JobMover::JobMover(Session& session,
                    failover::StoreAddress address,
                    const std::string& member,
-                   std::string place)
+                   std::string place,
+                   Observer observer)
     : session_(session),
       address_(std::move(address)),
       member_(failover::name_in_store(member)),
       place_(std::move(place)),
+      observer_(std::move(observer)),
       timeout_(session.options().timeout) {}
 
 std::string JobMover::work(const std::set<std::string>& services,
@@ -79,8 +82,25 @@ JobMover::Job& JobMover::job_of(const std::string& service) {
         job.store = open_store(session_, address_, service);
         job.holders = failover::Holders(witnessed_leases_of(session_, service),
                                         failover::properties_of(address_));
+        job.successor.emplace(session_, service, member_);
     }
     return job;
+}
+
+std::string JobMover::find_unserved(const std::set<std::string>& services) {
+    for (const std::string& service : services) {
+        Job& job = job_of(service);
+        const Result<std::string> member = job.successor->find(*job.store, job.holders);
+        if (!member) {
+            return member.error().text;
+        }
+        missing_.erase(service);
+        moved_.erase(service);
+        if (!member->empty()) {
+            moved_[service] = *member;
+        }
+    }
+    return "";
 }
 
 std::string JobMover::find_need(const Document& extensions) {
@@ -121,6 +141,9 @@ std::string JobMover::move(const std::string& service,
     others = known ? failover::by_priority(*known, others) : others;
     std::string unfit;
     for (const std::string& other : others) {
+        if (is_cancelled()) {
+            return fmt::format("{} runs {}", service, place_);
+        }
         failover::LeaseMove move{member_, failover::name_in_store(other), lease};
         const std::string why = known ? failover::unfit_text(service, *known, move) : "";
         unfit = why.empty() ? unfit : why;
@@ -134,21 +157,8 @@ std::string JobMover::move(const std::string& service,
             return is_accepted.error().text;
         }
         if (*is_accepted) {
-            const Result<bool> is_done =
-                failover::finish_move(*job.store, move, kEndLimit, timeout_);
-            if (!is_done) {
-                return is_done.error().text;
-            }
-            if (!*is_done) {
-                const auto entries = failover::ask_store(*job.store, {}, timeout_);
-                const std::string stuck = entries ? failover::stuck_text(service, *entries) : "";
-                return stuck.empty() ? fmt::format("{} has not stopped {} yet", service, place_)
-                                     : stuck;
-            }
-            const Status arrived =
-                arrival.wait(*job.store, move, failover::properties_of(address_).poll_interval);
-            (arrived ? moved_ : missing_)[service] = arrived ? other : arrived.error().text;
-            return "";
+            observer_.on_move_accepted(service);
+            return follow_move(service, *job.store, move, arrival, limit);
         }
         if (os_now() >= limit) {
             break;
@@ -160,6 +170,36 @@ std::string JobMover::move(const std::string& service,
                            service, place_, unfit);
     }
     return fmt::format("{} runs {}, and no other machine waits for the lease", service, place_);
+}
+
+bool JobMover::is_cancelled() const {
+    return observer_.awaits_starts && observer_.has_maintenance_ended();
+}
+
+std::string JobMover::follow_move(const std::string& service,
+                                  failover::StoreClient& store,
+                                  const failover::LeaseMove& move,
+                                  Arrival& arrival,
+                                  Instant limit) {
+    Result<bool> is_done = false;
+    for (const Instant end = os_now() + kEndLimit;
+         is_done && !*is_done && os_now() < end && !is_cancelled();) {
+        is_done = failover::finish_move(store, move, kLookAtMaintenanceEvery, timeout_);
+    }
+    if (!is_done) {
+        return is_done.error().text;
+    }
+    if (!*is_done) {
+        const auto entries = failover::ask_store(store, {}, timeout_);
+        const std::string stuck = entries ? failover::stuck_text(service, *entries) : "";
+        return stuck.empty() ? fmt::format("{} has not stopped {} yet", service, place_) : stuck;
+    }
+    const Status arrived = arrival.wait(
+        store, move, failover::properties_of(address_).poll_interval,
+        [&] { return (observer_.awaits_starts && os_now() >= limit) || is_cancelled(); });
+    (arrived ? moved_ : missing_)[service] =
+        arrived ? failover::name_from_store(move.to) : arrived.error().text;
+    return "";
 }
 
 }  // namespace memberd::ctl

@@ -1,12 +1,15 @@
 // Moves the jobs of `memberctl run --active` away from a machine.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "cli/commands/successor.hpp"
 #include "detector/base/time.hpp"
 #include "membership/addons/failover/lease_client/switchover.hpp"
 #include "membership/addons/failover/store/store_address.hpp"
@@ -14,15 +17,25 @@
 
 namespace memberd::ctl {
 
+class Arrival;
 class Session;
 
 class JobMover {
   public:
+    struct Observer {
+        std::function<void(const std::string& service)> on_move_accepted;
+        std::function<bool()> has_maintenance_ended;
+        // The caller goes on with find_unserved(). So work() returns when the maintenance ends, and
+        // waits for no start beyond its limit. Otherwise it carries out every move.
+        bool awaits_starts = false;
+    };
+
     // `session` must outlive this object. Sentences call the machine `place`, such as "here".
     JobMover(Session& session,
              failover::StoreAddress address,
              const std::string& member,
-             std::string place);
+             std::string place,
+             Observer observer);
 
     // Moves the machine's leases of `services` to members among `others`. Returns what still blocks
     // a move, without a full stop; the caller then retries. Empty: all leases have moved, except
@@ -31,6 +44,9 @@ class JobMover {
                      const std::set<std::string>& followed,
                      const std::vector<std::string>& others,
                      Instant limit);
+
+    // Returns, like work(), which of these moved services needs a start on another machine.
+    std::string find_unserved(const std::set<std::string>& services);
 
     // Returns, like work(), why this agent must stay: a holder on another machine needs it as a
     // witness. `extensions` are the lease extensions that this agent has given.
@@ -49,6 +65,7 @@ class JobMover {
     struct Job {
         std::unique_ptr<failover::StoreClient> store;
         failover::Holders holders;
+        std::optional<Successor> successor;
         int refused_count = 0;  // rounds in which no other member accepted the move
     };
 
@@ -58,11 +75,18 @@ class JobMover {
                      const std::string& lease,
                      std::vector<std::string> others,
                      Instant limit);
+    [[nodiscard]] bool is_cancelled() const;
+    std::string follow_move(const std::string& service,
+                            failover::StoreClient& store,
+                            const failover::LeaseMove& move,
+                            Arrival& arrival,
+                            Instant limit);
 
     Session& session_;
     failover::StoreAddress address_;
     std::string member_;
     std::string place_;
+    Observer observer_;
     Duration timeout_;
     std::map<std::string, Job> jobs_;  // by service
     std::map<std::string, std::string> moved_;

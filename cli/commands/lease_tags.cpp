@@ -39,6 +39,24 @@ std::string maintenance_suffix(const Document& member) {
     return ", during maintenance" + (reason == "on" ? "" : " (" + reason + ')');
 }
 
+// Why the member's recent terms have ended, by the time of their begin.
+std::map<std::string, std::string> announced_ends(const Document& member,
+                                                  const std::string& service) {
+    std::map<std::string, std::string> ends;
+    const std::string infix = ' ' + service + '/';
+    for (int number = 1;; ++number) {
+        const std::string key = "memberd-ended-" + std::to_string(number);
+        const std::string value = text_at(at(member, "tags"), key);
+        const std::size_t space = value.find(' ');
+        if (space == std::string::npos) {
+            return ends;
+        }
+        if (value.compare(space, infix.size(), infix) == 0) {
+            ends[value.substr(0, space)] = value.substr(space + infix.size());
+        }
+    }
+}
+
 void add_lease_news(WallTime time,
                     const Document& member,
                     const std::string& service,
@@ -47,20 +65,10 @@ void add_lease_news(WallTime time,
         news.competes_since = time;
     }
     (has_role(member, kHolderTag, service) ? news.held_at : news.not_held_at).insert(time);
-    const std::string infix = ' ' + service + '/';
-    for (int number = 1;; ++number) {
-        const std::string key = "memberd-ended-" + std::to_string(number);
-        const std::string value = text_at(at(member, "tags"), key);
-        const std::size_t space = value.find(' ');
-        if (space == std::string::npos) {
-            return;
-        }
-        if (value.compare(space, infix.size(), infix) == 0) {
-            // A later reason corrects the agent's guess about a supervisor that only reconnected.
-            const std::string reason = value.substr(space + infix.size());
-            if (AnnouncedEnd& end = news.ends[value.substr(0, space)]; end.reason != reason) {
-                end = {time, reason, maintenance_suffix(member)};
-            }
+    for (const auto& [began, reason] : announced_ends(member, service)) {
+        // A later reason corrects the agent's guess about a supervisor that only reconnected.
+        if (AnnouncedEnd& end = news.ends[began]; end.reason != reason) {
+            end = {time, reason, maintenance_suffix(member)};
         }
     }
 }
@@ -122,6 +130,21 @@ bool competes_for(const Document& member, const std::string& service) {
                        "memberd-off"};
     return std::any_of(tags.begin(), tags.end(),
                        [&](const char* tag) { return has_role(member, tag, service); });
+}
+
+std::string latest_end_of_term(const Document& member, const std::string& service) {
+    const auto ends = announced_ends(member, service);
+    return ends.empty() ? "" : ends.rbegin()->second;
+}
+
+std::string latest_end_of_term(const TypedEvents& history,
+                               const std::string& member,
+                               const std::string& service) {
+    std::string latest;
+    for (auto event = history.rbegin(); event != history.rend() && latest.empty(); ++event) {
+        latest = event->member_name == member ? latest_end_of_term(*event->member, service) : "";
+    }
+    return latest;
 }
 
 std::vector<Term> terms_as_announced(std::vector<Term> terms,

@@ -1,5 +1,5 @@
-// Reads what members announce about their leases, for `why --service`. An instance shows only that
-// a program ran. Its member's tags show whether it held the lease, and why it gave the lease up.
+// Reads what members announce about their leases. An instance shows only that a program ran. Its
+// member's tags show whether it held the lease, and why it gave the lease up.
 // membership/addons/status/status_tags.hpp writes these tags, but memberctl doesn't link that.
 #pragma once
 
@@ -32,6 +32,12 @@ inline constexpr const char* kAgentStopped = "its agent was stopped";
 
 // Whether the member announces that it holds a lease of the service, or is a candidate for one.
 bool competes_for(const Document& member, const std::string& service);
+
+// Why the member's latest term has ended. Empty if its tags, or those in the history, don't tell.
+std::string latest_end_of_term(const Document& member, const std::string& service);
+std::string latest_end_of_term(const TypedEvents& history,
+                               const std::string& member,
+                               const std::string& service);
 
 // Takes the times in which members had an instance, oldest first. Returns those in which they held
 // the lease, with the reasons that they have announced. Members without such tags keep their terms.

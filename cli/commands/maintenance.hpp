@@ -26,8 +26,9 @@ Takes this machine out of service, so that you can upgrade or reboot it without 
 other members see that it is in maintenance, and why.
 
 `on` drains all services here, also those that start later. It moves the jobs of `memberctl run
---active` to standbys, and starts none here. Then it waits until all requests in flight are
-answered, and returns. The maintenance lasts until `off`, even across reboots.
+--active` to standbys, and starts none here. Then it waits until each moved job runs on another
+machine, and all requests in flight are answered. The maintenance lasts until `off`, even across
+reboots.
 
 If the agent has the setting http_public, a load balancer may poll it. `on` then takes at least
 10 s, unless --wait is shorter, so that the load balancer notices the drain.
@@ -49,8 +50,10 @@ releases the lease, or when the lease expires. For a machine that may still writ
 
 {maintenance on}
 
-Exit code 1 if the machine can't be drained, for example because a job has no standby. It then stays
-in maintenance.
+Exit code 1 if the machine can't be drained, for example because a job has no standby, or starts on
+none. It then stays in maintenance, and a further `on` waits for the same jobs. If the maintenance
+ends meanwhile, `on` ends at once, with exit code 1 if it has moved a job. With --member or --force,
+a failed start is no failure of `on`.
 
 Examples
   memberctl maintenance on --for 2h --reason "kernel update" && reboot

@@ -25,6 +25,7 @@ enum class ReasonField {
     Wait,      // why a candidate doesn't run its service
     Obstacle,  // why a candidate couldn't take over
     Finding,   // the detail of a member's finding
+    Term,      // why a holder's term has ended
     Seed,      // `error` of a seed
     Agent,     // the agent's status in systemd
 };
@@ -57,6 +58,7 @@ enum class ReasonCode {
     StartFailed,
     SupervisorEnded,
     NoRuntimeDir,
+    Finished,
     KeyRefused,
     Ready,
     Other,  // only for people to read; it has no row
@@ -109,6 +111,7 @@ inline constexpr std::array<ReasonWording, static_cast<std::size_t>(ReasonCode::
     {ReasonField::Obstacle, ReasonCode::StartFailed, "its last start has failed: *"},
     {ReasonField::Obstacle, ReasonCode::SupervisorEnded, "its supervisor was killed*"},
     {ReasonField::Finding, ReasonCode::NoRuntimeDir, "its runtime directory was removed*"},
+    {ReasonField::Term, ReasonCode::Finished, "the command ended with exit code 0"},
     {ReasonField::Seed, ReasonCode::KeyRefused, "*accepts no key*"},
     {ReasonField::Agent, ReasonCode::Ready, "memberd ready*"},
 }};

@@ -1,4 +1,6 @@
 memberd_add_script(net maintenance net/maintenance_test.py ${memberctl} ${memberd})
+memberd_add_script(net can-go net/can_go_test.py ${memberctl} ${memberd})
+memberd_mark_release(net:can-go)
 memberd_add_script(net cordons net/cordons_test.py ${memberctl} ${memberd})
 memberd_add_script(net ephemeral net/ephemeral_test.py ${memberd} ${memberctl})
 memberd_mark_long(net:cordons net:ephemeral)

@@ -6,6 +6,8 @@
 
 #include <fmt/format.h>
 
+#include "gossip/wire/messages.hpp"
+#include "gossip/wire/msgpack.hpp"
 #include "membership/member/core/arguments.hpp"
 #include "membership/member/core/cordoned_view.hpp"
 #include "membership/os/atomic_file.hpp"
@@ -14,6 +16,7 @@ namespace memberd {
 namespace {
 
 constexpr std::uint64_t kMaintenanceSecondsMax = 365ULL * 86'400;
+constexpr std::size_t kMovedServicesMax = 1024;
 
 Deadline end_of(const std::optional<Maintenance>& maintenance, const Moment& now) {
     if (!maintenance || maintenance->ends == 0) {
@@ -67,6 +70,29 @@ void MaintenanceMode::serve_on(const Requester& requester, const local::Request&
         core_.log->info("{} begins", text_of(*core_.saved.overrides.maintenance));
         core_.replies.reply_when_saved(requester, Document{{"maintenance", document()}});
     }
+}
+
+void MaintenanceMode::serve_moved(const Requester& requester, const local::Request& request) {
+    Arguments arguments(request.arguments);
+    const std::string service = arguments.text("service");
+    if (!core_.replies.accepts(requester, arguments)) {
+        return;
+    }
+    std::optional<Maintenance>& maintenance = core_.saved.overrides.maintenance;
+    if (service.empty() || service.size() > kServiceBytesMax || !wire::is_plain_text(service)) {
+        core_.replies.refuse(requester, "bad_request", "\"service\" must be the name of a service");
+        return;
+    }
+    if (maintenance && maintenance->moved.size() >= kMovedServicesMax) {
+        core_.replies.refuse(requester, "limit",
+                             fmt::format("a maintenance may move {} services", kMovedServicesMax));
+        return;
+    }
+    if (maintenance) {
+        maintenance->moved.insert(service);
+        core_.must_save = true;
+    }
+    core_.replies.reply(requester, Document{{"maintenance", document()}});
 }
 
 void MaintenanceMode::serve_off(const Requester& requester, const local::Request& request) {
@@ -143,8 +169,12 @@ Document MaintenanceMode::document() const {
                                  : Document{{"reason", text_of(*cordon)}, {"ends", Document()}};
     }
     const WallTime ends{std::chrono::seconds(maintenance->ends)};
-    return {{"reason", maintenance->reason},
-            {"ends", maintenance->ends == 0 ? Document() : Document(rfc3339(ends))}};
+    Document result{{"reason", maintenance->reason},
+                    {"ends", maintenance->ends == 0 ? Document() : Document(rfc3339(ends))}};
+    if (!maintenance->moved.empty()) {
+        result["moved"] = maintenance->moved;
+    }
+    return result;
 }
 
 }  // namespace memberd

@@ -1,5 +1,5 @@
-// The requests `maintenance_on` and `maintenance_off`: this machine is about to be repaired or
-// rebooted, so it should get no work.
+// The requests `maintenance_on`, `maintenance_moved` and `maintenance_off`: this machine is about
+// to be repaired or rebooted, so it should get no work.
 //
 // An operator can also cordon this member from another machine; see cordons.hpp. This class then
 // only keeps local jobs from starting.
@@ -32,6 +32,7 @@ class MaintenanceMode {
                     const std::string& runtime_dir);
 
     void serve_on(const Requester& requester, const local::Request& request);
+    void serve_moved(const Requester& requester, const local::Request& request);
     void serve_off(const Requester& requester, const local::Request& request);
 
     // Ends an expired maintenance, and follows cordons. Call this once a second.

@@ -165,6 +165,8 @@ Requests::Requests(AgentCore& core, std::shared_ptr<Inbox> inbox, const Parts& p
            {Who::Owner, by(parts.member.profile, &OwnProfile::serve_tags), When::AtOnce}},
           {"maintenance_on",
            {Who::Owner, by(parts.maintenance, &MaintenanceMode::serve_on), When::AtOnce}},
+          {"maintenance_moved",
+           {Who::Owner, by(parts.maintenance, &MaintenanceMode::serve_moved), When::AtOnce}},
           {"maintenance_off",
            {Who::Owner, by(parts.maintenance, &MaintenanceMode::serve_off), When::AtOnce}},
           {"order",

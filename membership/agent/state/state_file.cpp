@@ -84,11 +84,17 @@ bool read_overrides(std::string_view line, Overrides& overrides) {
 
 // The file of maintenance mode has its end in Unix time and its reason: "1797530762 kernel update".
 // A second line, which older agents neither write nor read, has the end in seconds since the boot.
-// An empty file means no maintenance.
+// Each further line names a service that was moved away. An empty file means no maintenance.
 std::string encode_maintenance(const std::optional<Maintenance>& maintenance) {
-    return maintenance ? std::to_string(maintenance->ends) + ' ' + maintenance->reason + '\n' +
-                             std::to_string(maintenance->boot_ends) + '\n'
-                       : "";
+    if (!maintenance) {
+        return "";
+    }
+    std::string text = std::to_string(maintenance->ends) + ' ' + maintenance->reason + '\n' +
+                       std::to_string(maintenance->boot_ends) + '\n';
+    for (const std::string& service : maintenance->moved) {
+        text += service + '\n';
+    }
+    return text;
 }
 
 std::optional<Maintenance> decode_maintenance(std::string_view text) {
@@ -102,6 +108,11 @@ std::optional<Maintenance> decode_maintenance(std::string_view text) {
     maintenance.reason = line.substr(blank + 1);
     if (lines.size() > 1 && !read_number(lines[1].text, maintenance.boot_ends)) {
         return std::nullopt;
+    }
+    for (std::size_t i = 2; i < lines.size(); ++i) {
+        if (!lines[i].text.empty() && wire::is_plain_text(lines[i].text)) {
+            maintenance.moved.insert(lines[i].text);
+        }
     }
     const auto fits = [](std::int64_t s) { return s > -kSavedSecondsMax && s < kSavedSecondsMax; };
     const bool is_right = fits(maintenance.ends) && fits(maintenance.boot_ends) &&

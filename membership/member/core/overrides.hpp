@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -21,9 +22,10 @@ using TagList = std::vector<std::pair<std::string, std::string>>;  // sorted by 
 
 // This machine is about to be repaired or rebooted, so it should get no work.
 struct Maintenance {
-    std::string reason;          // may be empty
-    std::int64_t ends = 0;       // Unix time in seconds; 0: until the operator ends it
-    std::int64_t boot_ends = 0;  // the same in seconds since the boot; 0: not known
+    std::string reason;                // may be empty
+    std::int64_t ends = 0;             // Unix time in seconds; 0: until the operator ends it
+    std::int64_t boot_ends = 0;        // the same in seconds since the boot; 0: not known
+    std::set<std::string> moved = {};  // the services that `memberctl` has moved away for it
 
     bool operator==(const Maintenance&) const = default;
 };

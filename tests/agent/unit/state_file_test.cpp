@@ -152,8 +152,8 @@ TEST(StateFile, AMaintenanceIsSavedBesideTheState) {
     StateFile file("/data", saved_files_on(disk));
     SavedState state = state_with(42);
     EXPECT_FALSE(file.load()->overrides.maintenance);
-    for (const Maintenance& maintenance :
-         {Maintenance{"new disk", 1797822000}, Maintenance{"", 0}}) {
+    for (const Maintenance& maintenance : {Maintenance{"new disk", 1797822000}, Maintenance{"", 0},
+                                           Maintenance{"", 0, 0, {"db", "web"}}}) {
         state.overrides.maintenance = maintenance;
         ASSERT_TRUE(file.save(state));
         EXPECT_EQ(disk.files["/data/state"], encode_state(state_with(42)));

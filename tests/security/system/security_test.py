@@ -32,6 +32,7 @@ FOR_ROOT = (
     "keys_reload",
     "keys_rotate",
     "maintenance_on",
+    "maintenance_moved",
     "maintenance_off",
     "order",
     "order_end",

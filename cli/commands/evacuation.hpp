@@ -1,0 +1,36 @@
+// The wait of `maintenance on`: moves a machine's leases away, and waits until its services have
+// answered their requests.
+//
+// The machine can go only while it is in maintenance, and each service that this maintenance has
+// moved runs on another machine. Scripts retry, so the agent remembers those services. A cordon and
+// --force don't wait for that start: the operator wants the machine out of service at any price.
+#pragma once
+
+#include <chrono>
+#include <map>
+#include <string>
+
+#include "detector/base/result.hpp"
+#include "detector/base/time.hpp"
+#include "membership/addons/failover/store/store_address.hpp"
+
+namespace memberd::ctl {
+
+class Session;
+
+// Gossip tells all members of a drain, or of its end, within this time.
+inline constexpr Duration kNewsTake = std::chrono::seconds(2);
+
+struct Evacuated {
+    std::string obstacle;                      // why the machine can't go; empty: nothing keeps it
+    bool has_ended = false;                    // The maintenance has ended meanwhile.
+    std::map<std::string, std::string> moved;  // the new holder of each moved service
+    std::string moved_text;                    // "db runs on oak now.", a line for each service
+};
+
+// `member` has just entered maintenance. With --member, it is remote and may be faulty.
+Evacuated evacuate(Session& session,
+                   const std::string& member,
+                   const Result<failover::StoreAddress>& store);
+
+}  // namespace memberd::ctl
