@@ -37,7 +37,7 @@ memberd_add_system_test(unhealthy-units 150 system/unhealthy_units_test.py ${pro
 memberd_add_system_test(unit-actions 80 system/unit_actions_test.py ${programs})
 memberd_add_system_test(mount-units 100 system/mount_units_test.py ${programs})
 memberd_add_system_test(lost-disk 140 system/lost_disk_test.py ${programs})
-memberd_add_system_test(shutdown-order 80 system/shutdown_order_test.py ${programs})
+memberd_add_system_test(shutdown-order 120 system/shutdown_order_test.py ${programs})
 memberd_add_system_test(supervisor-stalls 60 system/supervisor_stalls_test.py ${programs})
 memberd_add_system_test(silent-systemd 140 system/silent_systemd_test.py ${programs})
 memberd_add_system_test(hot-units 300 system/hot_units_test.py ${programs})

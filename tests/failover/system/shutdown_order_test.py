@@ -96,6 +96,24 @@ class ShutdownOrder(unit_pair.UnitPair):
         self.expect_off()
         self.expect_on(self.elm, "db")
 
+    def step_a_holder_whose_d_bus_hangs_goes_off_in_order(self):
+        self.ash.power_off()
+        (self.ash.root / "disk/saver").unlink()
+        self.ash.boot()
+        self.ash.wait_for_boot()
+        self.expect_standby(self.ash, "db")
+        self.elm.must("memberctl", "move", "db", "--to", "ash")
+        self.expect_on(self.ash, "db")
+        self.ash.must("systemctl", "start", "saver")
+        self.ash.must("systemctl", "kill", "--signal=STOP", "dbus.service")
+
+        # `systemctl poweroff` does the same, after it has waited for logind in vain.
+        self.ash.run("systemctl", "start", "--no-block", "--job-mode=replace-irreversibly", "poweroff.target")
+
+        self.expect_off()
+        self.expect_on(self.elm, "db")
+        self.assertEqual((self.files("disk"), self.files("srv/db")), (set(SAVERS), set()))
+
 
 if __name__ == "__main__":
     unit_pair.main()

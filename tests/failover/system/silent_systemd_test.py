@@ -138,12 +138,22 @@ class SilentSystemd(unit_pair.UnitPair):
         self.expect("hot", "on_standby runs", (self.elm.root / "srv/demoting").exists)
         self.elm.must("systemctl", "start", "hot")
 
-        with frozen_bus(self.elm):
+        with frozen_systemd(self.elm):
             (self.elm.root / "srv/slow").unlink()
             self.expect("hot", "it waits", lambda: "waiting for systemd" in self.elm.log("memberd-unit@hot"), 40)
 
         self.expect_on(self.ash, "hot")
         self.expect_standby(self.elm, "hot")
+
+    def step_a_reload_needs_no_d_bus(self):
+        folder = self.elm.root / "etc/systemd/system"
+        (folder / "late.service").write_text(unit_pair.UNIT + "Restart=always\n")
+        (self.elm.root / "etc/memberd/services/late.toml").write_text('service = "late"\nunit = "late"\nactive = 1\n')
+
+        with frozen_bus(self.elm):
+            self.elm.must("systemctl", "reload", "memberd")
+
+        self.assertIn("ExecCondition=", (folder / "late.service.d/memberd.conf").read_text())
 
 
 if __name__ == "__main__":

@@ -42,6 +42,8 @@ class FakeUnits final : public UnitControl {
 
     void hurry_stops() override {}
 
+    void bypass_silent_bus() override {}
+
     void forget_failure(const std::string& unit) override { hear("forget " + unit); }
 
     [[nodiscard]] std::string refusal(const std::string& /*unit*/) const override { return ""; }

@@ -160,6 +160,7 @@ void Runner::begin_stop(Instant now, int status) {
         return;
     }
     const std::size_t last = starting ? std::min(starting->unit, names_.units.size() - 1) : 0;
+    systemd_->bypass_silent_bus();  // Otherwise a shutdown would hang with the lease.
     note_living();
     // Sockets, timers and paths stop first. Otherwise they would start their services again.
     for (std::size_t i = 0; i < last; ++i) {

@@ -417,6 +417,7 @@ void Systemd::close() {
     }
     commands_.clear();  // Otherwise work() would repeat the start and stop requests.
     urgency_ = Urgency::Orderly;
+    may_bypass_bus_ = is_bus_bypassed_ = false;
     unanswered_since_ = kNever;
     lose("");
 }
@@ -435,6 +436,7 @@ void Systemd::poll(Duration limit) {
 
 std::optional<UnitState> look_at(const std::vector<std::string>& units, Duration limit) {
     Systemd systemd(units);
+    systemd.bypass_silent_bus();
     systemd.poll(limit);
     return units.empty() || systemd.is_recent() ? std::optional(systemd.unit_state())
                                                 : std::nullopt;

@@ -31,8 +31,7 @@ class Systemd final : public UnitControl {
     // Also follows a unit that is neither named nor a part. An empty name adds none.
     void observe(const std::string& unit);
 
-    // If D-Bus gives no answer for a second, goes on with systemd's private socket. Needs root.
-    void bypass_silent_bus() { may_bypass_bus_ = true; }
+    void bypass_silent_bus() override { may_bypass_bus_ = true; }
 
     // Waits for a fresh state, but not longer than `limit`. No other call blocks.
     void poll(Duration limit);
@@ -97,7 +96,8 @@ class Systemd final : public UnitControl {
     Instant look_at_processes_ = kNever;
 };
 
-// The state after poll(). Nothing: systemd hasn't told about all units within `limit`.
+// The state after poll(). Nothing: systemd hasn't told about all units within `limit`. Root gets an
+// answer also while D-Bus hangs, as systemctl does.
 [[nodiscard]] std::optional<UnitState> look_at(const std::vector<std::string>& units,
                                                Duration limit);
 

@@ -28,6 +28,9 @@ class UnitControl {
     virtual void stop(const std::string& unit) = 0;
     // Until close(), stops wait only for each other, and for no other unit.
     virtual void hurry_stops() = 0;
+    // Until close(), a second without an answer of D-Bus switches to systemd's private socket.
+    // Needs root.
+    virtual void bypass_silent_bus() = 0;
     // As `systemctl reset-failed`. Call close() only after the next fresh state: systemd refuses
     // a request whose sender has left the bus, because it can't check that sender's rights.
     virtual void forget_failure(const std::string& unit) = 0;
