@@ -44,6 +44,21 @@ print("joined", flush=True)
 sys.exit("crash" if sys.stdin.readline() else 0)
 """
 DAEMON = "if os.fork():\n    sys.exit()"
+# uWSGI forks without telling Python. This does so while the library's thread looks for ended callers.
+SILENT_FORK = """
+import ctypes, signal, threading
+looks, forked, listdir = threading.Event(), threading.Event(), os.listdir
+os.listdir = lambda folder: (looks.set(), forked.wait(), listdir(folder))[-1]
+looks.wait()
+if ctypes.PyDLL(None).fork() == 0:
+    os.listdir = listdir
+    signal.alarm(20)
+    cluster.members()
+    cluster.close()
+    os._exit(0)
+forked.set()
+assert os.wait()[1] == 0
+"""
 RESTORED_WITHIN_S = 5
 
 
@@ -139,6 +154,9 @@ class Deploy(JoinCase):
         watcher = self.enterContext(memberd.connect(copy.runtime_dir))
         copy.close()
         self.expect_restored(watcher, {"port": "7000"})
+
+    def test_a_worker_that_is_forked_without_pythons_hooks_does_not_hang(self):
+        self.caller({"port": "7000"}, SILENT_FORK)
 
     def test_an_operators_tags_are_not_undone(self):
         first = self.join({"port": "7000", "role": "a", "version": "1"})

@@ -196,8 +196,8 @@ class SharedAgent:
             if is_running and time.monotonic() > self._touched_at + TOUCH_PAUSE_S:
                 self._touched_at = time.monotonic()
                 touch_all(self.folder)
-            if is_running and time.monotonic() > self._restored_at + RESTORE_PAUSE_S:
-                self._restore_tags()
+        if is_running and time.monotonic() > self._restored_at + RESTORE_PAUSE_S:
+            self._restore_tags()
         self._pass_on()
 
     def set_tags(self, timeout: float) -> dict[str, str | None]:
@@ -215,8 +215,11 @@ class SharedAgent:
             time.sleep(WAIT_TURN_S)
 
     def _restore_tags(self) -> None:
+        """Looks without `no_fork`: uWSGI forks without Python's hooks, so its workers could inherit that lock."""
         with contextlib.suppress(OSError):  # A worker that has given up root leaves this to its parent.
-            self._tags.restore()
+            if self._tags.caller_to_restore():
+                with no_fork:
+                    self._tags.restore()
         self._restored_at = time.monotonic()
 
     def _warn(self, text: str) -> None:

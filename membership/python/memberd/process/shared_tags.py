@@ -61,7 +61,7 @@ def is_locked(path: pathlib.Path) -> bool:
 
 
 class SharedTags:
-    """One caller's part. Each function requires `no_fork`, and may raise OSError."""
+    """One caller's part. Each function may raise OSError. Those that change anything require `no_fork`."""
 
     def __init__(self, folder: str, options: Options, warn: Callable[[str], None]) -> None:
         self._folder, self._options, self._warn = pathlib.Path(folder), options, warn
@@ -72,9 +72,9 @@ class SharedTags:
 
     def newest_options(self) -> Options:
         """This caller's options, with the tags that the agent must have at its start. 0.10.0 wrote no tags."""
-        if self._shared and self._shared.is_open():
+        if (shared := self._shared) and shared.is_open():
             with contextlib.suppress(ValueError):
-                written = json.loads(os.pread(self._shared.fd, os.fstat(self._shared.fd).st_size, 0))
+                written = json.loads(os.pread(shared.fd, os.fstat(shared.fd).st_size, 0))
                 return {**self._options, "tags": written.get("tags", {}), "tags_from": written.get("tags_from")}
         return {**self._options, "tags_from": FIRST_CALLER}
 
@@ -121,10 +121,8 @@ class SharedTags:
 
     def restore(self) -> None:
         """Gives the newest remaining caller's tags their values back, if another caller has set the present ones."""
-        if not self._caller_to_restore():
-            return
         with try_lock(self._options_path) as has_lock:
-            if has_lock and (caller := self._caller_to_restore()):
+            if has_lock and (caller := self.caller_to_restore()):
                 number, path = caller
                 tags = self._try_to_restore(self.newest_options()["tags"], json.loads(path.read_bytes()))
                 if tags is not None:
@@ -154,9 +152,13 @@ class SharedTags:
             self._warn(f"a caller of join() has ended, so the member has an earlier one's tags again: {changes}")
         return tags if is_done else None
 
-    def _caller_to_restore(self) -> tuple[int, pathlib.Path] | None:
-        tags_from = self.newest_options()["tags_from"]
-        if tags_from is None or not (self._shared and self._shared.is_in_folder()):
+    def caller_to_restore(self) -> tuple[int, pathlib.Path] | None:
+        """The newest remaining caller, unless it has set the present tags.
+
+        A child may inherit a descriptor of this look: its shared lock doesn't make an ended caller seem to run.
+        """
+        shared, tags_from = self._shared, self.newest_options()["tags_from"]
+        if tags_from is None or not (shared and shared.is_in_folder()):
             return None
         newest = next((caller for caller in sorted(self._callers(), reverse=True) if is_locked(caller[1])), None)
         return newest if newest and newest[0] != tags_from else None
