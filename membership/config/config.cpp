@@ -192,8 +192,8 @@ Status read_seeds(const AgentOptions& options, AgentConfig& config) {
         auto seed = split_host_port(text);
         if (!seed || seed->port == 0 || seed->host.empty() ||
             seed->host.find_first_of(" \t\r\n") != std::string::npos) {
-            return bad(fmt::format("{} must be HOST:PORT (IPv6 as [HOST]:PORT), not \"{}\"",
-                                   config.wording.join_flag, text));
+            return bad(fmt::format("{} (IPv6 as [HOST]:PORT), not \"{}\"", config.wording.seed_rule,
+                                   text));
         }
         config.seeds.push_back(*std::move(seed));
     }

@@ -24,9 +24,11 @@ bool is_host_name(std::string_view text) {
             return false;
         }
     }
-    // A mere number is a port that lacks its host.
-    return text.find_first_not_of("0123456789") != std::string_view::npos &&
-           !text.starts_with('-') && !text.starts_with('.');
+    // A mere number is a port that lacks its host. With dots, it is a mistyped IPv4 address, and
+    // the resolver would read 10.0.7 as 10.0.0.7.
+    return text.find_first_not_of("0123456789.") != std::string_view::npos &&
+           !text.starts_with('-') && !text.starts_with('.') &&
+           text.find("..") == std::string_view::npos;
 }
 
 }  // namespace

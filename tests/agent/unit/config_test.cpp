@@ -331,7 +331,7 @@ TEST(Config, ASettingThatIsAppendedToThePackagedFileApplies) {
 TEST(Config, ASpaceBeforeAHostIsAMistake) {
     AgentOptions options;
     options.join = {" ash:7747"};
-    EXPECT_THAT(refusal(options), HasSubstr("--join must be HOST:PORT"));
+    EXPECT_THAT(refusal(options), HasSubstr("join must be HOST or HOST:PORT"));
 }
 
 TEST(Config, WarnsIfAClusterHasNeitherKeysNorAName) {

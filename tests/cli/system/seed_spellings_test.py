@@ -22,6 +22,7 @@ SPELLINGS = {
     "127.0.0.2:7750,127.0.0.1": ["127.0.0.2:7750", "127.0.0.1:7747"],
     "127.0.0.2 , 127.0.0.1:7747": ["127.0.0.2:7747", "127.0.0.1:7747"],
 }
+MISTYPED = "10.0.7", "10.0.0.256", "10.0.0.1.7747", "ash..example"
 MALFORMED = "7747", "", "::1", ",", "localhost,", ",localhost", "localhost,7747", "localhost:", "a b", "[a]", "/etc/a"
 
 
@@ -87,7 +88,7 @@ class SeedSpellings(unittest.TestCase):
 
     def test_a_malformed_seed_is_refused(self):
         invitation = "memberd_" + "A" * 80
-        for text in *MALFORMED, invitation:
+        for text in *MALFORMED, *MISTYPED, invitation:
             self.config.write_text(f'join = "{text}"\n')
             for command in (
                 [MEMBERD, "--check-config", "--join", text],
@@ -96,6 +97,7 @@ class SeedSpellings(unittest.TestCase):
             ):
                 code, said = run(*command)
                 self.assertEqual(code, 2, f"{command}: {said}")
+                self.assertIn("must be HOST or HOST:PORT", said)
 
     def test_the_agent_of_a_library_adds_no_port(self):
         os.mkfifo(self.root / "lifeline")
