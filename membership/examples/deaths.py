@@ -11,8 +11,8 @@ signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C ends the program without 
 events = zmq.Context().socket(zmq.SUB)
 events.connect(f"ipc://{os.environ.get('MEMBERD_RUNTIME_DIR', '/run/memberd')}/events.sock")
 events.subscribe(b"")
-events.poll()  # The agent sends a heartbeat each second.
-print("subscribed", flush=True)
+has_heartbeat = events.poll(5000)  # The agent sends one each second.
+print("subscribed" if has_heartbeat else "no agent yet: is MEMBERD_RUNTIME_DIR set?", flush=True)
 while message := msgpack.unpackb(events.recv()):  # [1, "event", epoch, seq, event]
     if message[1] == "event" and message[4]["type"] == "dead":
         print(message[4]["member"]["name"], "is dead", flush=True)
