@@ -194,6 +194,16 @@ Result<std::unique_ptr<ZmqTransport>> open_transport(Instant now,
                : Error{ErrorCode::Unavailable, transport.error().text};
 }
 
+// The agent of a library, which has a lifeline, gets no flags from its user.
+Result<RuntimeDir> open_runtime_dir(const AgentConfig& config) {
+    Result<RuntimeDir> directory = RuntimeDir::acquire(config.runtime_dir);
+    if (directory || directory.error().code != ErrorCode::Conflict || config.lifeline) {
+        return directory;
+    }
+    return Error{ErrorCode::Conflict,
+                 directory.error().text + "; a second agent needs its own: --runtime-dir DIR"};
+}
+
 // Blocks signals only after the disk I/O, so that SIGTERM still works if the disk hangs.
 Result<AgentResources> open_all(const AgentConfig& config,
                                 const Entropy& entropy,
@@ -202,13 +212,9 @@ Result<AgentResources> open_all(const AgentConfig& config,
                                 std::shared_ptr<LogOutput> output,
                                 std::shared_ptr<SavedFiles> files) {
     Result<Lifeline> lifeline = config.lifeline ? Lifeline::open(*config.lifeline) : Lifeline();
-    auto directory = lifeline ? RuntimeDir::acquire(config.runtime_dir) : lifeline.error();
+    auto directory = lifeline ? open_runtime_dir(config) : lifeline.error();
     if (!directory) {
-        Error error = directory.error();
-        if (error.code == ErrorCode::Conflict && !config.lifeline) {
-            error.text += "; a second agent needs its own: --runtime-dir DIR";
-        }
-        return error;
+        return directory.error();
     }
     Result<Stored> stored = config.data_dir ? open_data_dir(*config.data_dir, files) : Stored{};
     if (!stored) {

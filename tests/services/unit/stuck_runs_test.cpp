@@ -19,7 +19,7 @@ class StuckCheck : public testing::Test {
   protected:
     StuckCheck() { schedule_.begin(now_); }
 
-    ~StuckCheck() override { end_processes(); }
+    void TearDown() override { end_processes(); }
 
     // Lets time pass, in which no process of the check ends. Returns the number of results.
     int hang_for(Duration length) {
