@@ -11,8 +11,9 @@ signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C ends the program without 
 events = zmq.Context().socket(zmq.SUB)
 events.connect(f"ipc://{os.environ.get('MEMBERD_RUNTIME_DIR', '/run/memberd')}/events.sock")
 events.subscribe(b"")
-has_heartbeat = events.poll(5000)  # The agent sends one each second.
-print("subscribed" if has_heartbeat else "no agent yet: is MEMBERD_RUNTIME_DIR set?", flush=True)
+while not events.poll(5000):  # The agent sends a heartbeat each second.
+    print("no agent yet: is MEMBERD_RUNTIME_DIR set?", flush=True)
+print("subscribed", flush=True)
 while message := msgpack.unpackb(events.recv()):  # [1, "event", epoch, seq, event]
     if message[1] == "event" and message[4]["type"] == "dead":
         print(message[4]["member"]["name"], "is dead", flush=True)

@@ -83,6 +83,15 @@ class Quickstart(unittest.TestCase):
 
         self.assertIn("ports 7761 7762 7763 7764 7765\n", self.said)
 
+    def test_the_readmes_subscriber_says_that_it_has_no_agent_and_then_that_it_has_one(self):
+        self.second.start("MEMBERD_RUNTIME_DIR=/tmp/ash membership/examples/deaths.py")
+        self.second.wait_for("a hint", lambda output: "no agent yet" in output)
+
+        self.first.run("build/dev/bin/memberd --name ash --runtime-dir /tmp/ash 2>/dev/null &")
+
+        self.second.wait_for("the subscription", lambda output: "subscribed" in output)
+        self.second.press_ctrl_c()
+
     def test_the_tutorials_first_agent_shows_no_partial_ring_after_a_crash(self):
         export, agents = steps("FIRST_SUBSCRIBER.md")[:2]
         for line in (export.commands + agents.commands).splitlines():
