@@ -194,9 +194,9 @@ class Network {
     Resolved& resolved_of(PathId path);
     PacketRandom random_of(PathId path);
     Passage pass(Instant now, PathId path, PacketRandom& random);
-    bool is_lost(Instant now, Resolved& way, PacketRandom& random);
-    bool is_rejected(PathId path);
-    bool is_filtered(PathId path);
+    bool draw_loss(Instant now, Resolved& way, PacketRandom& random);
+    bool count_if_rejected(PathId path);
+    bool count_if_filtered(PathId path);
     bool refuses(PathId path);
     Host& host(AddressId address);
     void send_datagram(Instant now, PathId path, PacketId packet);

@@ -54,7 +54,7 @@ Result<std::string> Arrival::state_on(const std::string& member) {
     return std::string();
 }
 
-Result<bool> Arrival::has_agent(const std::string& member) {
+Result<bool> Arrival::has_agent(const std::string& member) const {
     const auto members = session_.unless_absent(session_.members_quietly());
     if (!members) {
         return members.error();

@@ -34,7 +34,7 @@ class Arrival {
     // The state of the member's instance, such as "ready". Empty: it has none.
     Result<std::string> state_on(const std::string& member);
     // False if the member is unknown, or if there is no agent to ask.
-    Result<bool> has_agent(const std::string& member);
+    [[nodiscard]] Result<bool> has_agent(const std::string& member) const;
 
     Session& session_;
     std::string service_;

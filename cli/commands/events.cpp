@@ -39,7 +39,7 @@ class EventPrinter {
             }
             const Document document = to_document(event);
             TypedEvent typed = read_event(document);
-            typed.ring.is_learning = starts_.is_learning(typed) || typed.ring.is_learning;
+            typed.ring.is_learning = starts_.detect_learning(typed) || typed.ring.is_learning;
             print(typed);
         }
     }
@@ -125,7 +125,7 @@ int run_past_events(Session& session) {
     std::vector<const TypedEvent*> shown;
     StartFinder starts;
     for (TypedEvent& event : events) {
-        event.ring.is_learning = starts.is_learning(event) || event.ring.is_learning;
+        event.ring.is_learning = starts.detect_learning(event) || event.ring.is_learning;
         if (is_asked_for_event(event, options) && is_asked_for_time(event.time)) {
             shown.push_back(&event);
         }
@@ -145,7 +145,7 @@ int run_past_events(Session& session) {
 
 }  // namespace
 
-bool StartFinder::is_learning(const TypedEvent& event) {
+bool StartFinder::detect_learning(const TypedEvent& event) {
     constexpr std::chrono::seconds kLearningMax{10};
     const std::uint64_t seq = event.seq.value_or(seq_ + 1);
     if (event.time && (seq == 1 || seq <= seq_)) {

@@ -19,7 +19,7 @@ class Session;
 class StartFinder {
   public:
     // Takes each event, oldest first. True if the event only shows a new agent learning its view.
-    bool is_learning(const TypedEvent& event);
+    bool detect_learning(const TypedEvent& event);
 
     void note_start(WallTime at) { started_at_ = at; }
 

@@ -288,7 +288,7 @@ std::optional<RunOutcome> keep_out(LegacyLock& older,
 // systemd starts no new supervisor then, so this one must have itself restarted.
 // Either guess would do harm, as a new supervisor starts the unit, so it waits for systemd's
 // answer.
-bool is_started_again(const services::FailoverPolicy& policy, Host& host, const Say& say) {
+bool detect_new_start(const services::FailoverPolicy& policy, Host& host, const Say& say) {
     if (!policy.is_hot || policy.units.empty()) {
         return false;
     }
@@ -352,7 +352,7 @@ RunOutcome run_exclusively(Session& session,
         host.presence().note_job_end(options.lease_name, *outcome.status == 0, *options.once);
         host.leave();
     }
-    if (outcome.status == 0 && is_started_again(options.policy, host, say)) {
+    if (outcome.status == 0 && detect_new_start(options.policy, host, say)) {
         say("its unit was started again during the stop, so both restart");
         return {std::nullopt, kExitOwnFailure};  // systemd restarts memberd-unit@ after a failure.
     }

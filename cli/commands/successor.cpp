@@ -96,7 +96,7 @@ Result<Successor::Sighting> Successor::look(failover::StoreClient& store,
     if (newest) {
         return *newest;
     }
-    const Result<bool> is_finished = has_finished(*members, *entries);
+    const Result<bool> is_finished = detect_finish(*members, *entries);
     if (!is_finished) {
         return is_finished.error();
     }
@@ -108,7 +108,7 @@ Result<Successor::Sighting> Successor::look(failover::StoreClient& store,
 }
 
 // A member announces the end of its term for a minute. Later, only the history has it.
-Result<bool> Successor::has_finished(const MemberList& members, const failover::Entries& entries) {
+Result<bool> Successor::detect_finish(const MemberList& members, const failover::Entries& entries) {
     for (const auto& [key, entry] : entries) {
         const failover::LeaseRecord record = failover::parse_record(entry.value);
         const bool is_released = failover::is_lease_key(key) && record.member != former_ &&

@@ -34,7 +34,7 @@ class Successor {
     };
 
     Result<Sighting> look(failover::StoreClient& store, failover::Holders& holders);
-    Result<bool> has_finished(const MemberList& members, const failover::Entries& entries);
+    Result<bool> detect_finish(const MemberList& members, const failover::Entries& entries);
 
     Session& session_;
     std::string service_;

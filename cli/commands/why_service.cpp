@@ -80,7 +80,7 @@ class RestartFinder {
   public:
     // Call this for each event, oldest first. True if the asked agent, or that of the event's
     // member, had just started.
-    bool is_learning(const TypedEvent& event) {
+    bool detect_learning(const TypedEvent& event) {
         const Document& member = *event.member;
         const auto time = event.time;
         auto& [id, restarted_at] = runs_[event.member_name];
@@ -88,7 +88,7 @@ class RestartFinder {
             restarted_at = id.empty() ? std::nullopt : time;
             id = now;
         }
-        return here_.is_learning(event) ||
+        return here_.detect_learning(event) ||
                (time && restarted_at && *time - *restarted_at < kFirstView);
     }
 
@@ -269,7 +269,7 @@ std::string with_reason(const std::string& words, const std::string& reason) {
 class InstanceChanges {
   public:
     void add(const std::string& service, const TypedEvent& event) {
-        const bool is_learning = restarts_.is_learning(event);
+        const bool is_learning = restarts_.detect_learning(event);
         const Document& member = *event.member;
         const auto time = event.time;
         if (event.type == TypedEvent::Type::Pruned) {
@@ -431,7 +431,7 @@ std::vector<Term> terms_of(const std::string& service, const TypedEvents& histor
     std::set<std::pair<std::string, std::optional<WallTime>>> doubtful;  // member and begin
     for (const TypedEvent& event : history) {
         const std::size_t count = terms.size();
-        add_event(terms, service, event, history.front().time, restarts.is_learning(event));
+        add_event(terms, service, event, history.front().time, restarts.detect_learning(event));
         if (terms.size() > count && may_be_stale(event, terms)) {
             doubtful.emplace(terms.back().member, terms.back().begin);
         }

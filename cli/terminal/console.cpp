@@ -119,7 +119,7 @@ void Console::redraw(std::string_view screen) {
     print(text + "\x1b[J");
 }
 
-bool Console::is_closed() {
+bool Console::is_closed() const {
     if (!closed_) {
         pollfd look{out_, 0, 0};
         closed_ = ::poll(&look, 1, 0) > 0 && (look.revents & (POLLERR | POLLNVAL)) != 0;

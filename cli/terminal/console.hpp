@@ -32,7 +32,7 @@ class Console {
     void redraw(std::string_view screen);
 
     // True if the reader of stdout has gone, or if writing has failed.
-    [[nodiscard]] bool is_closed();
+    [[nodiscard]] bool is_closed() const;
 
     // Why writing to stdout has failed, such as a full disk. Empty for no error or a closed pipe.
     [[nodiscard]] const std::string& write_error() const { return write_error_; }
@@ -51,7 +51,7 @@ class Console {
     bool err_is_terminal_;
     std::size_t columns_wanted_ = 0;  // the value of COLUMNS; 0 if there is none
     bool shows_progress_ = false;
-    bool closed_ = false;
+    mutable bool closed_ = false;  // is_closed() caches its answer here.
     std::string write_error_;
     Look look_;
 };

@@ -30,7 +30,7 @@ class Corrections {
               Row sender,
               bool same_run,
               const std::vector<Row>& outdated);
-    [[nodiscard]] bool is_repetition(Row receiver, const std::vector<Row>& members);
+    [[nodiscard]] bool detect_repetition(Row receiver, const std::vector<Row>& members);
     [[nodiscard]] bool is_left_to_peers(Row dead) const;
 
     Core& core_;

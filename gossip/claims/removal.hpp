@@ -28,7 +28,7 @@ class Removal {
     explicit Removal(Core& core) : core_(core) {}
 
     // Handles a claim that this member is dead. Returns true if it must not refute the claim yet.
-    [[nodiscard]] bool must_wait(const Update& death);
+    [[nodiscard]] bool defer_refutation(const Update& death);
 
     // Handles a peer's ack, which may say that this member is dead. Returns true if it may return
     // now.
@@ -64,7 +64,7 @@ class Removal {
   private:
     [[nodiscard]] bool begin_attempt();
     [[nodiscard]] bool finish_attempt();
-    [[nodiscard]] bool has_steady_answers();
+    [[nodiscard]] bool detect_steady_answers();
     void ask(Row peer, PingPurpose purpose, bool on_new_connection);
     void wait_until(Instant next);
     void try_again_soon();

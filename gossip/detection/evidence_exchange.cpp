@@ -138,7 +138,7 @@ void EvidenceExchange::on_evidence_request(const EvidenceRequest& request,
     if (sender == kNoRow || !is_request(token)) {
         return;
     }
-    if (!may_answer()) {
+    if (!take_answer_quota()) {
         ++core_.counters.evidence_dropped;
         return;
     }
@@ -160,7 +160,7 @@ void EvidenceExchange::on_evidence_request(const EvidenceRequest& request,
                                        to_wire_ms(required.pause)});
 }
 
-bool EvidenceExchange::may_answer() {
+bool EvidenceExchange::take_answer_quota() {
     constexpr Duration kSecond = std::chrono::seconds(1);
     if (second_began_ == Instant::min() || core_.now - second_began_ >= kSecond) {
         second_began_ = core_.now;

@@ -37,7 +37,7 @@ class EvidenceExchange {
   private:
     [[nodiscard]] std::vector<Row> sources(std::string_view subject) const;
     [[nodiscard]] std::vector<Row> named_in_own_evidence(std::string_view subject) const;
-    [[nodiscard]] bool may_answer();
+    [[nodiscard]] bool take_answer_quota();
 
     Core& core_;
     Instant second_began_ = Instant::min();  // the start of the rate limit's one-second window

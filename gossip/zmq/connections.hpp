@@ -79,6 +79,8 @@ class ConnectionTable {
     [[nodiscard]] Connection* find(const Endpoint& peer);
     [[nodiscard]] Connection* find(std::uint64_t id);
 
+    [[nodiscard]] bool contains(const Endpoint& peer) const { return connections_.contains(peer); }
+
     [[nodiscard]] std::size_t size() const { return connections_.size(); }
 
     [[nodiscard]] bool is_full() const { return size() >= limits_.connections_max; }

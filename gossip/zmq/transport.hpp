@@ -171,8 +171,8 @@ class ZmqTransport final : public Transport {
 
     [[nodiscard]] std::size_t connection_count() const { return connections_.size(); }
 
-    [[nodiscard]] bool is_connected(const Endpoint& peer) {
-        return connections_.find(peer) != nullptr;
+    [[nodiscard]] bool is_connected(const Endpoint& peer) const {
+        return connections_.contains(peer);
     }
 
     [[nodiscard]] TransportCounters counters() const;

@@ -92,7 +92,7 @@ void ClusterMember::receive(const Received& message) {
         hooks->on_message(message);
     }
     requests_received_ += is_request(message.reply_token) ? 1 : 0;
-    if (bootstrap.is_foreign_refusal(message)) {
+    if (bootstrap.take_foreign_refusal(message)) {
         carry_out();
         return;
     }

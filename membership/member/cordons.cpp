@@ -127,7 +127,7 @@ void Cordons::serve(const Requester& requester,
     wanted.by = (user.empty() ? "" : user + " on ") + core_.config.name;
     const std::uint64_t length = arguments.number("for_s", 1, kLongestSeconds, 0);
     const bool force = arguments.number("force", 0, 1, 0) == 1;
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     if (length == 0) {
@@ -159,7 +159,7 @@ void Cordons::serve_end(const Requester& requester, const local::Request& reques
     const std::string member = arguments.text("member");
     const std::string service =
         request.arguments.contains("service") ? arguments.text("service") : std::string();
-    if (core_.replies.accepts(requester, arguments)) {
+    if (core_.replies.accept(requester, arguments)) {
         const std::optional<Cordon> ended = end(member, service);
         core_.replies.reply_when_saved(
             requester, Document{{"ended", ended ? document_of(*ended) : Document()}});

@@ -228,7 +228,7 @@ class ReleasedRules final : public Rules {
         advanced_at_ = now;
         const auto is_moving = [this](std::uint64_t hash) { return old_.is_moving(hash); };
         const auto own = view.states.find(old_.who_.name);
-        if (std::any_of(held.begin(), held.end(), is_moving) || !knows_all(now, view) ||
+        if (std::any_of(held.begin(), held.end(), is_moving) || !await_rejoin(now, view) ||
             own == view.states.end() || own->second.report.run != old_.who_.run) {
             return std::nullopt;
         }
@@ -329,7 +329,7 @@ class ReleasedRules final : public Rules {
     [[nodiscard]] std::uint64_t hash_before_look(Time now) const override { return hash(now); }
 
   private:
-    bool knows_all(Time now, const ServiceView& view) {
+    bool await_rejoin(Time now, const ServiceView& view) {
         if (view.link.returns == link_.returns && view.link.epoch == link_.epoch) {
             return true;
         }

@@ -159,7 +159,7 @@ Status check_answer(ctl::Session& session, const failover::StoreAddress& address
 }
 
 // Supervisors get the store's address from the agent, so this waits until the agent reports it.
-bool is_used(ctl::Session& session, const std::string& address) {
+bool wait_until_used(ctl::Session& session, const std::string& address) {
     const Instant end = os_now() + kAgentFollowsWithin;
     while (true) {
         const auto info = session.ask_quietly("info", Document::value_t::object);
@@ -206,7 +206,7 @@ int run_setup_named_store(ctl::Session& session, const WriteSetting& write) {
     if (!has_changed) {
         return session.fail(has_changed.error());
     }
-    if (wanted.dir.empty() && !is_used(session, text)) {
+    if (wanted.dir.empty() && !wait_until_used(session, text)) {
         return session.refuse(
             fmt::format("memberd.toml names the store {} now, but the agent doesn't use it yet: "
                         "restart memberd",

@@ -57,7 +57,7 @@ void Invitations::serve(const Requester& requester, const local::Request& reques
     const std::string key_text = arguments.text("key");
     const std::string user = arguments.text("user");
     const auto folder = arguments.text_map("folder");
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     const auto key = parse_public_key(key_text);
@@ -94,7 +94,7 @@ void Invitations::serve_end(const Requester& requester, const local::Request& re
     Arguments arguments(request.arguments);
     const std::string id = arguments.text("id");
     const std::string user = arguments.text("user");
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     Invitation* const found = find(parse_key_id(id).value_or(0));

@@ -78,7 +78,7 @@ void LeaseRequests::serve(const Requester& requester, const local::Request& requ
     const std::string member = request.arguments.contains("member")
                                    ? listed_name(core_.recorder.view(), arguments.text("member"))
                                    : own_name;
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     if (!kind || !is_name(question.service) || !is_name(question.lease)) {
@@ -179,7 +179,7 @@ std::optional<Duration> LeaseRequests::wait_for_lock() const {
 
 void LeaseRequests::serve_extensions(const Requester& requester, const local::Request& request) {
     Arguments arguments(request.arguments);
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     Document list = Document::array();

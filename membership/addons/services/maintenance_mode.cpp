@@ -53,7 +53,7 @@ void MaintenanceMode::serve_on(const Requester& requester, const local::Request&
     if (request.arguments.contains("reason")) {
         maintenance.reason = arguments.text("reason");
     }
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     const Deadline ends = length > 0 ? Deadline(core_.now + std::chrono::seconds(length)) : ends_;
@@ -75,7 +75,7 @@ void MaintenanceMode::serve_on(const Requester& requester, const local::Request&
 void MaintenanceMode::serve_moved(const Requester& requester, const local::Request& request) {
     Arguments arguments(request.arguments);
     const std::string service = arguments.text("service");
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     std::optional<Maintenance>& maintenance = core_.saved.overrides.maintenance;
@@ -97,7 +97,7 @@ void MaintenanceMode::serve_moved(const Requester& requester, const local::Reque
 
 void MaintenanceMode::serve_off(const Requester& requester, const local::Request& request) {
     Arguments arguments(request.arguments);
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     const Document before = document();

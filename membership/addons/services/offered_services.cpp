@@ -110,7 +110,7 @@ void OfferedServices::serve_set(const Requester& requester, const local::Request
     const std::string reason =
         request.arguments.contains("reason") ? arguments.text("reason") : std::string();
     const std::optional<ServiceState> state = state_in(request.arguments);
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     if (!state) {
@@ -138,7 +138,7 @@ void OfferedServices::serve_reported(const Requester& requester, const local::Re
     Arguments arguments(request.arguments);
     const std::string source = arguments.text("source");
     std::vector<std::string> problems = arguments.texts("problems", Arguments::Need::Optional);
-    if (core_.replies.accepts(requester, arguments)) {
+    if (core_.replies.accept(requester, arguments)) {
         offers_.on_client_reports(source, std::move(problems));
         note_changes();
         core_.replies.reply(requester, Document::object());

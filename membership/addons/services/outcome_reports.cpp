@@ -38,7 +38,7 @@ void OutcomeReports::serve(const Requester& requester, const local::Request& req
     Arguments arguments(request.arguments);
     const std::string service = arguments.text("service");
     const Document list = arguments.array("answers");
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     if (!std::all_of(list.begin(), list.end(), is_entry)) {

@@ -45,7 +45,7 @@ ConnectionCheck::ConnectionCheck(AgentCore& core, ConnectProbe& probe)
 void ConnectionCheck::serve(const Requester& requester, const local::Request& request) {
     Arguments arguments(request.arguments);
     const std::string name = arguments.text("name");
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     const std::optional<MemberView> member = core_.engine.find(name);

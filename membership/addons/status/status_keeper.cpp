@@ -362,7 +362,7 @@ void StatusKeeper::declare(const LocalFacts& facts,
                                           : Declaration();
     own.is_in_maintenance = facts.is_in_maintenance;
     own.maintenance_ends = facts.maintenance_ends;
-    own.is_ephemeral = is_ephemeral_ = is_ephemeral(facts, own, findings);
+    own.is_ephemeral = is_ephemeral_ = decide_ephemeral(facts, own, findings);
     std::size_t room = kDeclaredBytesMax;
     const bool has_all_failover = keep_what_fits(own.failover, room);
     if (!keep_what_fits(own.services, room) || !has_all_failover) {
@@ -376,9 +376,9 @@ void StatusKeeper::declare(const LocalFacts& facts,
 
 // etcd keeps counting on a lost voter, and a lost candidate may still have the virtual IP. So an
 // operator must see the loss of either.
-bool StatusKeeper::is_ephemeral(const LocalFacts& facts,
-                                const Declaration& own,
-                                std::vector<MemberFinding>& findings) {
+bool StatusKeeper::decide_ephemeral(const LocalFacts& facts,
+                                    const Declaration& own,
+                                    std::vector<MemberFinding>& findings) {
     was_vip_candidate_ = was_vip_candidate_ || facts.is_vip_candidate;
     if (facts.ephemeral && (was_vip_candidate_ || !own.store.empty())) {
         findings.push_back(

@@ -112,9 +112,9 @@ class StatusKeeper {
     void note_crashes(const SharedMembers& before, CrashedServices& crashes) const;
     void note_unserved(StatusIndex::Services touched, Instant now);
     void declare(const LocalFacts& facts, WallTime now, std::vector<MemberFinding>& findings);
-    [[nodiscard]] bool is_ephemeral(const LocalFacts& facts,
-                                    const Declaration& own,
-                                    std::vector<MemberFinding>& findings);
+    [[nodiscard]] bool decide_ephemeral(const LocalFacts& facts,
+                                        const Declaration& own,
+                                        std::vector<MemberFinding>& findings);
     void find_missing(const LocalFacts& facts, Instant now, std::vector<MemberFinding>& findings);
     void find_holders(const LocalFacts& facts, Instant now, std::vector<MemberFinding>& findings);
     void drop_outlived(std::vector<FailureTag>& failures, WallTime now);

@@ -51,7 +51,7 @@ void LongRequests::serve(const Requester& requester, const local::Request& reque
         serve_ring(requester, request);
         return;
     }
-    if (Arguments arguments(request.arguments); !core_.replies.accepts(requester, arguments)) {
+    if (Arguments arguments(request.arguments); !core_.replies.accept(requester, arguments)) {
         return;
     }
     Audience& audience = audiences_[request.op];
@@ -67,7 +67,7 @@ void LongRequests::serve_members_of_service(const Requester& requester,
                                             const local::Request& request) {
     Arguments arguments(request.arguments);
     const std::string service = arguments.text("service");
-    if (core_.replies.accepts(requester, arguments)) {
+    if (core_.replies.accept(requester, arguments)) {
         answer(requester, [view = core_.recorder.shared_view(), service,
                            observations = observations_of(core_.engine, core_.now)] {
             return answer_members(
@@ -84,7 +84,7 @@ void LongRequests::serve_overview_parts(const Requester& requester, const local:
     }
     parts.detail = arguments.number("detail", 0, UINT32_MAX, UINT32_MAX);
     const std::vector<std::string> omitted = arguments.texts("omit", Arguments::Need::Optional);
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     for (const std::string& key : omitted) {
@@ -133,7 +133,7 @@ void LongRequests::serve_ring(const Requester& requester, const local::Request& 
             return answer_plan(ring(), added, removed, evens_shares);
         };
     }
-    if (core_.replies.accepts(requester, arguments)) {
+    if (core_.replies.accept(requester, arguments)) {
         answer(requester, std::move(question));
     }
 }

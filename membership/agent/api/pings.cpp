@@ -22,7 +22,7 @@ void Pings::serve(const Requester& requester, const local::Request& request) {
     const std::string& own_name = core_.config.name;
     const std::string name = arguments.text("name");
     const std::string from = request.arguments.contains("from") ? arguments.text("from") : own_name;
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     for (const std::string& wanted : {name, from}) {

@@ -42,7 +42,7 @@ Serve by(Part& part, void (Part::*serve)(const Requester&, const local::Request&
 Serve with(AgentCore& core, std::function<Document()> document) {
     return [&core, document = std::move(document)](const Requester& requester,
                                                    const local::Request& request) {
-        if (Arguments arguments(request.arguments); core.replies.accepts(requester, arguments)) {
+        if (Arguments arguments(request.arguments); core.replies.accept(requester, arguments)) {
             core.replies.reply(requester, document());
         }
     };
@@ -266,7 +266,7 @@ void Requests::end_drain(const local::Request& request) {
 void Requests::serve_forget(const Requester& requester, const local::Request& request) {
     Arguments arguments(request.arguments);
     const std::string name = arguments.text("name");
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     const MemberInfo* member = core_.recorder.view().find(name);

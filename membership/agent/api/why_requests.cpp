@@ -32,7 +32,7 @@ WhyRequests::WhyRequests(AgentCore& core, LongRequests& long_requests)
 void WhyRequests::serve(const Requester& requester, const local::Request& request) {
     Arguments arguments(request.arguments);
     const std::string name = arguments.text("name");
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     if (questions_.is_full()) {

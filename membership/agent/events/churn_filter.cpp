@@ -49,7 +49,7 @@ std::set<std::uint64_t> ChurnFilter::select(const SharedMembers& before,
         } else if (event.member) {
             const std::string& name = event.member->name;
             const MemberInfo*& known = latest.try_emplace(name, before.get(name)).first->second;
-            const bool lasts = !is_churn(known, event) || is_in_lasting_change;
+            const bool lasts = !detect_churn(known, event) || is_in_lasting_change;
             const bool goes_on = i + 1 < events.size() && is_same_change(event, events[i + 1]);
             is_in_lasting_change = lasts && goes_on;
             // The next event repeats this one, except for the reason of an end.
@@ -70,7 +70,7 @@ bool ChurnFilter::is_routine(const MemberInfo& member) const {
     return ephemeral_time(member) && member.name != self_ && !notable_.contains(member.name);
 }
 
-bool ChurnFilter::is_churn(const MemberInfo* before, const Event& event) {
+bool ChurnFilter::detect_churn(const MemberInfo* before, const Event& event) {
     const MemberInfo& member = *event.member;
     const MemberInfo* const after = member_after(event);
     const std::vector<std::string> turned = count_ready(before, after);
@@ -82,7 +82,7 @@ bool ChurnFilter::is_churn(const MemberInfo* before, const Event& event) {
         }
         notable_.insert(member.name);
     }
-    const bool is_deploy = !is_routine(member) && deploys_.is_deploy(before, event);
+    const bool is_deploy = !is_routine(member) && deploys_.detect_deploy(before, event);
     if (event.instance) {
         gaps_.on_instance_event(event);
     }

@@ -46,7 +46,7 @@ class ChurnFilter {
     [[nodiscard]] bool is_routine(const MemberInfo& member) const;
 
   private:
-    bool is_churn(const MemberInfo* before, const Event& event);
+    bool detect_churn(const MemberInfo* before, const Event& event);
     std::vector<std::string> count_ready(const MemberInfo* before, const MemberInfo* after);
 
     const std::string self_;

@@ -46,7 +46,7 @@ bool is_update_of_deploy(MemberInfo before, MemberInfo after) {
 
 }  // namespace
 
-bool DeployFilter::is_deploy(const MemberInfo* before, const Event& event) {
+bool DeployFilter::detect_deploy(const MemberInfo* before, const Event& event) {
     const MemberInfo& member = *event.member;
     note_leases(member);
     if (before == nullptr || !member.is_on_ring() || note_services(*before, member)) {

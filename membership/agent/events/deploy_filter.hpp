@@ -21,9 +21,10 @@ namespace memberd {
 class DeployFilter {
   public:
     // Call this with the events about members, in order. `before` is null for a new member.
-    bool is_deploy(const MemberInfo* before, const Event& event);
+    // True if the event is part of a deploy.
+    bool detect_deploy(const MemberInfo* before, const Event& event);
 
-    // Call this after is_deploy() if the event lasts, or the member is forgotten.
+    // Call this after detect_deploy() if the event lasts, or the member is forgotten.
     void reset(const std::string& member) { ended_.erase(member); }
 
   private:

@@ -58,7 +58,7 @@ void EventFeed::serve_history(const Requester& requester, const local::Request& 
     const std::uint64_t age = arguments.number("since_s", 0, kSecondsMax, kSecondsMax);
     const std::uint64_t last =
         arguments.number("last", 1, History::kEventsMax, History::kEventsMax);
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     const WallTime since = core_.wall - std::chrono::seconds(age);

@@ -53,7 +53,7 @@ std::optional<Work> Handoff::next_work(Time now,
     if (view.link.contact != Contact::Current) {
         return flush_alone(now, held);
     }
-    if (!is_view_usable(now, view)) {
+    if (!accept_view(now, view)) {
         return std::nullopt;
     }
     const bool was_unwatched = !is_coordinated() && detector_.has_returned(view.link);
@@ -331,7 +331,7 @@ void Handoff::detect_absence(Time now, const AgentLink& link) {
     }
 }
 
-bool Handoff::is_view_usable(Time now, const ServiceView& view) {
+bool Handoff::accept_view(Time now, const ServiceView& view) {
     if (view.name != name_ && !std::exchange(name_, view.name).empty()) {
         discard_all();  // The agent is back under another name, so all keys have moved.
     }

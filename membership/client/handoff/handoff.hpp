@@ -113,7 +113,7 @@ class Handoff {
     std::optional<Work> evict_and_finish(Time now, const std::vector<std::uint64_t>& held);
 
     void detect_absence(Time now, const AgentLink& link);
-    bool is_view_usable(Time now, const ServiceView& view);
+    bool accept_view(Time now, const ServiceView& view);
     std::optional<Work> flush_alone(Time now, const std::vector<std::uint64_t>& held);
     void discard_all();
 

@@ -461,7 +461,7 @@ void HandoffDriver::remove_hold(std::uint64_t key_hash) {
     changed_.notify_all();
 }
 
-bool HandoffDriver::has(std::string_view key) {
+bool HandoffDriver::has(std::string_view key) const {
     if (registered_->process != ::getpid()) {
         return false;
     }
@@ -469,7 +469,7 @@ bool HandoffDriver::has(std::string_view key) {
     return handoff_.has(ring_key_hash(key));
 }
 
-bool HandoffDriver::is_settled() {
+bool HandoffDriver::is_settled() const {
     if (registered_->process != ::getpid()) {
         return false;
     }
@@ -500,7 +500,7 @@ void HandoffDriver::begin_stop() {
 
 // Whether the thread is inside a hold. A Held can move to another thread unnoticed, so this first
 // waits a moment: a hold that ends meanwhile wasn't this thread's.
-bool HandoffDriver::is_inside_hold(std::thread::id thread, std::unique_lock<std::mutex>& lock) {
+bool HandoffDriver::detect_hold(std::thread::id thread, std::unique_lock<std::mutex>& lock) {
     return !changed_.wait_for(lock, std::min(kMovedHoldTimeout, options_.limit / 2), [&] {
         return has_ended_ || std::none_of(holds_.begin(), holds_.end(),
                                           [&](const auto& each) { return each.second == thread; });
@@ -513,7 +513,7 @@ bool HandoffDriver::defer_stop() {
     }
     std::unique_lock lock(mutex_);
     const auto thread = std::this_thread::get_id();
-    if (has_ended_ || (caller_ != thread && !is_inside_hold(thread, lock))) {
+    if (has_ended_ || (caller_ != thread && !detect_hold(thread, lock))) {
         return false;
     }
     if (!is_stop_deferred_) {

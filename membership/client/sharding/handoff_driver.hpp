@@ -63,8 +63,8 @@ class HandoffDriver final : public ViewTask, public std::enable_shared_from_this
     [[nodiscard]] std::shared_ptr<void> pin(std::string_view key);
     void release(std::uint64_t key_hash, bool is_owner);
     std::uint32_t token_of(const Held& held);
-    [[nodiscard]] bool has(std::string_view key);
-    [[nodiscard]] bool is_settled();
+    [[nodiscard]] bool has(std::string_view key) const;
+    [[nodiscard]] bool is_settled() const;
 
     [[nodiscard]] bool drives(const RegisteredInstance& registered) const override {
         return registered_.get() == &registered;
@@ -104,7 +104,7 @@ class HandoffDriver final : public ViewTask, public std::enable_shared_from_this
     void ask_for_keys(const RingEpoch& ring, bool is_alone, Clock::time_point now);
     void begin_stop();
     void remove_hold(std::uint64_t key_hash);
-    bool is_inside_hold(std::thread::id thread, std::unique_lock<std::mutex>& lock);
+    bool detect_hold(std::thread::id thread, std::unique_lock<std::mutex>& lock);
     void end_if_done();
     void report_late_handoff();
 
@@ -119,7 +119,7 @@ class HandoffDriver final : public ViewTask, public std::enable_shared_from_this
     const KeepOptions options_;
     const Clock::time_point begun_at_;
 
-    std::mutex mutex_;
+    mutable std::mutex mutex_;
     std::condition_variable changed_;
     std::condition_variable arrived_;  // for requests whose key is on its way to this process
     // Protected by the mutex.

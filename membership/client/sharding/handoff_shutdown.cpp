@@ -244,7 +244,7 @@ void HandoffShutdown::on_exit() {
 // agent gets no `stop`, and counts the end of the process as a crash.
 void HandoffShutdown::hand_off_at_exit_of(std::thread::id thread) {
     std::unique_lock lock(driver_.mutex_);
-    const bool is_blocked = driver_.is_inside_hold(thread, lock);
+    const bool is_blocked = driver_.detect_hold(thread, lock);
     lock.unlock();
     if (is_blocked) {
         report_missed_handoff("end the hold before exit()");

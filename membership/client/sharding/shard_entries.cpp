@@ -76,13 +76,13 @@ void ShardEntries::unpin(const EntryPointer& entry) {
     evict();
 }
 
-bool ShardEntries::is_used_by_this_thread(const std::string& key) {
+bool ShardEntries::is_used_by_this_thread(const std::string& key) const {
     const std::lock_guard lock(mutex_);
     const auto found = all_.find(key);
     return found != all_.end() && found->second->user == std::this_thread::get_id();
 }
 
-bool ShardEntries::has(const EntryPointer& entry) {
+bool ShardEntries::has(const EntryPointer& entry) const {
     const std::lock_guard lock(mutex_);
     return is_cached(entry);
 }

@@ -100,8 +100,8 @@ class ShardEntries {
     // if a partition has healed, the other side may have written the row.
     EntryPointer check_out(const std::string& key, const Ring& ring);
     void check_in(const EntryPointer& entry);
-    [[nodiscard]] bool is_used_by_this_thread(const std::string& key);
-    [[nodiscard]] bool has(const EntryPointer& entry);
+    [[nodiscard]] bool is_used_by_this_thread(const std::string& key) const;
+    [[nodiscard]] bool has(const EntryPointer& entry) const;
 
     // The last acknowledged value, also while a hold or a save uses the entry. Null if it must be
     // loaded.
@@ -158,7 +158,7 @@ class ShardEntries {
     const std::function<Clock::time_point()> now_;
     std::function<void(const std::string&)> warn_;
 
-    std::mutex mutex_;
+    mutable std::mutex mutex_;
     // Protected by the mutex.
     std::map<std::string, EntryPointer> all_;
     std::map<std::uint64_t, EntryPointer> evictable_;  // clean and unused; least recent first

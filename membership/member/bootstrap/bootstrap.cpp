@@ -175,7 +175,7 @@ void Bootstrap::on_refusal(const Notice& notice) {
     note_refusal(notice.peer, notice.text);
     // A joining agent never exits because a seed can't connect back to it: the operator may open a
     // firewall while the agent retries.
-    if (notice.refusal != RefuseCode::Unreached && is_final(notice)) {
+    if (notice.refusal != RefuseCode::Unreached && detect_final_refusal(notice)) {
         core_.failure = sentence;
         return;
     }
@@ -188,7 +188,7 @@ void Bootstrap::on_refusal(const Notice& notice) {
 }
 
 // True if no seed is left that could admit this agent.
-bool Bootstrap::is_final(const Notice& refusal) {
+bool Bootstrap::detect_final_refusal(const Notice& refusal) {
     const std::vector<Endpoint> lasting = lasting_seeds();
     std::vector<std::vector<Endpoint>> seeds;
     for (const Seed& seed : seeds_.seeds()) {
@@ -202,7 +202,7 @@ bool Bootstrap::is_final(const Notice& refusal) {
     const bool is_peer =
         refusal.refusal == RefuseCode::NameTaken && seeds_.is_known_peer(refusal.peer);
     return (is_lasting || is_peer) &&
-           refusals_.are_final(core_.now, refusal, seeds, core_.address()) &&
+           refusals_.detect_final_refusal(core_.now, refusal, seeds, core_.address()) &&
            !core_.engine.status(core_.now).joined;
 }
 
@@ -231,7 +231,7 @@ void Bootstrap::note_key_refusal(const Endpoint& from) {
     // If the seeds require an encryption key that this member lacks, an agent keeps trying. An
     // embedded member fails instead, or each refused program would form a cluster of its own, and
     // own all shard keys.
-    if (is_of_program && !has_keys && is_final(refusal)) {
+    if (is_of_program && !has_keys && detect_final_refusal(refusal)) {
         core_.failure = reason;
     } else if (core_.now >= next_key_log_) {
         next_key_log_ = core_.now + kStrangerLogInterval;
@@ -510,7 +510,7 @@ void Bootstrap::end_join(const Join& join) {
     }
 }
 
-bool Bootstrap::is_foreign_refusal(const Received& message) {
+bool Bootstrap::take_foreign_refusal(const Received& message) {
     bool is_asked = false;
     joins_.for_each([&](const Join& join) {
         is_asked = is_asked || contains(join.attempt.addresses(seeds_), message.peer);

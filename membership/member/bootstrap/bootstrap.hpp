@@ -52,7 +52,7 @@ class Bootstrap {
     void note_key_refusal(const Endpoint& from);
     // True if the message is a refusal from a foreign cluster that only `memberctl join` has named.
     // The caller must drop it, or the engine would take it for its own cluster's refusal, and stop.
-    [[nodiscard]] bool is_foreign_refusal(const Received& message);
+    [[nodiscard]] bool take_foreign_refusal(const Received& message);
 
     // The requests `join` and `join_forget`.
     void serve_join(const Requester& requester, const local::Request& request);
@@ -115,7 +115,7 @@ class Bootstrap {
     [[nodiscard]] std::optional<Endpoint> sole_unreachable_peer() const;
     void note_reason(const Endpoint& from, const std::string& reason);
     void on_refusal(const Notice& notice);
-    [[nodiscard]] bool is_final(const Notice& refusal);
+    [[nodiscard]] bool detect_final_refusal(const Notice& refusal);
     void end_join(const Join& join);
     [[nodiscard]] std::vector<Endpoint> lasting_seeds() const;
 

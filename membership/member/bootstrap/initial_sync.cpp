@@ -41,7 +41,7 @@ void InitialSync::advance() {
         received_ = received;
         pending_for_ = std::min(age + kPendingMax, kOverdueMax);
     }
-    if (knows_cluster() || age >= kOverdueMax) {
+    if (finish_learning() || age >= kOverdueMax) {
         if (age >= kOverdueMax && state_ == InitialSyncState::Pending) {
             core_.log->warn("the member list is still arriving, so programs see only a part of it");
         }
@@ -66,7 +66,7 @@ void InitialSync::enter(InitialSyncState state) {
 // Having joined is not enough: a large table arrives in several messages, and the peer may be
 // starting too. The engine checks both. But agents before 0.9.0 don't say that they are starting,
 // so this member also waits a moment for each seed and saved peer.
-bool InitialSync::knows_cluster() {
+bool InitialSync::finish_learning() {
     const bool has_joined = core_.engine.status(core_.now).joined;
     if (has_table_) {
         return has_joined;

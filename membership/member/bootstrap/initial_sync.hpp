@@ -52,7 +52,7 @@ class InitialSync {
     }
 
   private:
-    [[nodiscard]] bool knows_cluster();
+    [[nodiscard]] bool finish_learning();
     void enter(InitialSyncState state);
 
     AgentCore& core_;

@@ -12,10 +12,10 @@ constexpr Duration kStarting = std::chrono::seconds(30);
 
 }  // namespace
 
-bool Refusals::are_final(Instant now,
-                         const Notice& refusal,
-                         std::span<const std::vector<Endpoint>> seeds,
-                         const Endpoint& self) {
+bool Refusals::detect_final_refusal(Instant now,
+                                    const Notice& refusal,
+                                    std::span<const std::vector<Endpoint>> seeds,
+                                    const Endpoint& self) {
     if (now - started_ > kStarting) {
         return false;
     }

@@ -20,10 +20,10 @@ class Refusals {
     // `refusal` is a notice of the kind JoinRefused. `seeds` has the addresses of each seed. All
     // members may use the same list of seeds, so `self` may be among them. Returns true if the
     // agent must give up, unless it has joined already.
-    [[nodiscard]] bool are_final(Instant now,
-                                 const Notice& refusal,
-                                 std::span<const std::vector<Endpoint>> seeds,
-                                 const Endpoint& self);
+    [[nodiscard]] bool detect_final_refusal(Instant now,
+                                            const Notice& refusal,
+                                            std::span<const std::vector<Endpoint>> seeds,
+                                            const Endpoint& self);
 
   private:
     Instant started_;

@@ -288,7 +288,7 @@ void OwnMetadata::serve_tags(const Requester& requester, const local::Request& r
             return keys.empty() || std::find(keys.begin(), keys.end(), tag.first) != keys.end();
         });
     }
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     Attributes attributes = attributes_;

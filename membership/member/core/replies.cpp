@@ -30,7 +30,7 @@ void Replies::refuse(const Requester& to, std::string_view code, std::string_vie
     reply({to}, std::make_shared<const Pages>(encode_refusal(code, message)));
 }
 
-bool Replies::accepts(const Requester& to, Arguments& arguments) {
+bool Replies::accept(const Requester& to, Arguments& arguments) {
     if (arguments.all_known()) {
         return true;
     }

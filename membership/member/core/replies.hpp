@@ -39,7 +39,7 @@ class Replies {
 
     // Returns true if the request had the right arguments. Otherwise refuses it. Call this after
     // reading all of them.
-    bool accepts(const Requester& to, Arguments& arguments);
+    bool accept(const Requester& to, Arguments& arguments);
 
     // Replies when AgentCore::saved is on the disk, so that a restart can't undo what was asked
     // for.

@@ -57,13 +57,13 @@ bool WeightBalancer::advance() {
     std::erase_if(schedule_, [&own](const auto& entry) { return !own.contains(entry.first); });
     bool is_corrected = false;
     for (const auto& [service, names] : own) {
-        if (!is_due(service, earlier)) {
+        if (!take_due(service, earlier)) {
             continue;
         }
         if (service.empty()) {
             renew_ring_();
             is_corrected |= correct(core_.recorder.ring(), names);
-        } else if (is_small_enough(service)) {
+        } else if (check_size(service)) {
             is_corrected |= correct(service_ring(view, service), names);
         }
     }
@@ -88,7 +88,7 @@ bool WeightBalancer::forget_all() {
     return had_any;
 }
 
-bool WeightBalancer::is_due(const std::string& service, const SharedMembers& earlier) {
+bool WeightBalancer::take_due(const std::string& service, const SharedMembers& earlier) {
     const auto [entry, is_new] = schedule_.try_emplace(service, core_.config.name + '/' + service);
     const bool has_run_before = core_.saved.saved_at_s != 0;
     if (has_run_before && core_.now - core_.started.at < kReturnTime) {
@@ -105,7 +105,7 @@ bool WeightBalancer::is_due(const std::string& service, const SharedMembers& ear
     return entry->second.take_due(core_.now);
 }
 
-bool WeightBalancer::is_small_enough(const std::string& service) {
+bool WeightBalancer::check_size(const std::string& service) {
     std::uint64_t sum = 0;
     for (const auto& [name, member] : seen_) {
         for (const ServiceInstance& instance : member.services) {

@@ -31,8 +31,8 @@ class WeightBalancer {
 
   private:
     bool forget_all();
-    bool is_due(const std::string& service, const SharedMembers& earlier);
-    [[nodiscard]] bool is_small_enough(const std::string& service);
+    bool take_due(const std::string& service, const SharedMembers& earlier);
+    [[nodiscard]] bool check_size(const std::string& service);
     bool correct(Ring ring, const std::vector<std::string>& names);
 
     AgentCore& core_;

@@ -10,7 +10,7 @@ constexpr std::size_t kFollowersMax = 1000;
 
 }  // namespace
 
-bool DnsFollowers::knows(Instant now, const Endpoint& client, const DnsQuery& query) {
+bool DnsFollowers::detect_follower(Instant now, const Endpoint& client, const DnsQuery& query) {
     if (!query.udp_length) {
         return false;
     }

@@ -18,7 +18,7 @@ class DnsFollowers {
   public:
     // Call this for each query. True if it has EDNS, and the client has sent the same one from the
     // same port within the last minute. At most 1000 such queries are remembered.
-    bool knows(Instant now, const Endpoint& client, const DnsQuery& query);
+    bool detect_follower(Instant now, const Endpoint& client, const DnsQuery& query);
 
   private:
     std::map<std::pair<Endpoint, DnsBytes>, Instant> asked_;  // when each query last arrived

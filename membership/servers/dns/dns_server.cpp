@@ -298,7 +298,8 @@ DnsBytes DnsServer::answer(std::span<const std::uint8_t> query,
         const std::size_t accepted = parsed ? parsed->udp_length.value_or(kUdpBytesMin) : 0;
         bytes_max = std::clamp(accepted, kUdpBytesMin, kUdpBytesMax);
     }
-    const bool wants_all = client && parsed && followers_.knows(os_now(), *client, *parsed);
+    const bool wants_all =
+        client && parsed && followers_.detect_follower(os_now(), *client, *parsed);
     const auto source = [&client](const Endpoint& to) { return source_of(client, to); };
     return zone_->answer(query, bytes_max, wants_all ? DnsClient() : source, random_);
 }

@@ -29,16 +29,16 @@ TEST(Refusals, AreFinalWhenAllOtherSeedsHaveRefused) {
     const Notice from_b = refusal(kPeerB, RefuseCode::OtherCluster);
     Refusals refusals(kStart);
 
-    EXPECT_FALSE(refusals.are_final(kStart, from_a, kSeeds, kSelf));
-    EXPECT_FALSE(refusals.are_final(kStart, from_a, kSeeds, kSelf));
-    EXPECT_TRUE(refusals.are_final(kStart + 30s, from_b, kSeeds, kSelf));
+    EXPECT_FALSE(refusals.detect_final_refusal(kStart, from_a, kSeeds, kSelf));
+    EXPECT_FALSE(refusals.detect_final_refusal(kStart, from_a, kSeeds, kSelf));
+    EXPECT_TRUE(refusals.detect_final_refusal(kStart + 30s, from_b, kSeeds, kSelf));
 }
 
 TEST(Refusals, AreFinalAtOnceIfTheNameIsTakenButOnlyAtFirst) {
     const Notice taken = refusal(kPeerA, RefuseCode::NameTaken);
 
-    EXPECT_TRUE(Refusals(kStart).are_final(kStart + 30s, taken, kSeeds, kSelf));
-    EXPECT_FALSE(Refusals(kStart).are_final(kStart + 31s, taken, kSeeds, kSelf));
+    EXPECT_TRUE(Refusals(kStart).detect_final_refusal(kStart + 30s, taken, kSeeds, kSelf));
+    EXPECT_FALSE(Refusals(kStart).detect_final_refusal(kStart + 31s, taken, kSeeds, kSelf));
 }
 
 }  // namespace

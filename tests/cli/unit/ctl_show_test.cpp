@@ -112,10 +112,10 @@ TEST_F(CtlShow, AnAgentThatStartsLearnsWhoOwnsTheKeys) {
     const auto event = [](std::uint64_t seq, const std::string& second) {
         return Document{{"seq", seq}, {"time", "2026-01-02T03:04:" + second + ".000000Z"}};
     };
-    EXPECT_FALSE(starts.is_learning(read_event(event(70, "01"))));
-    EXPECT_TRUE(starts.is_learning(read_event(event(2, "02"))));
-    EXPECT_TRUE(starts.is_learning(read_event(event(3, "03"))));
-    EXPECT_FALSE(starts.is_learning(read_event(event(4, "30"))));
+    EXPECT_FALSE(starts.detect_learning(read_event(event(70, "01"))));
+    EXPECT_TRUE(starts.detect_learning(read_event(event(2, "02"))));
+    EXPECT_TRUE(starts.detect_learning(read_event(event(3, "03"))));
+    EXPECT_FALSE(starts.detect_learning(read_event(event(4, "30"))));
 
     Document ring = event(2, "02");
     ring["type"] = "ring";

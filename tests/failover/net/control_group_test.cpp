@@ -147,13 +147,13 @@ TEST(Survivors, ShortWaitsForAHealthyDiskDontAddUp) {
     Instant now{};
     for (int count = 0; count < 10; ++count) {
         now += std::chrono::seconds(1);
-        EXPECT_FALSE(waits.are_endless(now, {std::to_string(count)}));
+        EXPECT_FALSE(waits.detect_endless_wait(now, {std::to_string(count)}));
         EXPECT_FALSE(waits.have_lasted(now));
     }
     now += std::chrono::seconds(1);
-    EXPECT_FALSE(waits.are_endless(now, {"9"}));
+    EXPECT_FALSE(waits.detect_endless_wait(now, {"9"}));
     EXPECT_TRUE(waits.have_lasted(now));
-    EXPECT_TRUE(waits.are_endless(now + std::chrono::seconds(5), {"9"}));
+    EXPECT_TRUE(waits.detect_endless_wait(now + std::chrono::seconds(5), {"9"}));
 }
 
 TEST(Survivors, AreKnownToAnotherRunUntilTheyEnd) {

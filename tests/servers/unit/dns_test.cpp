@@ -511,14 +511,14 @@ TEST(DnsFollowers, AskTheSameAgainFromTheSamePort) {
     const Endpoint other = parse_endpoint("127.0.0.1:4001").value();
     const Instant start{std::chrono::hours(1)};
     DnsFollowers followers;
-    EXPECT_FALSE(followers.knows(start, client, query("web.service.prod", true)));
-    EXPECT_FALSE(followers.knows(start, client, query("db.service.prod", true)));
-    EXPECT_FALSE(followers.knows(start, other, query("web.service.prod", true)));
-    EXPECT_FALSE(followers.knows(start, client, query("web.service.prod", false)));
-    EXPECT_TRUE(
-        followers.knows(start + std::chrono::seconds(10), client, query("web.service.prod", true)));
-    EXPECT_FALSE(
-        followers.knows(start + std::chrono::hours(1), client, query("web.service.prod", true)));
+    EXPECT_FALSE(followers.detect_follower(start, client, query("web.service.prod", true)));
+    EXPECT_FALSE(followers.detect_follower(start, client, query("db.service.prod", true)));
+    EXPECT_FALSE(followers.detect_follower(start, other, query("web.service.prod", true)));
+    EXPECT_FALSE(followers.detect_follower(start, client, query("web.service.prod", false)));
+    EXPECT_TRUE(followers.detect_follower(start + std::chrono::seconds(10), client,
+                                          query("web.service.prod", true)));
+    EXPECT_FALSE(followers.detect_follower(start + std::chrono::hours(1), client,
+                                           query("web.service.prod", true)));
 }
 
 TEST(Dns, NeverAnswersAnswers) {

@@ -17,7 +17,7 @@ class CheckScheduleTest : public testing::Test {
     Duration run(bool passes) {
         const Instant before = now_;
         now_ = schedule_.wake_at();
-        EXPECT_TRUE(schedule_.is_due(now_));
+        EXPECT_TRUE(schedule_.start_if_due(now_));
         schedule_.ended(now_, {passes, "no"});
         return now_ - before;
     }
@@ -31,7 +31,7 @@ class CheckScheduleTest : public testing::Test {
 TEST_F(CheckScheduleTest, AnnouncesAnotherReasonOnlyForAnotherOutcome) {
     const auto announced_after = [this](const std::string& reason) {
         now_ = schedule_.wake_at();
-        EXPECT_TRUE(schedule_.is_due(now_));
+        EXPECT_TRUE(schedule_.start_if_due(now_));
         schedule_.ended(now_, {false, reason});
         return schedule_.announced_reason();
     };
@@ -84,9 +84,9 @@ TEST_F(CheckScheduleTest, ACheckIsLateAfterItsTimeout) {
     check.timeout = std::chrono::seconds(9);
     schedule_ = CheckSchedule(check);
     begin();
-    ASSERT_TRUE(schedule_.is_due(now_));
-    EXPECT_FALSE(schedule_.is_late(now_ + std::chrono::seconds(8)));
-    EXPECT_TRUE(schedule_.is_late(now_ + std::chrono::seconds(9)));
+    ASSERT_TRUE(schedule_.start_if_due(now_));
+    EXPECT_FALSE(schedule_.time_out_if_late(now_ + std::chrono::seconds(8)));
+    EXPECT_TRUE(schedule_.time_out_if_late(now_ + std::chrono::seconds(9)));
 }
 
 TEST_F(CheckScheduleTest, AFailureIsCheckedAgainSoon) {
@@ -110,13 +110,13 @@ TEST_F(CheckScheduleTest, AProgramThatIsNeverReadyIsCheckedMoreRarely) {
 
 TEST_F(CheckScheduleTest, ACheckThatHangsHasFailedAndNeverRunsTwiceAtOnce) {
     begin();
-    ASSERT_TRUE(schedule_.is_due(now_));
+    ASSERT_TRUE(schedule_.start_if_due(now_));
     now_ += std::chrono::seconds(4);
-    EXPECT_FALSE(schedule_.is_due(now_));
-    EXPECT_FALSE(schedule_.is_late(now_));
+    EXPECT_FALSE(schedule_.start_if_due(now_));
+    EXPECT_FALSE(schedule_.time_out_if_late(now_));
     now_ += std::chrono::seconds(1);
-    EXPECT_TRUE(schedule_.is_late(now_));
-    EXPECT_FALSE(schedule_.is_due(now_));
+    EXPECT_TRUE(schedule_.time_out_if_late(now_));
+    EXPECT_FALSE(schedule_.start_if_due(now_));
 
     schedule_.ended(now_, {true, ""});
 
@@ -150,7 +150,7 @@ TEST(CheckSchedules, SpreadOverTheirIntervalAfterAStartAndAfterAPause) {
     }
     for (int i = 0; i < 2; ++i, now += 1h) {  // The second time, all are late.
         for (CheckSchedule& check : checks) {
-            ASSERT_TRUE(check.is_due(now));
+            ASSERT_TRUE(check.start_if_due(now));
             check.ended(now, {true, ""});
             EXPECT_LE(check.wake_at(), now + check.check().every);
         }
@@ -158,7 +158,7 @@ TEST(CheckSchedules, SpreadOverTheirIntervalAfterAStartAndAfterAPause) {
 
         for (CheckSchedule& check : checks) {  // From then on, the interval is as it should be.
             const Instant due = check.wake_at();
-            ASSERT_TRUE(check.is_due(due));
+            ASSERT_TRUE(check.start_if_due(due));
             check.ended(due, {true, ""});
             EXPECT_EQ(check.wake_at(), due + check.check().every);
         }

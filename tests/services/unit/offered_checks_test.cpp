@@ -24,8 +24,8 @@ TEST(OfferedChecks, FailAfterOneTimeoutOf9SecondsUnlessTheMachineWasPaused) {
         checks::CheckSchedule schedule(check_of({{"address", "127.0.0.1:80"}, {"check", "/"}}));
         const Instant end(std::chrono::seconds{seconds});
         schedule.begin(Instant());
-        schedule.is_due(Instant());
-        schedule.ended(end, {!schedule.is_late(end), ""});
+        schedule.start_if_due(Instant());
+        schedule.ended(end, {!schedule.time_out_if_late(end), ""});
         return schedule.is_sick();
     };
     EXPECT_FALSE(is_sick_after(8));
@@ -39,9 +39,9 @@ TEST(OfferedChecks, NeedThreeErrorsInARowAfterATimeoutToo) {
     std::string verdicts;
     for (const char result : std::string("teeteee")) {  // timeouts and errors
         const Instant begin = schedule.wake_at();
-        schedule.is_due(begin);
+        schedule.start_if_due(begin);
         const Instant end = result == 't' ? schedule.wake_at() : begin;
-        schedule.is_late(end);
+        schedule.time_out_if_late(end);
         schedule.ended(end, {false, "status 503"});
         verdicts += schedule.has_timed_out() ? 't' : 'e';
     }

@@ -26,10 +26,10 @@ class StuckCheck : public testing::Test {
         int results = 0;
         for (const Instant end = now_ + length; schedule_.wake_at() <= end;) {
             now_ = schedule_.wake_at();
-            if (schedule_.is_due(now_)) {
+            if (schedule_.start_if_due(now_)) {
                 schedule_.started(start_process());
             }
-            if (schedule_.is_late(now_)) {
+            if (schedule_.time_out_if_late(now_)) {
                 schedule_.ended(now_, {});
                 ++results;
             }
@@ -107,7 +107,7 @@ TEST_F(StuckCheck, HasItsUsualPaceAgainOnceANewProcessHasPassed) {
     schedule_.ended(now_, {true, ""});
 
     EXPECT_TRUE(schedule_.is_well());
-    EXPECT_TRUE(schedule_.is_due(now_ + 5s));
+    EXPECT_TRUE(schedule_.start_if_due(now_ + 5s));
 }
 
 }  // namespace

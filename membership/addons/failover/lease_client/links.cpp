@@ -30,7 +30,8 @@ struct Failures {
 
     Instant since = kNever;
 
-    bool is_worth_saying(Instant now, const std::string& problem, Duration quiet_for) {
+    // Counts a failure. True if it is time to report its problem.
+    bool detect_new_problem(Instant now, const std::string& problem, Duration quiet_for) {
         since = std::min(since, now);
         // Before the reason comes the endpoint.
         const std::string reason = problem.substr(std::min(problem.find(": "), problem.size()));
@@ -236,7 +237,7 @@ void StoreLink::answer() {
         Failures& failures = transaction.writes.empty() ? of_reads : of_writes;
         if (news.reply.is_answered) {
             failures = {};
-        } else if (failures.is_worth_saying(os_now(), news.reply.problem, quiet_for_)) {
+        } else if (failures.detect_new_problem(os_now(), news.reply.problem, quiet_for_)) {
             news.complaint =
                 "the lease store can't be reached (" + news.reply.problem + "); trying again";
         }

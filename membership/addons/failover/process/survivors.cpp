@@ -247,7 +247,7 @@ Survivors find_survivors(const std::vector<pid_t>& processes) {
             named->is_blocked, ids, waits, name};
 }
 
-bool DiskWaits::are_endless(Instant now, const std::set<std::string>& waits) {
+bool DiskWaits::detect_endless_wait(Instant now, const std::set<std::string>& waits) {
     std::erase_if(since_, [&waits](const auto& wait) { return !waits.contains(wait.first); });
     bool result = false;
     for (const std::string& wait : waits) {

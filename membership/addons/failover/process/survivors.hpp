@@ -35,8 +35,8 @@ std::string left_behind_text(const std::vector<pid_t>& processes);
 class DiskWaits {
   public:
     // Takes Survivors::waits once a second. True if one wait has lasted 6 s: the disk is dead.
-    bool are_endless(Instant now, const std::set<std::string>& waits);
-    // True if a disk wait began before the latest are_endless(), which was called at `now`.
+    bool detect_endless_wait(Instant now, const std::set<std::string>& waits);
+    // True if a disk wait began before the latest detect_endless_wait(), which was called at `now`.
     [[nodiscard]] bool have_lasted(Instant now) const;
 
   private:

@@ -342,7 +342,7 @@ bool Watchdog::is_command_spared() const {
 }
 
 // The reaper stops a spared command. If the reaper was killed, this process has inherited the task.
-bool Watchdog::has_command_stopped() {
+bool Watchdog::finish_command_stop() {
     if (processes_.child > 0) {
         return false;
     }
@@ -352,7 +352,7 @@ bool Watchdog::has_command_stopped() {
 
 bool Watchdog::destroy() {
     auto& [outputs, child, watchdog, group, life] = processes_;
-    const bool is_stopping = is_command_spared() && !make_outside_ && !has_command_stopped();
+    const bool is_stopping = is_command_spared() && !make_outside_ && !finish_command_stop();
     const bool is_empty = !is_stopping && (!group || group->end());
     OutsideCommand* const command = is_command_spared() ? nullptr : outside();
     const bool is_command_gone = command == nullptr || command->kill(os_now());
@@ -402,7 +402,7 @@ Survivors Watchdog::survivors() {
     // kernel lock looks the same. Else a holder that shuts down would abandon a file system still
     // in use.
     const Instant now = os_now();
-    const bool is_endless = own_waits_.are_endless(now, result.waits);
+    const bool is_endless = own_waits_.detect_endless_wait(now, result.waits);
     result.is_blocked = others.is_blocked || is_endless;
     if (others.is_blocked || !result.is_blocked) {
         result.text = others.text;

@@ -150,7 +150,7 @@ class Watchdog {
     OutsideCommand* outside();  // null: the command is a program, or was never started
     void send(const WatchdogAction& action) const;
     [[nodiscard]] bool is_command_spared() const;
-    bool has_command_stopped();
+    bool finish_command_stop();
 
     OwnedFd socket_;
     Processes processes_;

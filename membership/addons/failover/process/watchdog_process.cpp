@@ -348,7 +348,7 @@ class WatchdogProcess {
             }
             const std::int32_t program = child->second;
             children_.erase(child);
-            if (!is_helper(program) && is_stopping()) {
+            if (!is_helper(program) && detect_stop()) {
                 left_ = {WatchdogReport::Kind::Ended, program, status};
             } else {
                 report(WatchdogReport::Kind::Ended, program, status, pid);
@@ -358,7 +358,7 @@ class WatchdogProcess {
 
     // Whether the command has ended because of a stop signal. If the terminal or systemd sent it,
     // the watchdog has received it too.
-    bool is_stopping() {
+    bool detect_stop() {
         for (const int number : {SIGTERM, SIGINT}) {
             if (receives_signal(number, Duration::zero())) {
                 note_stop(number, number == SIGTERM);

@@ -10,8 +10,9 @@ namespace memberd::failover {
 
 class Repair {
   public:
-    // `is_needed`: the standby check fails, and the holder is healthy.
-    bool is_due(Instant now, bool is_needed) {
+    // Returns true if a repair is due. `is_needed`: the standby check fails, and the holder is
+    // healthy.
+    bool advance(Instant now, bool is_needed) {
         backoff_ = is_needed ? backoff_ : kFirst;
         due_at_ = !is_needed ? kNever : due_at_ == kNever ? now + backoff_ : due_at_;
         return now >= due_at_;

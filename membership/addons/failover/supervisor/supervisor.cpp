@@ -277,7 +277,7 @@ void Supervisor::go_on_stopping(Instant now) {
     if (role_.in<Role::Active>() && !program_.in<Program::Stopping>()) {
         role_.demote(now, is_running(), out_);
     }
-    if (term_.is_time_to_find_survivors(now)) {
+    if (term_.take_survivor_search(now)) {
         if (!options_.is_hot) {
             out_.emplace_back(action::EndIdleConnections{});
         }

@@ -60,7 +60,7 @@ bool Term::yields_for_failure(Instant now, bool standbys_run_all_checks) const {
            (may_do_better && now >= std::get<Serving>(state_).stays_until);
 }
 
-bool Term::is_time_to_find_survivors(Instant now) {
+bool Term::take_survivor_search(Instant now) {
     auto& stopping = std::get<Stopping>(state_);
     if (now < stopping.find_survivors_at) {
         return false;
@@ -70,7 +70,7 @@ bool Term::is_time_to_find_survivors(Instant now) {
 }
 
 bool Term::waits_for_dead_disk(Instant now, const Survivors& left) {
-    return std::get<Stopping>(state_).disk_waits.are_endless(now, left.waits);
+    return std::get<Stopping>(state_).disk_waits.detect_endless_wait(now, left.waits);
 }
 
 void Term::name_slow_process(Instant now, const Survivors& left, Actions& out) {

@@ -63,8 +63,8 @@ class Term {
     bool yields_for_weakness(Instant now, const Health& health);
     [[nodiscard]] bool yields_for_failure(Instant now, bool standbys_run_all_checks) const;
 
-    // These require Stopping. is_time_to_find_survivors() is true once a second.
-    bool is_time_to_find_survivors(Instant now);
+    // These require Stopping. take_survivor_search() is true once a second.
+    bool take_survivor_search(Instant now);
     bool waits_for_dead_disk(Instant now, const Survivors& left);
     void name_slow_process(Instant now, const Survivors& left, Actions& out);
 

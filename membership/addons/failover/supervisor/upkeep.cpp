@@ -23,7 +23,7 @@ Upkeep::Step Upkeep::find_step(Instant now,
     const bool is_running = program.in<Program::Running>() != nullptr;
     off_since_ = is_off ? std::min(off_since_, now) : kNever;
     const bool has_primary = has_driver_ && lease.has_healthy_holder(now);
-    const bool needs_repair = repair_.is_due(
+    const bool needs_repair = repair_.advance(
         now, has_primary && is_running && role.is_demoted() && !health.unfit.empty());
     if (program.in<Program::Stopping>()) {
         return Step::None;

@@ -254,7 +254,7 @@ std::optional<int> Runner::follow(Instant now, Starting& starting) {
             return std::nullopt;
         }
     }
-    if (has_dead_disk(now)) {
+    if (detect_dead_disk(now)) {
         say("a unit can't stop, because it waits for a dead disk");
         return kFailedStatus;
     }
@@ -269,13 +269,13 @@ std::optional<int> Runner::follow(Instant now, Starting& starting) {
 // Detects a dead disk during a stop that an operator or systemd ordered, for which systemd may wait
 // an hour. During the end of a term, the supervisor detects it. A driver's program may be saving
 // its data, and holds up no successor.
-bool Runner::has_dead_disk(Instant now) {
+bool Runner::detect_dead_disk(Instant now) {
     if (names_.fencing == failover::Fencing::Address || !is_stopping(systemd_->unit_state()) ||
         now < poll_waits_at_) {
         return false;
     }
     poll_waits_at_ = now + kPollWaits;
-    return disk_waits_.are_endless(now, failover::find_survivors(processes()).waits);
+    return disk_waits_.detect_endless_wait(now, failover::find_survivors(processes()).waits);
 }
 
 std::optional<int> Runner::follow_end(Instant now, Stopping& stopping) {
@@ -340,7 +340,7 @@ void Runner::stop_all() {
     }
 }
 
-bool Runner::Killing::may_repeat(Instant now) {
+bool Runner::Killing::take_repeat(Instant now) {
     if (now < repeat_at) {
         return false;
     }
@@ -377,7 +377,7 @@ bool Runner::kill(Instant now) {
         killing.is_stop_ordered = false;
         // The stop is ordered even while systemd is slow to answer: it may be about to restart the
         // units.
-        if (killing.may_repeat(now)) {
+        if (killing.take_repeat(now)) {
             stop_all();
             killing.is_stop_ordered = is_forbidden && is_dead;
         }
@@ -388,7 +388,7 @@ bool Runner::kill(Instant now) {
     }
     if (has_live_units() || !groups_.unmounts(systemd_->unit_state()).empty()) {
         kill_mount_users(systemd_->unit_state(), groups_);
-        if (killing.may_repeat(now)) {
+        if (killing.take_repeat(now)) {
             repeat_stops(systemd_->unit_state().all());
         }
         return false;

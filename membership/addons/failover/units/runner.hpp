@@ -87,7 +87,7 @@ class Runner final : public failover::OutsideCommand {
     };
 
     struct Killing {
-        [[nodiscard]] bool may_repeat(Instant now);  // a stop order, which the caller then gives
+        [[nodiscard]] bool take_repeat(Instant now);  // a stop order, which the caller then gives
 
         Instant since;
         Instant repeat_at;
@@ -105,7 +105,7 @@ class Runner final : public failover::OutsideCommand {
     void stop_left_parts(const std::string& name);
     void repeat_stops(const std::vector<const Unit*>& units);
     void stop_all();
-    [[nodiscard]] bool has_dead_disk(Instant now);
+    [[nodiscard]] bool detect_dead_disk(Instant now);
     [[nodiscard]] bool has_live_units() const;
     bool finish_kill(Instant now, Killing& killing);
     void note_living();

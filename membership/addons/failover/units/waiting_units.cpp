@@ -108,7 +108,7 @@ std::string WaitingUnits::find_obstacle(Instant now, Lease lease) {
     if (std::string obstacle = units::find_obstacle(systemd_.unit_state()); !obstacle.empty()) {
         return obstacle;
     }
-    if (has_new_parts()) {
+    if (detect_new_parts()) {
         restart_.start();
         return "other units belong to it now";
     }
@@ -120,7 +120,7 @@ std::string WaitingUnits::find_obstacle(Instant now, Lease lease) {
 
 // True if the service has gained a unit, such as a new PostgreSQL cluster. The supervisor then
 // restarts, and gives that unit the drop-in that keeps it from starting on every machine.
-bool WaitingUnits::has_new_parts() {
+bool WaitingUnits::detect_new_parts() {
     if (!systemd_.is_fresh()) {
         return false;
     }

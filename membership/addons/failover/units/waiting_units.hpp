@@ -90,7 +90,7 @@ class WaitingUnits {
   private:
     [[nodiscard]] std::string standby_target() const;
     std::optional<services::FailoverPolicy> find_changed_policy(Instant now);
-    [[nodiscard]] bool has_new_parts();
+    [[nodiscard]] bool detect_new_parts();
     void stop_strays(Instant now, Lease lease);
     void forget_ended_strays();
     std::string find_hang(Instant now);

@@ -77,7 +77,7 @@ void KeyRotation::serve(const Requester& requester, const local::Request& reques
     Arguments arguments(request.arguments);
     const bool has_leaked = request.arguments.contains("trusted");
     const std::vector<std::string> names = arguments.texts("trusted", Arguments::Need::Optional);
-    if (!core_.replies.accepts(requester, arguments)) {
+    if (!core_.replies.accept(requester, arguments)) {
         return;
     }
     if (keys_.is_changing()) {

@@ -97,10 +97,10 @@ void OfferedChecks::take_over(Instant now, const Document& wanted) {
 
 void OfferedChecks::run_checks(Instant now) {
     for (auto& [id, checked] : all_) {
-        if (checked.schedule.is_due(now)) {
+        if (checked.schedule.start_if_due(now)) {
             network_.start(id, checked.schedule.check());
         }
-        if (checked.schedule.is_late(now)) {
+        if (checked.schedule.time_out_if_late(now)) {
             network_.stop(id);
         }
     }

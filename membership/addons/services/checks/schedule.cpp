@@ -52,7 +52,7 @@ void CheckSchedule::end() {
     is_running_ = false;
 }
 
-bool CheckSchedule::is_due(Instant now) {
+bool CheckSchedule::start_if_due(Instant now) {
     if (is_running_ || now < next_) {
         return false;
     }
@@ -66,7 +66,7 @@ bool CheckSchedule::is_due(Instant now) {
     return !is_held_back_;
 }
 
-bool CheckSchedule::is_late(Instant now) {
+bool CheckSchedule::time_out_if_late(Instant now) {
     if (!is_running_ || now < late_at_) {
         return false;
     }

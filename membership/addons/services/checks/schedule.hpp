@@ -31,7 +31,7 @@ class CheckSchedule {
 
     // True once each time the caller must start the check; it then counts as running. While
     // StuckRuns allows no start, a run has no process, and times out like any other.
-    bool is_due(Instant now);
+    bool start_if_due(Instant now);
 
     // The running check is a command, and this is its process.
     void started(pid_t process) { process_ = is_running_ ? process : 0; }
@@ -40,7 +40,7 @@ class CheckSchedule {
     [[nodiscard]] pid_t process() const { return process_; }
 
     // True once if the running check takes too long. The caller then calls ended(), and stops it.
-    bool is_late(Instant now);
+    bool time_out_if_late(Instant now);
     void ended(Instant now, const Finding& finding);
     // The check can't tell, so the program stays as healthy or unhealthy as it was.
     void ended_in_doubt(Instant now, const std::string& reason);

@@ -168,7 +168,7 @@ CheckSchedule& Presence::schedule(std::size_t index) {
 
 std::optional<std::size_t> Presence::next_due(Instant now) {
     for (std::size_t i = 0; i < check_count(); ++i) {
-        if (schedule(i).is_due(now)) {
+        if (schedule(i).start_if_due(now)) {
             return i;
         }
     }
@@ -177,7 +177,7 @@ std::optional<std::size_t> Presence::next_due(Instant now) {
 
 std::optional<std::size_t> Presence::next_late(Instant now) {
     for (std::size_t i = 0; i < check_count(); ++i) {
-        if (schedule(i).is_late(now)) {
+        if (schedule(i).time_out_if_late(now)) {
             check_ended(now, i, {});
             return i;
         }

@@ -236,7 +236,7 @@ class Forward:
             await relay.run()
         except NoAnswer as error:
             reason = f"{owner.name} may have run it: {error}"
-            if await relay.has_met_tls():
+            if await relay.detect_tls():
                 reason = (
                     f"{owner.name} speaks TLS on the port that shard() names, but Forward needs plain HTTP: "
                     "end TLS at a load balancer"

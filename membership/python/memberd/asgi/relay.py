@@ -193,7 +193,7 @@ class Relay:
         else:
             raise NoAnswer(504, f"nothing has arrived for {self._timeout:g} s")
 
-    async def has_met_tls(self) -> bool:
+    async def detect_tls(self) -> bool:
         """After NoAnswer.
 
         A TLS server closes the connection without a word, so this asks each address that has never answered, once.

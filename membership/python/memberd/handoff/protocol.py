@@ -69,7 +69,7 @@ class Handoff:
     def _next_work(self, now: float, view: ServiceView, held: list[int]) -> Work | None:
         if view.link.contact != Contact.CURRENT:
             return self._flush_alone(now, held)
-        if not self._is_view_usable(now, view):
+        if not self._accept_view(now, view):
             return None
         was_unwatched = not self.is_coordinated() and view.link.returns != self._link.returns
         self._link, self._returned_at = view.link, None
@@ -421,7 +421,7 @@ class Handoff:
         is_idle = self.session.step == Step.EVICTED and not self.session.own_pins and self.stuck != Stuck.AWAITED
         return STALL_MIN_S if is_idle else self.own_limit()
 
-    def _is_view_usable(self, now: float, view: ServiceView) -> bool:
+    def _accept_view(self, now: float, view: ServiceView) -> bool:
         earlier, self.name = self.name, view.name
         if earlier not in ("", view.name):
             self._discard_all()  # The agent is back under another name, so all keys have moved.

@@ -44,7 +44,7 @@ class News(Generic[T]):
             follower = self._follower()
             with follower.changed:
                 self._wants_more(follower, threading.current_thread())
-                while not (self._is_closed or self._has_changed(follower)):
+                while not (self._is_closed or self._detect_change(follower)):
                     follower.changed.wait()
             if self._is_closed or follower.is_closing:
                 raise StopIteration
@@ -64,7 +64,7 @@ class News(Generic[T]):
             with follower.changed:
                 self._wants_more(follower, threading.current_thread(), asyncio.current_task())
             with follower.calling(lambda: loop.call_soon_threadsafe(is_changed.set)):
-                while not (self._is_closed or self._has_changed(follower)):
+                while not (self._is_closed or self._detect_change(follower)):
                     await is_changed.wait()
                     is_changed.clear()
             if self._is_closed or follower.is_closing:
@@ -78,7 +78,7 @@ class News(Generic[T]):
         if self._takes_keys:
             follower.move_readers.add(self)
 
-    def _has_changed(self, follower: Follower) -> bool:
+    def _detect_change(self, follower: Follower) -> bool:
         """True if something has changed since the last look."""
         with follower.changed:
             seen, self._seen = self._seen, (follower, self._progress(follower))
