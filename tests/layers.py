@@ -21,6 +21,7 @@ Rules
   locale     Outside the core, the libraries wrap each stream in Classic<>, which ignores the global locale.
   unordered  A hash map in the core needs the comment `never iterated`, on its line or the one above. Its order is
              random, so nothing visible may depend on it.
+  question   A method that is named as a question, such as is_due(), is const. One that acts gets a verb as its name.
   checked    A simulated test creates a CheckedCluster, which asserts the invariants, and no plain Cluster.
   cycle      No module of the Python library imports itself, also not through others.
   top        The top folder holds only the source folders, and files that tools expect there.
@@ -240,6 +241,12 @@ TOKEN = re.compile(
 INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*(?P<how>[<"])(?P<path>[^>"]+)[>"]', re.M)
 PLAIN_CLUSTER = re.compile(r"(?<!::)\b(?:sim::)?Cluster(?:\s+\w+)?\s*[({;>=]")
 PLAIN_STREAM = re.compile(r"(?<!Classic<)\bstd::(?:if|[io]?string)stream\b")  # OWNED has the others.
+ACTING_QUESTION = re.compile(
+    r"^ +(?:\[\[nodiscard\]\] |virtual )*(?:bool|Result<bool>) (?P<name>(?:is|are|was|has|knows|needs|can|may|must)"
+    r"(?:_\w+)?)\((?:[^()]|\([^()]*\))*\)(?!\s*const)",
+    re.M,
+)
+RELEASED_NAMES = {"membership/instance.hpp", "chaos/model/handoff/rules_0_4_0.hpp"}  # No method here can be renamed.
 UNORDERED = re.compile(r"\bunordered_(?:multi)?(?:map|set)\s*<")
 
 
@@ -307,6 +314,9 @@ def check_cpp(path, text):
     if folder in IN_USER_PROGRAMS and not in_core(path):
         for match in PLAIN_STREAM.finditer(code):
             yield line_of(match), "locale", "use Classic<> of membership/base/classic_stream.hpp, or fmt"
+    if folder_of(path) != "tests" and path not in RELEASED_NAMES:
+        for match in ACTING_QUESTION.finditer(code):
+            yield line_of(match), "question", f"make {match['name']}() const, or name it after what it does"
     for match in INCLUDE.finditer(code):
         included = match.group("path")
         for rule, message in check_include(path, included):

@@ -20,6 +20,7 @@ CLEAN = {
     "gossip/table.hpp": "#include <unordered_map>\n// Looked up by name, never iterated.\n"
     "std::unordered_map<int, int> by_name;\nint last_time(int now); int a = last_time(0);\n"
     "Duration time(Instant now); void send(int); bool brand(int); int x = brand(1);\n",
+    "gossip/quota.hpp": "    bool may_send(Instant now = late()) const;\n    static bool is_odd(int number);\n",
     "gossip/wire/endpoint.cpp": "#include <arpa/inet.h>\n",
     "gossip/zmq/transport.cpp": '#include <zmq.hpp>\n#include "gossip/zmq/transport.hpp"\n'
     "auto t = steady_clock::now();\n",
@@ -114,6 +115,7 @@ BROKEN = [
     ("standard", "<msgpack.hpp>", "detector/b.hpp", "#include <msgpack.hpp>\n"),
     ("standard", "<sys/types.h>", "detector/c.hpp", "#include <sys/types.h>\n"),
     ("unordered", "never iterated", "gossip/c.hpp", "std::unordered_set<int> peers;\n"),
+    ("question", "make may_send() const", "cli/q.hpp", "    [[nodiscard]] bool may_send(Instant now = late());\n"),
     ("locale", "use Classic<>", "membership/client/h.cpp", "std::istringstream(text) >> token;\n"),
     ("owner", "people and NTP set the wall clock", "cli/b.cpp", "auto t = std::chrono::system_clock::now();\n"),
     (
