@@ -61,7 +61,7 @@ failed_cases_in() {
     LC_ALL=C sed -nE -e 's/^\[  FAILED  \] ([^ ,]+\.[^ ,]+).*/\1/p' \
         -e 's/^(FAIL|ERROR): (\w+) \((__main__\.)?([[:alnum:]_.]+)\.\2\).*/\4.\2/p' \
         -e 's/^(FAIL|ERROR): (\w+) \((__main__\.)?([[:alnum:]_.]+)\).*/\4.\2/p' \
-        -e 's/^--- FAIL: ([^ ]+).*/\1/p' \
+        -e 's/^--- FAIL(ED)?: ([^ ]+).*/\2/p' \
         -e 's/^FAILED:? ([^(].{0,119}).*/\1/p' "$1" | LC_ALL=C sort -u
 }
 

@@ -96,6 +96,7 @@ class Results(unittest.TestCase):
             (f"echo '{googletest}'", ["Agent.Stops", "Sizes/Ring.Moves/2"]),
             (self.python(UNITTEST), ["Lease.test_fails", "Lease.test_raises", "Store.setUpClass"]),
             ("echo '--- FAIL: TestPick (0.01s)'", ["TestPick"]),
+            ("echo '--- ok: trial_freeze\n--- FAILED: trial_kill'", ["trial_kill"]),
             ("echo 'ok: test_joins, 1 s\nFAILED: test_leaves\nFAILED restarts'", ["restarts", "test_leaves"]),
         ):
             (self.build / "again").unlink(missing_ok=True)
