@@ -65,10 +65,16 @@ failed_cases_in() {
         -e 's/^FAILED:? ([^(].{0,119}).*/\1/p' "$1" | LC_ALL=C sort -u
 }
 
+# unfinished_case_in LOG: prints the case of GoogleTest that was running when its program crashed or timed out.
+unfinished_case_in() {
+    LC_ALL=C awk '/^\[ RUN      \] / { name = $4 } /\[ +(OK|FAILED|SKIPPED) +\] / { name = "" }
+                  END { if (name != "") print name " (crashed or timed out)" }' "$1"
+}
+
 # record_repeat PRESET TEST LOG
 record_repeat() {
     local cases
-    mapfile -t cases < <(failed_cases_in "$3")
+    mapfile -t cases < <(failed_cases_in "$3" && unfinished_case_in "$3")
     repeated+=("  $2 ($1), first log: $3" "${cases[@]/#/    }")
 }
 

@@ -94,6 +94,11 @@ class Results(unittest.TestCase):
         )
         for command, cases in (
             (f"echo '{googletest}'", ["Agent.Stops", "Sizes/Ring.Moves/2"]),
+            (
+                "echo '[ RUN      ] Agent.Starts\n[       OK ] Agent.Starts (1 ms)\n[ RUN      ] Agent.Hangs'",
+                ["Agent.Hangs (crashed or timed out)"],
+            ),
+            ("echo '[ RUN      ] Agent.Stops\n[  FAILED  ] Agent.Stops (1 ms)'", ["Agent.Stops"]),
             (self.python(UNITTEST), ["Lease.test_fails", "Lease.test_raises", "Store.setUpClass"]),
             ("echo '--- FAIL: TestPick (0.01s)'", ["TestPick"]),
             ("echo '--- ok: trial_freeze\n--- FAILED: trial_kill'", ["trial_kill"]),
