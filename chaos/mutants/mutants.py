@@ -61,7 +61,7 @@ MEMBERSHIP = (
             "        return by_order(held.generation, heard.generation);",
             "        return by_order(heard.generation, held.generation);")),
     mutant("no-tombstones", "dead and left members are remembered, so that old claims can't bring them back",
-           ("gossip/claims/claims.cpp",
+           ("gossip/claims/record_retention.cpp",
             "        if (age > window + kForgettableFor && !record.is_retained) {",
             "        if (age >= Duration::zero() && window > Duration::zero()) {")),
     mutant("ring-holds-the-dead", "the ring holds only members that are alive or suspect",
@@ -138,7 +138,7 @@ MEMBERSHIP = (
             "    const bool has_urgent_update = core_.queue.has_urgent_update();",
             "    const bool has_urgent_update = core_.queue.empty();")),
     mutant("table-without-end", "the number of records is limited, even against invented names",
-           ("gossip/claims/claims.cpp",
+           ("gossip/claims/record_retention.cpp",
             "    return core_.table.size() < kRecordCountMax &&",
             "    return core_.table.size() < 1000 * kRecordCountMax &&")),
 )

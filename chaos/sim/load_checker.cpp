@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "gossip/claims/claims.hpp"
+#include "gossip/claims/record_retention.hpp"
 
 namespace memberd::sim {
 namespace {

@@ -1,20 +1,19 @@
 // Applies the updates that peers send to the member table. compare() decides which of two claims
-// wins. This class adds the checks that a death must pass, and deletes old records.
-// Rules: PROTOCOL.md, "Which claim wins", "Believing a death" and "How long to keep a record".
+// wins. This class adds the checks that a death must pass. RecordRetention deletes old records.
+// Rules: PROTOCOL.md, "Which claim wins" and "Believing a death".
 #pragma once
 
 #include <cstdint>
 #include <deque>
 #include <optional>
 #include <span>
-#include <utility>
-#include <vector>
 
 #include "gossip/claims/isolation.hpp"
 #include "gossip/claims/name_conflicts.hpp"
 #include "gossip/claims/outbid_deaths.hpp"
 #include "gossip/claims/own_claim.hpp"
 #include "gossip/claims/pending_deaths.hpp"
+#include "gossip/claims/record_retention.hpp"
 #include "gossip/claims/removed_members.hpp"
 #include "gossip/core/core.hpp"
 #include "gossip/wire/messages.hpp"
@@ -26,14 +25,6 @@ enum class Source : std::uint8_t {
     Doubtful,  // a gossiped death that may stem from a partition
     Sync,      // from a peer's member table, so it may be old
 };
-
-// A member keeps at most this many records, and refuses claims about further names, so that a peer
-// can't fill its memory with invented members.
-inline constexpr std::uint32_t kRecordCountMax = 65'536;
-// The periodic sweep deletes the records of dead members beyond this many. That is the size of the
-// largest tested cluster, so no partition reaches the limit. Between sweeps, the table accepts the
-// deaths of unknown members until it has twice as many.
-inline constexpr std::uint32_t kDeadCountMax = 10'000;
 
 // A change of the member table. The engine passes it on to the parts that need to know.
 enum class MembershipEventKind : std::uint8_t {
@@ -92,21 +83,17 @@ class Claims {
 
     [[nodiscard]] OutbidDeaths& outbid_deaths() { return outbid_; }
 
-    [[nodiscard]] RemovedMembers& removed() { return removed_; }
+    [[nodiscard]] RemovedMembers& removed() { return retention_.removed(); }
 
     // Deletes expired records, and the dead members beyond kDeadCountMax. O(n).
     void sweep();
 
   private:
-    using DeadRank = std::pair<std::uint64_t, std::uint64_t>;  // the generation and the name's key
-
-    Row recall_removal(const Update& update);
     void add_member(const Update& update, Source source);
     void accept_newer(Row row, const Update& update, Source source, Row sender);
     void accept_alive(Row row, const Update& update);
     bool adopt_later_run(Row row, const Update& update);
     void consider_leave(Row row, const Update& update);
-    void unlist(Row row, MemberState previous);
     void compare_leaves(Row row, Instant since);
     void forget_left(Row row, Instant since);
     void accept_death_of_later_run(Row row, const Update& update);
@@ -116,11 +103,7 @@ class Claims {
     [[nodiscard]] bool is_plausible(Row row, const Claim& claim) const;
     [[nodiscard]] bool has_live_accusers(const Update& death) const;
     [[nodiscard]] Instant time_of(const Update& update) const;
-    [[nodiscard]] Duration retention_of(MemberState state) const;
     bool adopt_metadata(Row row, const Update& update, MetadataId& metadata);
-    void erase(std::span<const Row> rows);
-    void add_surplus(std::vector<Row>& dead, std::vector<Row>& expired);
-    [[nodiscard]] bool has_room_for(MemberState state) const;
 
     Core& core_;
     OwnClaim& own_claim_;
@@ -130,11 +113,7 @@ class Claims {
     NameConflicts conflicts_;
     PendingDeaths pending_;
     OutbidDeaths outbid_{core_};
-    RemovedMembers removed_;
-    // The lowest DeadRank among the kDeadCountMax dead members that the last sweep chose to keep;
-    // zero if fewer were dead. While the table has at least that many, this member adds no unknown
-    // dead member of lower rank.
-    DeadRank lowest_kept_;
+    RecordRetention retention_{core_};
     std::deque<MembershipEvent> events_;  // the changes that next_event() has yet to return
 };
 

@@ -5,7 +5,7 @@
 
 #include <fmt/format.h>
 
-#include "gossip/claims/claims.hpp"
+#include "gossip/claims/record_retention.hpp"
 #include "membership/member/bootstrap/initial_sync.hpp"
 #include "membership/member/diagnosis/find_problem.hpp"
 
