@@ -11,6 +11,7 @@
 #include "cli/commands/store_admin/certificates.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
+#include "membership/addons/keys/files/key_file_access.hpp"
 #include "membership/addons/keys/files/key_files.hpp"
 
 namespace memberd::ctl {

@@ -9,6 +9,7 @@
 #include <fmt/format.h>
 
 #include "cli/terminal/ask_cluster.hpp"
+#include "membership/addons/keys/files/key_file_access.hpp"
 #include "membership/addons/keys/files/rotation_files.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/child.hpp"

@@ -13,7 +13,7 @@
 
 #include <fmt/format.h>
 
-#include "membership/addons/keys/files/key_files.hpp"
+#include "membership/addons/keys/files/key_file_access.hpp"
 
 namespace memberd::store {
 namespace {

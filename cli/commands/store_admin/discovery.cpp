@@ -13,7 +13,7 @@
 #include "cli/terminal/document.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
-#include "membership/addons/keys/files/key_files.hpp"
+#include "membership/addons/keys/files/key_file_access.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::store {

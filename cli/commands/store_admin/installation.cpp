@@ -14,7 +14,7 @@
 #include <fmt/ranges.h>
 
 #include "cli/commands/store_admin/certificates.hpp"
-#include "membership/addons/keys/files/key_files.hpp"
+#include "membership/addons/keys/files/key_file_access.hpp"
 #include "membership/addons/services/files/service_file.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/child.hpp"

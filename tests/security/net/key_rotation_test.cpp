@@ -8,6 +8,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "membership/addons/keys/files/key_file_access.hpp"
 #include "membership/addons/keys/files/key_files.hpp"
 #include "membership/addons/keys/files/rotation_files.hpp"
 #include "membership/addons/keys/rotation/rotation_rules.hpp"

@@ -3,29 +3,22 @@
 // It has one file for each accepted key, such as `9f3c21ab.key`, and the file `in-use` with the id
 // of the one that this machine uses. All machines of a cluster have the same key files. While the
 // cluster changes to another key, there is the file `next` too. keyring.hpp describes
-// `retired` and `roster`.
+// `retired` and `roster`. key_file_access.hpp reads and writes single files.
 //
 // The functions check who may read the files. No error contains a secret.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "detector/base/result.hpp"
 #include "gossip/zmq/cluster_keys.hpp"
 #include "membership/addons/keys/files/keyring.hpp"
-#include "membership/os/text_lines.hpp"
 
 namespace memberd {
-
-// If root creates the key files, this group may read them, provided that it exists. The folder
-// belongs to the user of the same name, so that the agent can write it in a key rotation.
-inline constexpr const char* kKeyGroup = "memberd";
 
 // Reads all keys. Errors (BadInput) say what the operator has to do.
 Result<ClusterKeys> load_keys(const std::string& directory);
@@ -76,23 +69,5 @@ Result<KeyFolder> read_key_folder(const std::string& directory);
 // Writes the files, creating the folder if necessary. Removes the folder's other keys only once all
 // files are written. Refuses file names that don't belong in a KeyFolder.
 Status write_key_folder(const std::string& directory, const KeyFolder& files);
-
-// Reads a file of the key folder. All readers must use this function: the agent's user owns the
-// folder, and could make root read any file through a symbolic link (untrusted_folder.hpp).
-Result<std::string> read_key_file(const std::string& path, std::size_t bytes_max);
-
-// The same for a file of lines, without its comments. Nothing if there is no such file.
-Result<std::optional<std::vector<TextLine>>> read_key_lines(const std::string& path,
-                                                            std::size_t bytes_max);
-
-// The error for an unparsable line. A reader must never skip such a line, which may retire a key.
-Error damaged_line(const std::string& path, const TextLine& line, std::string_view example);
-
-// For root: lets the group read the folder's files, and closes them to other users. Leaves out
-// symbolic links.
-Status share_key_files(const std::string& directory);
-
-// Writes a file that only root and the group may read. A reader sees the old or the new one.
-Status write_key_file(const std::string& path, const std::string& text);
 
 }  // namespace memberd

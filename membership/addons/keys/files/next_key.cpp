@@ -9,7 +9,7 @@
 
 #include "detector/base/number.hpp"
 #include "gossip/zmq/cluster_keys.hpp"
-#include "membership/addons/keys/files/key_files.hpp"
+#include "membership/addons/keys/files/key_file_access.hpp"
 
 namespace memberd {
 namespace {

@@ -9,6 +9,7 @@
 
 #include <fmt/format.h>
 
+#include "membership/addons/keys/files/key_file_access.hpp"
 #include "membership/addons/keys/files/key_files.hpp"
 #include "membership/base/classic_stream.hpp"
 
