@@ -9,7 +9,6 @@
 #include <nlohmann/json.hpp>
 
 #include "gossip/members/service_instance.hpp"
-#include "gossip/wire/msgpack.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/local_api/reason_codes.hpp"
 #include "membership/os/os_clock.hpp"
@@ -19,15 +18,12 @@
 #include "membership/servers/consul/consul_external.hpp"
 #include "membership/servers/consul/consul_own_documents.hpp"
 #include "membership/servers/consul/consul_service_file.hpp"
-#include "membership/servers/consul/go_duration.hpp"
 
 namespace memberd::consul {
 namespace {
 
 constexpr std::chrono::seconds kLookForOverdue{30};  // Consul's interval
 constexpr std::chrono::milliseconds kLookForLateReports{500};
-constexpr std::size_t kProblemBytesMax = 160;
-constexpr const char* kSaysSo = "the service says so";
 
 // The error for an unknown service or check ID. Its text is Consul's, word for word.
 Error unknown(std::string_view what, const std::string& id) {
@@ -56,28 +52,7 @@ std::string service_of(const Document& registration) {
     return is_other ? "" : registration["ID"].get<std::string>();
 }
 
-// A number that lasts as long as the runtime directory. In a container, that is the only sign of a
-// reboot, because the sandbox of the agent's unit shows the boot_id of the host.
-std::uint64_t runtime_dir_id(const std::string& runtime_dir, SavedFiles& files) {
-    const SavedFile file{runtime_dir + "/boot", SavedFile::Content::Learned, 0644};
-    Document saved;
-    files.load(file, [&saved](std::string_view text) {
-        saved = parse_json(text);
-        return saved.is_number_unsigned();
-    });
-    if (saved.is_number_unsigned()) {
-        return saved.get<std::uint64_t>();
-    }
-    const auto id = static_cast<std::uint64_t>(unix_time(os_wall_time()).count());
-    static_cast<void>(files.replace(file, std::to_string(id)));  // At worst, clients report again.
-    return id;
-}
-
 }  // namespace
-
-std::string Registrations::Report::problem() const {
-    return status != "critical" ? "" : first_output.empty() ? kSaysSo : first_output;
-}
 
 Registrations::Registrations(const std::string& runtime_dir,
                              const std::string& folder,
@@ -86,7 +61,7 @@ Registrations::Registrations(const std::string& runtime_dir,
                              std::shared_ptr<spdlog::logger> log)
     : log_(std::move(log)),
       folder_(folder, saved_files),
-      machine_boot_(os_machine_boot() ^ runtime_dir_id(runtime_dir, *saved_files)),
+      reports_(runtime_dir, *saved_files),
       files_(std::move(files)),
       questions_(runtime_dir) {}
 
@@ -103,23 +78,7 @@ void Registrations::load() {
     {
         const std::lock_guard lock(mutex_);
         registrations_ = registrations;
-        const Moment now = os_moment();
-        saved_at_ = now;
-        for (const auto& [check, report] : saved.items()) {
-            const WallTime at = from_unix_time(Duration(report.value("at", std::int64_t{0})));
-            // Skip a result from before a reboot, which has ended its program. Agents up to 0.6.0
-            // didn't save the boot, so their result's time decides.
-            if (report.contains("boot") ? report["boot"] != machine_boot_
-                                        : instant_of(at, now) < Instant()) {
-                continue;
-            }
-            // Cap the time of a saved TTL check result at now, because the clock may have been
-            // set. Agents up to 0.2.0 saved only `problem`, not `status` and `output`.
-            const std::string problem = report.value("problem", "");
-            reports_[check] = {std::min(instant_of(at, now), now.at),
-                               report.value("status", problem.empty() ? "passing" : "critical"),
-                               report.value("output", problem)};
-        }
+        reports_.restore(saved);
     }
     is_loaded_ = true;
     tell_agent();
@@ -160,12 +119,7 @@ Registrations::Changed Registrations::put(const std::string& file, const Documen
     {
         const std::lock_guard lock(mutex_);
         registrations_[file] = registration;
-        for (const Document& check : registration["Checks"]) {
-            if (text_at(check, "Status") == "passing" && !registration.contains("Node")) {
-                reports_.try_emplace(check["CheckID"].get<std::string>(),
-                                     Report{os_now(), "passing", ""});
-            }
-        }
+        reports_.add_initial(registration);
     }
     tell_agent(file);
     save_reports();
@@ -217,8 +171,7 @@ Registrations::Changed Registrations::remove(const std::string& file) {
     {
         const std::lock_guard lock(mutex_);
         registrations_.erase(file);
-        std::erase_if(reports_,
-                      [this](const auto& report) { return file_of_check(report.first).empty(); });
+        reports_.drop_if([this](const std::string& check) { return file_of_check(check).empty(); });
     }
     tell_agent(file);
     files_->read_again(CheckHelper::Source::Registered);
@@ -399,11 +352,7 @@ Registrations::Changed Registrations::report(const std::string& check,
     const std::vector<std::string> before = problems_in(file);
     {
         const std::lock_guard lock(mutex_);
-        const auto last = report_of(*check_in(registrations_.at(file), check));
-        const bool is_same =
-            last && last->status == status &&
-            reason_code(ReasonField::Check, last->output) != ReasonCode::LateReport;
-        reports_[check] = {os_now(), status, output, is_same ? last->first_output : output};
+        reports_.record(*check_in(registrations_.at(file), check), status, output);
     }
     tell_agent(file);
     save_reports();
@@ -423,7 +372,7 @@ Document Registrations::expected(const std::string& id) {
         })) {
         const bool passes =
             std::all_of(checks.begin(), checks.end(), [this](const Document& check) {
-                const auto report = report_of(check);
+                const auto report = reports_.report_of(check);
                 return report && report->problem().empty();
             });
         expected["Status"] = passes ? "passing" : "critical";
@@ -433,32 +382,12 @@ Document Registrations::expected(const std::string& id) {
 
 // Requires that changing_ is held.
 void Registrations::save_reports() {
-    Document saved = Document::object();
+    Document saved;
     {
         const std::lock_guard lock(mutex_);
-        saved_at_ = os_moment();
-        for (const auto& [id, report] : reports_) {
-            saved[id] = {{"at", unix_time(wall_time_of(report.at, saved_at_)).count()},
-                         {"boot", machine_boot_},
-                         {"problem", report.problem()},
-                         {"status", report.status},
-                         {"output", report.output}};
-        }
+        saved = reports_.save();
     }
     folder_.save_reports(saved);
-}
-
-// A TTL check's latest report, or "critical" once that has expired. Nothing before the first
-// report. Requires that mutex_ is held.
-std::optional<Registrations::Report> Registrations::report_of(const Document& check) const {
-    const auto found = reports_.find(text_at(check, "CheckID"));
-    if (found == reports_.end()) {
-        return std::nullopt;
-    }
-    const Duration ttl = go_duration(text_at(check, "TTL")).value_or(Duration::zero());
-    return os_now() - found->second.at > ttl
-               ? Report{found->second.at, "critical", wording_of(ReasonCode::LateReport)}
-               : found->second;
 }
 
 std::string Registrations::problem_of(const std::string& check) {
@@ -466,7 +395,7 @@ std::string Registrations::problem_of(const std::string& check) {
     const std::lock_guard lock(mutex_);
     const std::string file = file_of_check(check);
     const auto report =
-        file.empty() ? std::nullopt : report_of(*check_in(registrations_.at(file), check));
+        file.empty() ? std::nullopt : reports_.report_of(*check_in(registrations_.at(file), check));
     return report ? report->problem() : wording_of(ReasonCode::NoReport);
 }
 
@@ -477,16 +406,7 @@ std::vector<std::string> Registrations::problems_in(const std::string& file) {
     if (found == registrations_.end()) {
         return {};
     }
-    std::vector<std::string> problems =
-        reported_problems(found->second, [this](const Document& check) {
-            const auto report = report_of(check);
-            return report ? report->problem() : wording_of(ReasonCode::NoReport);
-        });
-    for (std::string& problem : problems) {
-        const std::string plain = wire::plain_text(problem, kProblemBytesMax);
-        problem = plain.empty() && !problem.empty() ? kSaysSo : plain;
-    }
-    return problems;
+    return reports_.problems_in(found->second);
 }
 
 // Sends a service file's TTL check results to the agent if they have changed. Returns false if the
@@ -532,7 +452,8 @@ Document Registrations::reports() {
         for (const Document& check : registration["Checks"]) {
             if (type_of(check) == "ttl") {
                 const std::lock_guard lock(mutex_);
-                const Report report = report_of(check).value_or(Report{{}, "critical", ""});
+                const auto report =
+                    reports_.report_of(check).value_or(TtlReports::Report{{}, "critical", ""});
                 reports[text_at(check, "CheckID")] = {{"Status", report.status},
                                                       {"Output", report.output}};
             }
@@ -568,7 +489,7 @@ void Registrations::remove_overdue() {
         return;
     }
     if (const std::lock_guard changing(changing_);
-        clock_change(saved_at_, os_moment()) != Duration::zero()) {
+        clock_change(reports_.saved_at(), os_moment()) != Duration::zero()) {
         save_reports();
     }
     const Answer answer = questions_.ask("checks", Document::object());

@@ -22,13 +22,12 @@
 #include <spdlog/logger.h>
 
 #include "detector/base/result.hpp"
-#include "detector/base/time.hpp"
 #include "membership/addons/services/check_helper.hpp"
 #include "membership/agent/api/loopback_client.hpp"
 #include "membership/document.hpp"
-#include "membership/os/os_clock.hpp"
 #include "membership/servers/consul/consul_folder.hpp"
 #include "membership/servers/consul/consul_overdue.hpp"
+#include "membership/servers/consul/consul_ttl_reports.hpp"
 
 namespace memberd::consul {
 
@@ -93,19 +92,7 @@ class Registrations {
     Document checks(Document known, const std::string& node);
 
   private:
-    struct Report {
-        Instant at;
-        std::string status;  // passing, warning or critical
-        std::string output;
-        // The first output since the check has this status. The cluster gets no later one, because
-        // each new text is an event on every member.
-        std::string first_output = output;
-
-        [[nodiscard]] std::string problem() const;
-    };
-
     void load();
-    [[nodiscard]] std::optional<Report> report_of(const Document& check) const;
     [[nodiscard]] std::vector<std::string> problems_in(const std::string& file);
     bool tell_agent(const std::string& file);
     void tell_agent();
@@ -125,18 +112,16 @@ class Registrations {
     std::mutex changing_external_;  // held while nodes without an agent change; taken first
     std::atomic<bool> is_loaded_ = false;
     Folder folder_;
-    const std::uint64_t machine_boot_;  // saved with each report
-    Overdue overdue_;                   // only for remove_overdue()
+    Overdue overdue_;  // only for remove_overdue()
     // By file: the previous registration, which settle() restores after a refusal. Null: none.
     std::map<std::string, Document> replaced_;
     std::mutex telling_;  // guards the next field; locked before mutex_
     // What the agent was last sent, by file. Nothing: it didn't answer, so its state is unknown.
     std::map<std::string, std::optional<std::vector<std::string>>> told_;
-    std::mutex mutex_;                               // guards the next three, never for long
+    std::mutex mutex_;                               // guards the next two, never for long
     std::map<std::string, Document> registrations_;  // by file
-    std::map<std::string, Report> reports_;          // by CheckID
-    Moment saved_at_;                                // when the reports were last saved
-    const std::shared_ptr<CheckHelper> files_;       // shared with the agent's loop
+    TtlReports reports_;
+    const std::shared_ptr<CheckHelper> files_;  // shared with the agent's loop
     LoopbackClient questions_;
 };
 
