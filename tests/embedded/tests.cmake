@@ -16,7 +16,7 @@ add_dependencies(subject_embedded example_cache example_workers)
 
 # The tests of embedded members again, under a locale with separators. ThreadSanitizer leaves members without a limit on messages.
 if(NOT MEMBERD_SANITIZE STREQUAL "thread")
-  set(with_separators ${CMAKE_COMMAND} -E env MEMBERD_TEST_SEPARATORS=1 $<TARGET_FILE:member_tests> --gtest_brief=1)
+  set(with_separators ${CMAKE_COMMAND} -E env MEMBERD_TEST_SEPARATORS=1 $<TARGET_FILE:member_tests>)
   memberd_add_command(net locale-short ${with_separators} --gtest_filter=OwnSocketsTest.*)
   memberd_add_command(net locale ${with_separators} --gtest_filter=-*DeathTest.*)  # GoogleTest's own flag for these would get separators.
   memberd_mark_release(net:locale)
