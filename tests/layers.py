@@ -242,7 +242,7 @@ INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*(?P<how>[<"])(?P<path>[^>"]+)[
 PLAIN_CLUSTER = re.compile(r"(?<!::)\b(?:sim::)?Cluster(?:\s+\w+)?\s*[({;>=]")
 PLAIN_STREAM = re.compile(r"(?<!Classic<)\bstd::(?:if|[io]?string)stream\b")  # OWNED has the others.
 ACTING_QUESTION = re.compile(
-    r"^ +(?:\[\[nodiscard\]\] |virtual )*(?:bool|Result<bool>) (?P<name>(?:is|are|was|has|knows|needs|can|may|must)"
+    r"^ +(?:\[\[nodiscard\]\] |virtual )*(?:bool|Result<bool>) (?P<name>(?:is|are|was|has|needs|can|may|must|should)"
     r"(?:_\w+)?)\((?:[^()]|\([^()]*\))*\)(?!\s*const)",
     re.M,
 )

@@ -186,7 +186,7 @@ SUPERVISOR = (
     mutant(
         "stuck-is-said-late",
         "candidates know of a dead disk before an operator or systemd kills the supervisor",
-        (EVENTS, "term_.waits_for_dead_disk(now, left)", "false"),
+        (EVENTS, "term_.detect_dead_disk(now, left)", "false"),
     ),
     mutant(
         "interrupted-is-done",

@@ -197,7 +197,7 @@ class Network {
     bool draw_loss(Instant now, Resolved& way, PacketRandom& random);
     bool count_if_rejected(PathId path);
     bool count_if_filtered(PathId path);
-    bool refuses(PathId path);
+    bool count_if_refused(PathId path);
     Host& host(AddressId address);
     void send_datagram(Instant now, PathId path, PacketId packet);
     Arrival deliver(Instant now, PacketId packet);
@@ -224,7 +224,7 @@ class Network {
     Flow& flow_of(PathId path, bool is_back);
     void transmit(Instant now, PathId path, bool is_back, PacketId packet);
     bool carry(Instant now, PathId path, bool is_back, PacketId packet);
-    bool reaches_server(Instant now, PathId path, Duration delay);
+    bool reach_server(Instant now, PathId path, Duration delay);
     void push_through(Instant now, PathId path, bool is_back);
     void plan_resend(Instant now, PathId path, bool is_back);
     Arrival resend(const Event& event, bool is_back);

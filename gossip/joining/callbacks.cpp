@@ -20,7 +20,7 @@ constexpr std::size_t kCallbackHelpers = 3;
 
 // A seed refuses a newcomer's join and connects back, to prove the newcomer reachable. The seed
 // needn't track the outcome: once reached, the newcomer joins again without asking for this test.
-bool Callbacks::defers_join(const Update& newcomer, ReplyToken token) {
+bool Callbacks::defer_join(const Update& newcomer, ReplyToken token) {
     const auto metadata = decode_metadata(newcomer.metadata);
     const Row holder = core_.table.find(newcomer.name);
     if (!metadata || (holder != kNoRow && core_.table.is_live(holder) &&

@@ -26,7 +26,7 @@ class Callbacks {
     explicit Callbacks(Core& core) : core_(core) {}
 
     // Returns true if the seed has refused the join for now, and has sent a callback.
-    bool defers_join(const Update& newcomer, ReplyToken token);
+    bool defer_join(const Update& newcomer, ReplyToken token);
     // Connects to a newcomer on behalf of a seed that can't reach it.
     void help_seed(Row seed, const Update& newcomer);
 

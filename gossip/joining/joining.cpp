@@ -108,7 +108,7 @@ void Joining::on_join(const Message& message, const Join& join, ReplyToken token
         return;
     }
     if (!admit(newcomer, token) ||
-        (join.wants_callback != 0 && callbacks_.defers_join(newcomer, token))) {
+        (join.wants_callback != 0 && callbacks_.defer_join(newcomer, token))) {
         return;
     }
     claims_.apply(newcomer, Source::Gossip, kNoRow);  // This seed has checked the name.
@@ -210,7 +210,7 @@ void Joining::on_refuse(const Refuse& refuse, ReplyToken token) {
         next_seed_ = last_seed_;
         return;
     }
-    if (refuse.code == RefuseCode::Unreached && awaits_callback()) {
+    if (refuse.code == RefuseCode::Unreached && await_callback()) {
         return;
     }
     if (refuse.code == RefuseCode::GenerationTooLow) {
@@ -355,7 +355,7 @@ std::size_t Joining::check_count(Instant now) const {
                       [now](const NameCheck& check) { return check.until > now; }));
 }
 
-bool Joining::awaits_callback() {
+bool Joining::await_callback() {
     const bool is_first = awaits_callback_since_ == kNever;
     awaits_callback_since_ = std::min(awaits_callback_since_, core_.now);
     // A peer has connected to this member before the seed's first refuse arrived. That is the proof

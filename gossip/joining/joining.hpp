@@ -103,7 +103,7 @@ class Joining {
     // Records that a seed has deferred this member's join until a peer has connected back to it.
     // Returns false if no peer has done so within kCallbackLate; the caller then warns the
     // operator.
-    bool awaits_callback();
+    bool await_callback();
     void begin_check(Row name, const Claim& holder, std::uint64_t newcomer, Endpoint at);
     void send_check(NameCheck& check);
     void holder_answered(std::size_t index, const Envelope& sender);

@@ -41,7 +41,7 @@ std::vector<OldAgents::Waiting>::iterator OldAgents::find(const Envelope& sender
                         [&](const Waiting& waiting) { return waiting.sender == sender.instance; });
 }
 
-bool OldAgents::intercepts(const Message& message, ReplyToken token, Bytes bytes) {
+bool OldAgents::intercept(const Message& message, ReplyToken token, Bytes bytes) {
     const auto* ping = std::get_if<Ping>(&message.body);
     const auto* join = std::get_if<Join>(&message.body);
     const auto* welcome = std::get_if<Welcome>(&message.body);

@@ -33,7 +33,7 @@ class OldAgents {
     OldAgents(Core& core, Claims& claims) : core_(core), claims_(claims) {}
 
     // True if the message must not be handled: its sender is an old agent, or may be one.
-    bool intercepts(const Message& message, ReplyToken token, Bytes bytes);
+    bool intercept(const Message& message, ReplyToken token, Bytes bytes);
 
     // Handles the ack to a ping that tests whether its receiver predates 0.1.0.
     void on_ack(const OpenPing& ping, const Envelope& sender);

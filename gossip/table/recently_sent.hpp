@@ -20,7 +20,7 @@ class RecentlySent {
 
     // True if the message was sent less than `pause` ago. Otherwise this records it as sent now.
     // `key` must be a good hash of the message and its receiver.
-    bool repeats(std::uint64_t key, Instant now, Duration pause) {
+    bool detect_repeat(std::uint64_t key, Instant now, Duration pause) {
         Entry& entry = entries_[key % kSize];
         if (entry.key == key && entry.at != kNever && now - entry.at < pause) {
             return true;

@@ -314,7 +314,7 @@ void Supervisor::stop_if_due(Instant now, const Health& health) {
             move_reason_ = lease_.explain_move();
             stop(now, "it moves to another member", limit);
         }
-    } else if (term_.yields_for_weakness(now, health)) {
+    } else if (term_.decide_yield_for_weakness(now, health)) {
         stop(now, health.weakness, limit);
     } else if (!health.failure.empty() &&
                term_.yields_for_failure(now, options_.standbys_run_all_checks)) {

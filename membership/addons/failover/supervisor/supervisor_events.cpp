@@ -259,7 +259,7 @@ void Supervisor::on_drain_ended(Instant now, bool has_passed) {
 
 void Supervisor::on_survivors(Instant now, const Survivors& left) {
     if (term_.in<Term::Stopping>() && !is_killing()) {
-        if (term_.waits_for_dead_disk(now, left)) {
+        if (term_.detect_dead_disk(now, left)) {
             // The command can't end in order. An operator or systemd may kill this supervisor soon,
             // so it must record the surviving processes now, while it still can.
             say("the command waits for a dead disk, so everything is killed");

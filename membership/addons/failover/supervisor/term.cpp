@@ -45,7 +45,7 @@ bool Term::has_successor(Instant now, Fitness fitness) const {
     return successor_at_.contains(fitness) && now < successor_at_.at(fitness) + kSuccessorTtl;
 }
 
-bool Term::yields_for_weakness(Instant now, const Health& health) {
+bool Term::decide_yield_for_weakness(Instant now, const Health& health) {
     Instant& since = std::get<Serving>(state_).weak_since;
     since = health.weakness.empty() ? kNever : std::min(since, now);
     return since != kNever && now >= since + kWeakLimit &&
@@ -69,7 +69,7 @@ bool Term::take_survivor_search(Instant now) {
     return true;
 }
 
-bool Term::waits_for_dead_disk(Instant now, const Survivors& left) {
+bool Term::detect_dead_disk(Instant now, const Survivors& left) {
     return std::get<Stopping>(state_).disk_waits.detect_endless_wait(now, left.waits);
 }
 

@@ -60,12 +60,12 @@ class Term {
 
     // Whether a serving holder with a faulty network link, or a failing check, should release its
     // lease. The holder yields only if a witness lists a candidate that may do better.
-    bool yields_for_weakness(Instant now, const Health& health);
+    bool decide_yield_for_weakness(Instant now, const Health& health);
     [[nodiscard]] bool yields_for_failure(Instant now, bool standbys_run_all_checks) const;
 
     // These require Stopping. take_survivor_search() is true once a second.
     bool take_survivor_search(Instant now);
-    bool waits_for_dead_disk(Instant now, const Survivors& left);
+    bool detect_dead_disk(Instant now, const Survivors& left);
     void name_slow_process(Instant now, const Survivors& left, Actions& out);
 
     [[nodiscard]] Instant wake_at(Instant now) const;

@@ -74,7 +74,7 @@ class Handoff:
         was_unwatched = not self.is_coordinated() and view.link.returns != self._link.returns
         self._link, self._returned_at = view.link, None
         self._follow_view(now, view)
-        if was_unwatched or self._agreements.lost_peer_while_absent(self.session) or self._is_superseded(now):
+        if was_unwatched or self._agreements.lost_peer_while_absent(self.session) or self._detect_supersession(now):
             self._discard_all()
             return None
         if not self._await_verification(now):
@@ -441,7 +441,7 @@ class Handoff:
             session.change_ring(now, NO_RING, self.name)
         return self._flush_unheld(held) if now < session.ring_changed_at + self.own_limit() else None
 
-    def _is_superseded(self, now: float) -> bool:
+    def _detect_supersession(self, now: float) -> bool:
         """True if a peer has gone on without this instance, and the peer's state counts."""
         for name, peer in self.session.peers.items():
             if self._agreements.missed_only_present_ring(self.session, peer):
