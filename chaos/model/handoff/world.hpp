@@ -15,6 +15,10 @@ namespace memberd::handoff::model {
 constexpr std::uint8_t kLimit = 5;                // the default, in ticks
 constexpr std::uint8_t kAwaitedMax = 3 * kLimit;  // how long the peers wait for a stuck callback
 
+// In ticks of 2 s.
+constexpr std::uint8_t kDetected = 2;  // a frozen or isolated machine; also kAnswerTimeout
+constexpr std::uint8_t kRequestMax = 12;
+
 enum class Program : std::uint8_t {
     WriteBehind,   // a database, and `give` flushes
     WriteThrough,  // a database, and no `give`
