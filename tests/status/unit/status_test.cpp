@@ -1,138 +1,20 @@
 // What `memberctl` says without a command: the faults that the agent finds in what it knows, and
-// how they are printed. Each situation is one that people on call meet.
+// how they are printed. Each situation is one that people on call meet. The faults of single
+// services are in service_status_test.cpp.
 #include "membership/addons/status/status.hpp"
 
-#include <memory>
 #include <string>
-#include <utility>
-#include <vector>
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "cli/commands/status.hpp"
-#include "membership/addons/status/status_tags.hpp"
 #include "membership/instance.hpp"
-#include "tests/support/status_numbers.hpp"
+#include "tests/status/unit/status_rig.hpp"
 #include "tests/support/unit/service_samples.hpp"
 
-namespace memberd {
+namespace memberd::status_tests {
 namespace {
-
-using std::chrono::seconds;
-
-class StatusTest : public ::testing::Test {
-  protected:
-    StatusTest() {
-        for (const char* const name : {"ash", "birch", "cedar", "elm", "fir"}) {
-            members[name] = sample_member(name, {});
-            members[name].since = before(seconds(3600));
-        }
-        serve("api", {"elm", "fir"});
-        serve("db", {"birch"});
-        serve("mail", {"ash"});
-        serve("web", {"ash", "birch", "cedar", "fir"});
-        tell("ash", {{}, {"mail"}});
-        tell("birch", {{}, {"db"}});
-        tell("cedar", {{}, {}, {"db", "mail"}});
-        info = Document{{"name", "ash"}, {"store", ""}};
-    }
-
-    [[nodiscard]] std::string before(Duration age) const {
-        return rfc3339(time_after(now.wall, -age));
-    }
-
-    void serve(const std::string& service, const std::vector<std::string>& names) {
-        for (const std::string& name : names) {
-            ServiceInstance& instance = members[name].services.emplace_back();
-            instance.service = service;
-        }
-    }
-
-    ServiceInstance& instance(const std::string& service, const std::string& member) {
-        for (ServiceInstance& each : members[member].services) {
-            if (each.service == service) {
-                return each;
-            }
-        }
-        return members[member].services.emplace_back();
-    }
-
-    void stop(const std::string& service) {
-        for (auto& [name, member] : members) {
-            std::erase_if(member.services,
-                          [&](const ServiceInstance& each) { return each.service == service; });
-        }
-        unserved[service] = now.at - seconds(30);
-    }
-
-    void tell(const std::string& member, const StatusTags& facts) {
-        for (const auto& [key, value] : tags_of(facts)) {
-            members[member].tags[key] = value;
-        }
-    }
-
-    void fail(const std::string& service,
-              const std::string& member,
-              std::uint64_t count,
-              const std::string& reason = "exit code 3",
-              FailedProgram::Kind kind = FailedProgram::Kind::Leased) {
-        tell(member, {{{service, kind, reason, count, before(seconds(1))}}});
-    }
-
-    void kill(const std::string& name, std::string_view cause = kCauseProcessEnded) {
-        MemberInfo& member = members[name];
-        lost.set(name, std::exchange(member.services, {}));
-        for (const ServiceInstance& each : *lost.get(name)) {
-            if (each.state != ServiceState::Draining) {
-                expectations.crashes[each.service].set(name, {});
-            }
-        }
-        member.state = MemberState::Dead;
-        member.cause = cause;
-        member.since = before(seconds(6));
-    }
-
-    void declare(const std::string& member, const Declaration& declaration) {
-        Declarations all = *expectations.declared;
-        all.set(member, declaration);
-        expectations.declared = std::make_shared<const Declarations>(std::move(all));
-    }
-
-    void report(const std::string& member, const std::vector<MemberFinding>& findings) {
-        Document list = Document::array();
-        for (const MemberFinding& one : findings) {
-            list.push_back(to_document(one));
-        }
-        members[member].tags["memberd-findings-1"] = compact_text(list);
-    }
-
-    Document status() { return agreed_status({members, lost, unserved, info, now, &expectations}); }
-
-    int code() { return status()["exit"].get<int>(); }
-
-    // What stands above the services.
-    std::string faults() {
-        const std::string text = ctl::status_text(status(), {});
-        return text.substr(0, text.find("\n\n") + 1);
-    }
-
-    // The line of a service.
-    std::string line(const std::string& service) {
-        const std::string text = ctl::status_text(status(), {});
-        const std::size_t begin = text.find('\n' + service + ' ');
-        return begin == std::string::npos
-                   ? ""
-                   : text.substr(begin + 1, text.find('\n', begin + 1) - begin - 1);
-    }
-
-    Moment now{Instant(seconds(100'000)), WallTime{std::chrono::seconds(1'790'000'000)}};
-    Members members;
-    LostServices lost;
-    MissingServices unserved;
-    Expectations expectations;
-    Document info;
-};
 
 TEST_F(StatusTest, AllIsWell) {
     EXPECT_EQ(ctl::status_text(status(), {}),
@@ -143,79 +25,6 @@ TEST_F(StatusTest, AllIsWell) {
               "mail  ash, then cedar\n"
               "web   ash birch cedar fir\n");
     EXPECT_EQ(code(), 0);
-}
-
-TEST_F(StatusTest, WorkersOfKeepThatShareAnAddressAreAFault) {
-    serve("api", {"elm"});
-    ServiceInstance& first = instance("api", "elm");
-    ServiceInstance& second = members["elm"].services.back();
-    second.number = 2;
-    first.keys.run = second.keys.run = 1;
-    EXPECT_EQ(code(), 0) << "instances without a port";
-
-    first.port = second.port = 7000;
-    EXPECT_NE(code(), 0);
-    EXPECT_NE(faults().find("elm/api/1 shares port 7000 with elm/api/2"), std::string::npos);
-
-    second.host = "10.0.0.9";
-    EXPECT_EQ(code(), 0) << "at two addresses";
-
-    second.host = "";
-    first.keys.run = second.keys.run = 0;
-    EXPECT_EQ(code(), 0) << "workers of serve()";
-}
-
-TEST_F(StatusTest, AServiceInTurnsFailsWhereverItStarts) {
-    stop("mail");
-    fail("mail", "ash", 4);
-    fail("mail", "cedar", 3);
-    const std::string expected =
-        "No member serves mail: exit code 3, 7 times, on ash and cedar.\n"
-        "    memberctl why --service mail\n";
-    EXPECT_EQ(faults(), expected);
-    EXPECT_EQ(code(), 2);
-    EXPECT_EQ(line("mail"), "mail  nobody");
-    EXPECT_EQ(status()["services"][0]["service"], "mail") << "the worst comes first";
-
-    serve("mail", {"cedar"});  // for a moment
-    EXPECT_EQ(faults(), expected);
-    members["cedar"].tags.clear();
-    EXPECT_EQ(code(), 0) << "it works there, so the failure on ash is over";
-}
-
-TEST_F(StatusTest, ItsCheckFailsEverywhere) {
-    for (const char* const name : {"elm", "fir"}) {
-        instance("api", name).state = ServiceState::Unhealthy;
-        instance("api", name).reason = "its check fails: exit code 1";
-    }
-    EXPECT_EQ(faults(),
-              "No member serves api: its check fails on elm and fir: exit code 1.\n"
-              "    memberctl services api\n");
-    EXPECT_EQ(code(), 2);
-}
-
-TEST_F(StatusTest, AMachineThatCannotStartAServiceIsNamedThoughAnotherRunsIt) {
-    serve("mail", {"cedar"});
-    instance("mail", "cedar").state = ServiceState::Unhealthy;
-    instance("mail", "cedar").reason = "it doesn't run: mail.service has failed: no disk";
-    EXPECT_EQ(faults(),
-              "mail doesn't run on cedar: mail.service has failed: no disk.\n"
-              "    memberctl services mail\n");
-    EXPECT_EQ(code(), 1);
-}
-
-// Then the cluster has never seen an instance.
-TEST_F(StatusTest, ItsCheckHasNeverPassed) {
-    fail("new", "elm", 1, "its check fails: exit code 1", FailedProgram::Kind::Own);
-    EXPECT_EQ(faults(),
-              "No member serves new: its check fails on elm: exit code 1.\n"
-              "    on elm: memberctl checks new\n");
-    EXPECT_EQ(code(), 2);
-    serve("new", {"fir"});
-    EXPECT_EQ(faults(),
-              "new fails: its check fails on elm: exit code 1.\n"
-              "    on elm: memberctl checks new\n");
-    EXPECT_EQ(code(), 1);
 }
 
 TEST_F(StatusTest, AMemberHasDied) {
@@ -352,71 +161,6 @@ TEST_F(StatusTest, AMinorityListsTheOutagesThatItSeesAsItsOwnView) {
     EXPECT_TRUE(status()["own_view"].empty());
 }
 
-TEST_F(StatusTest, WhatSomebodyHasStoppedIsNoFault) {
-    instance("mail", "ash").state = ServiceState::Draining;
-    EXPECT_EQ(code(), 0);
-    EXPECT_EQ(line("mail"), "mail  ash (draining)");
-    stop("api");  // properly, so nobody tells a failure
-    EXPECT_EQ(code(), 0);
-    EXPECT_EQ(line("api"), "");
-
-    stop("web");
-    lost.set("fir", members["fir"].services);
-    members["fir"].state = MemberState::Left;
-    EXPECT_EQ(code(), 0);
-}
-
-TEST_F(StatusTest, AnOldFailureIsOver) {
-    tell("ash", {{{"api", FailedProgram::Kind::Leased, "exit code 3", 9, before(seconds(1800))}}});
-    stop("api");
-    EXPECT_EQ(code(), 0) << "it worked elsewhere since then, and was stopped there";
-    unserved["api"] = now.at - seconds(1810);
-    EXPECT_EQ(code(), 2);
-}
-
-TEST_F(StatusTest, ATurnThatNobodyTakesIsAFaultAfterAMoment) {
-    stop("db");
-    unserved["db"] = now.at - seconds(2);
-    EXPECT_EQ(code(), 0) << "it moves";
-    unserved["db"] = now.at - seconds(20);
-    EXPECT_EQ(faults(),
-              "No member serves db: it is starting on birch.\n"
-              "    memberctl why --service db\n");
-    members["birch"].tags.clear();
-    EXPECT_EQ(faults(),
-              "No member serves db: cedar waits for the lease.\n"
-              "    memberctl why --service db\n");
-}
-
-TEST_F(StatusTest, AMoveHidesNoUnfitOrMissingStandby) {
-    stop("db");
-    unserved["db"] = now.at - seconds(2);
-    StatusTags unfit;
-    unfit.unfit = {"db"};
-    tell("cedar", unfit);
-    report("elm", {{finding::kNoCandidate, "db"}});
-    EXPECT_EQ(code(), 1);
-    EXPECT_NE(faults().find("its standby check fails on cedar"), std::string::npos) << faults();
-    EXPECT_NE(faults().find("can't fail over to elm"), std::string::npos) << faults();
-
-    unserved["db"] = now.at - seconds(20);
-    EXPECT_EQ(status()["faults"].size(), 1U) << faults();
-}
-
-TEST_F(StatusTest, AProgramThatStartsIsNoFaultUnlessItServedBefore) {
-    serve("new", {"elm"});
-    instance("new", "elm").state = ServiceState::Unhealthy;
-    instance("new", "elm").reason = std::string(kIsStarting) + ": nothing listens on port 80 yet";
-    EXPECT_EQ(code(), 0);
-    EXPECT_EQ(line("new"), "new   elm (starting)");
-    unserved["new"] = now.at - seconds(1);
-    EXPECT_EQ(code(), 0) << "perhaps somebody has restarted it";
-    unserved["new"] = now.at - seconds(6);
-    EXPECT_EQ(faults(),
-              "No member serves new: it is starting on elm.\n"
-              "    memberctl why --service new\n");
-}
-
 TEST_F(StatusTest, MembersTellTheirTrouble) {
     members["fir"].cause = "loses many packets";
     EXPECT_EQ(faults(), "fir loses many packets.\n    memberctl why fir\n");
@@ -504,33 +248,6 @@ TEST_F(StatusTest, TheStoreHasLostItsQuorumAndNoHealthyMachineIsBlamed) {
     EXPECT_EQ(code(), 1);
 }
 
-TEST_F(StatusTest, ADeclaredServiceMayBeInTransitionForABoundedTime) {
-    declare("elm", {1, {"api"}});
-    declare("oak", {1, {"api"}});
-    stop("api");
-    unserved["api"] = now.at - seconds(9);
-    EXPECT_EQ(code(), 1) << "oak is absent";
-    unserved["api"] = now.at - seconds(11);
-    EXPECT_TRUE(
-        faults().starts_with("No member serves api: it doesn't run on elm, and oak is absent.\n    "
-                             "on elm: memberctl checks api\n"))
-        << faults();
-
-    serve("api", {"elm"});
-    instance("api", "elm").state = ServiceState::Draining;
-    EXPECT_EQ(code(), 2);
-    instance("api", "elm").state = ServiceState::Ready;
-    EXPECT_EQ(code(), 1);
-    declare("oak", {2, {"api"}, {}, "", true});
-    EXPECT_EQ(faults(), "All is well: 5 members, 4 services. In maintenance: oak (absent).\n");
-
-    const auto second = static_cast<std::uint32_t>(unix_seconds(now.wall));
-    declare("oak", {3, {"api"}, {}, "", true, second + 1});
-    EXPECT_EQ(code(), 0);
-    declare("oak", {4, {"api"}, {}, "", true, second});
-    EXPECT_EQ(code(), 1) << "its maintenance has expired";
-}
-
 TEST_F(StatusTest, ListsAbsentMembersAlsoInMaintenanceButNoEphemeralOnes) {
     declare("elm", {1, {"web"}});
     EXPECT_EQ(status()["absent"], Document::array());
@@ -540,47 +257,6 @@ TEST_F(StatusTest, ListsAbsentMembersAlsoInMaintenanceButNoEphemeralOnes) {
     declare("spot", {.version = 1, .services = {"web"}, .is_ephemeral = true});
     declare("retired", {.version = 1});
     EXPECT_EQ(status()["absent"], Document::array({"oak", "pine"}));
-}
-
-TEST_F(StatusTest, AMissingInstanceIsReportedOnce) {
-    declare("elm", {1, {"web"}});
-    report("elm", {{finding::kMissing, "web"}});
-    EXPECT_EQ(faults(),
-              "web doesn't run on elm, although it has a service file there.\n    on elm: "
-              "memberctl checks web\n");
-    fail("web", "elm", 1, "its unit has failed", FailedProgram::Kind::Own);
-    EXPECT_EQ(status()["faults"].size(), 1U);
-}
-
-TEST_F(StatusTest, AStopThatHangsNamesTheProcessAndTheDisk) {
-    stop("db");
-    serve("db", {"birch"});
-    instance("db", "birch").state = ServiceState::Draining;
-    instance("db", "birch").reason = "it moves, but redis (pid 7) has not ended";
-    report("birch", {{finding::kFullDisk, "/data", "100 %"}});
-    EXPECT_EQ(code(), 2);
-    EXPECT_EQ(status()["faults"][0]["text"],
-              "No member serves db: its stop hangs on birch: it moves, but redis (pid 7) has not "
-              "ended. The disk /data is 100 % full there.");
-}
-
-TEST_F(StatusTest, AnUnreachableHolderThatRenewsItsLeaseIsNoOutage) {
-    kill("birch", kCauseNoAnswer);
-    EXPECT_EQ(code(), 2);
-    report("cedar", {{finding::kHolder, "db", "birch"}});
-    EXPECT_EQ(code(), 1);
-    EXPECT_EQ(status()["title"], "db is unreachable on birch, which still holds its lease.");
-    EXPECT_EQ(line("db"), "db    birch (unreachable)");
-}
-
-TEST_F(StatusTest, TwoHealthyInstancesOfThreeAreNotUnhealthy) {
-    stop("api");
-    serve("api", {"elm", "elm", "elm"});
-    instance("api", "elm").state = ServiceState::Unhealthy;
-    instance("api", "elm").reason = "its check fails: exit code 1";
-    EXPECT_EQ(status()["title"], "api has 1 of 3 instances unhealthy.");
-    const std::string screen = ctl::status_text(status(), {});
-    EXPECT_NE(screen.find("\napi   elm (2 of 3 ready)\n"), std::string::npos) << screen;
 }
 
 TEST_F(StatusTest, TheSameFileOnManyMembersIsOneFault) {
@@ -595,4 +271,4 @@ TEST_F(StatusTest, TheSameFileOnManyMembersIsOneFault) {
 }
 
 }  // namespace
-}  // namespace memberd
+}  // namespace memberd::status_tests
