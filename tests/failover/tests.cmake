@@ -57,8 +57,10 @@ memberd_add_system_test(logins 50 net/run_test.py ${memberctl} --logins)
 memberd_add_ci_system_test(store-setup 150 system/store_test.py ${programs} --only Setup)
 memberd_add_system_test(store-restore 220 system/store_test.py ${programs} --only Restore)
 memberd_add_system_test(run-as-root 60 system/run_as_root_test.py ${memberctl})
-memberd_add_system_test(redis 300 system/redis_test.py ${programs})
-memberd_add_system_test(redis-valkey 120 system/redis_test.py ${programs} ${CMAKE_BINARY_DIR}/system/valkey PlainServers
+memberd_add_system_test(redis 130 system/redis_test.py ${programs})
+memberd_add_system_test(redis-valkey 90 system/redis_test.py ${programs} ${CMAKE_BINARY_DIR}/system/valkey)
+memberd_add_system_test(redis-run 170 system/redis_run_test.py ${programs})
+memberd_add_system_test(redis-run-valkey 30 system/redis_run_test.py ${programs} ${CMAKE_BINARY_DIR}/system/valkey
                         Commands.test_a_move_and_a_signal_lose_no_write
                         Commands.test_a_stop_saves_a_server_that_refuses_the_driver_and_a_wiped_one_is_not_promoted)
 memberd_add_system_test(bucket 100 system/bucket_test.py ${memberctl} ${memberd})

@@ -1,4 +1,4 @@
-"""Base classes and data for the tests of redis_test.py."""
+"""Base classes and data for the tests of redis_test.py and redis_run_test.py."""
 
 import concurrent.futures
 import contextlib
