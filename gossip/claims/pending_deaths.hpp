@@ -25,10 +25,13 @@ struct PendingDeath {
     int notifications_left = 0;  // how often the claim must still be sent to the accused
     // When `notifications_left` first fell, plus the pauses since. It starts the time to refute.
     std::optional<Instant> notified_at{};
+    Instant last_notified_at{};   // the latest notification, even if the rate limit suppressed it
     Instant next_notification{};  // when the entry is next due; a timer for another time is stale
     bool was_refused = false;     // no process listens at the address of the accused
     bool was_sent = false;        // the rate limit has let the latest notification pass
     bool was_counted = false;     // the latest notification has lowered `notifications_left`
+    // The accused got its one extra notification after a partition healed.
+    bool was_repeated = false;
     // This member has paused since the last report. The entry only keeps `notified_at` for the
     // next.
     bool is_suspended = false;

@@ -155,6 +155,27 @@ TEST_F(Deaths, AmongThreeMembersNeedBothOthersAsAccusers) {
     EXPECT_EQ(three.state_of("q"), MemberState::Dead);
 }
 
+TEST_F(Deaths, AreToldToTheAccusedOnceMoreIfAPartitionHealsMeanwhile) {
+    rig.peer("p05").answers = false;
+    rig.hear_gossip(a(), {dead(rig.peer("p05"), {"p00", "p02"})});
+    rig.run_for(10s);
+    rig.forget_past();
+    rig.hear_gossip(a(), {dead(x(), {"p00", "p02"})}, 7);  // doubtful: the connection is new
+    const Instant end = rig.now + 2s;
+    while (times_told("p01") < 3 && rig.step(end)) {
+    }
+    ASSERT_EQ(times_told("p01"), 3U);
+    rig.run_for(1ms);
+
+    rig.hear_gossip(a(), {alive(rig.peer("p05"), 1)});
+    rig.run_for(800ms);
+
+    EXPECT_EQ(times_told("p01"), 4U);
+    EXPECT_EQ(rig.state_of("p01"), MemberState::Alive);
+    rig.run_for(800ms);
+    EXPECT_EQ(rig.state_of("p01"), MemberState::Dead);
+}
+
 // A cut has ended. News from the other side say that members of this side are dead.
 TEST_F(Deaths, JustAfterASilenceAreToldToTheAccusedFirst) {
     Peer& silent = rig.peer("p03");
