@@ -55,9 +55,19 @@ class Moves:
             # in between holds the instances with the weight 0, and its holds win because their list is the later one.
             is_back = update.shown.is_live or self.truth.age("steady", member) >= 0
             is_withheld = is_back and new != ABSENT and ("steady", member) in self.truth.ended
-            return is_withheld or self.may_lose(member, service)
+            return is_withheld or self.may_lose(member, service) or self.is_excluded(update, service)
         # A member sets its own weights, and rule 6 compares the other views with its own.
         return member != update.machine or self.may_reweigh(member, service)
+
+    def is_excluded(self, update: MemberUpdate, service: str) -> bool:
+        """Whether rule 7 excludes this death during a restart (DETECTION_RULES.md, "Restarts")."""
+        # If an agent suspects a member and declares it dead at once, the first event already lacks the instances.
+        states = ("suspect", "dead") if service else ("dead",)
+        if update.shown.state not in states or service == HELD_SERVICE:
+            return False
+        # The news of the death may still be spreading when the member starts.
+        is_exposed = self.truth.time_without("exposed", update.member) < SLACK_S
+        return is_exposed or self.truth.may_consider_itself_alone(update.machine)
 
     def may_gain(self, member: str, service: str) -> bool:
         truth = self.truth

@@ -13,6 +13,7 @@ SETTLED_S = 30
 RESTART_GRACE_S = 30
 START_S = 5  # An agent that is started with less of its grace left may be back too late.
 PRESUMED_S = 5  # A stop this close to another member's restart may pass for a restart too (DETECTION_RULES.md).
+DETECTED_S = 5  # A member that has been gone for this long is dead, and no longer a peer.
 HANG_S = 4  # A program that is stopped for less keeps its requests and keys.
 OBSERVERS = 8  # of each member
 
@@ -36,6 +37,9 @@ class Condition:
     started_at: float = -math.inf
     awaited_until: float = -math.inf  # the end of the grace of its announced restart
     presumed_until: float = -math.inf  # Until then, peers that have restarted may take its stop for a restart.
+    is_restarting: bool = False  # It has announced a restart and isn't back, even if its grace is over.
+    restarts_with_all: bool = False  # At some moment of that restart, no peer ran.
+    is_newcomer: bool = False  # Its last start ended no announced restart in time, so it got its list from a peer.
 
 
 class Truth:
@@ -45,6 +49,7 @@ class Truth:
     side          and the members of its side
     steady        well, if announced restarts count as no interruption
     stopped       its agent doesn't run, and isn't expected back
+    exposed       it is still down after all members have restarted at once, and a newcomer has started since
     uncordoned    no cordon can be in force
     entitled      and a service, or "" for the member itself: it is steady and uncordoned, and the instance runs
     offers        and a service whose program runs
@@ -101,6 +106,21 @@ class Truth:
         # The judge doesn't know which members are the observers, so it asks whether the rest could be all of them.
         return not stayed_up or len(self.machines) - 1 - len(stayed_up) >= OBSERVERS
 
+    def may_consider_itself_alone(self, name: str) -> bool:
+        """Whether all peers of the member are restarting, and one of them has stayed away for longer than its grace."""
+        alone_s = self.age("side", name, frozenset({name}))
+        if alone_s < 0:
+            return False
+
+        def is_peer(other: str) -> bool:
+            """False if the cluster could declare it dead before the member's last peer stopped."""
+            one = self.machines[other]
+            missed_s = self.now - one.awaited_until if one.is_restarting else self.age("gone", other)
+            return other != name and missed_s < alone_s + DETECTED_S
+
+        peers = [one for other, one in self.machines.items() if is_peer(other)]
+        return all(one.is_restarting for one in peers) and any(self.now >= one.awaited_until for one in peers)
+
     def side_of(self, name: str) -> frozenset[str]:
         return self._group(name, [other for other, one in self.machines.items() if one.runs])
 
@@ -112,6 +132,8 @@ class Truth:
             self._change(self.machines[step.machine], step)
         elif step.action in ("partition", "heal"):
             self.sides = step.value["sides"] if step.value else {}
+        for name, one in self.machines.items():
+            one.restarts_with_all = one.is_restarting and (one.restarts_with_all or not self._running_peers(name))
         self.advance(step.at)
 
     def advance(self, now: float) -> None:
@@ -132,6 +154,7 @@ class Truth:
             self._grant_grace(one, step)
             # A cordoned agent leaves instead.
             is_announced = action == "announce_restart" and self.age("uncordoned", step.machine) > START_S
+            one.is_restarting, one.is_newcomer = is_announced, action == "start" and step.at >= one.back_by
             one.back_by = step.at + RESTART_GRACE_S - START_S if is_announced else -math.inf
             one.runs = action == "start"
             one.started_at = step.at if one.runs else one.started_at
@@ -180,6 +203,11 @@ class Truth:
         group = [other for other in running if place(other) == place(name) and not self.machines[other].is_frozen]
         return frozenset(group if name in group else ())
 
+    def _running_peers(self, name: str) -> list[Condition]:
+        """The members at full speed that a stopped member would reach."""
+        running = [other for other, one in self.machines.items() if one.runs]
+        return [self.machines[other] for other in self._group(name, [name, *running]) - {name}]
+
     def _majority(self, running: list[str]) -> frozenset[str]:
         groups = (self._group(name, running) for name in running)
         return next((group for group in groups if len(group) >= 2 and 2 * len(group) > len(running)), frozenset())
@@ -200,6 +228,8 @@ class Truth:
                 yield "side", name, side
             if name not in expected:
                 yield "stopped", name
+            if one.restarts_with_all and any(peer.is_newcomer for peer in self._running_peers(name)):
+                yield "exposed", name
             if name in steady:
                 yield "steady", name
             if self.now > one.cordoned_until:

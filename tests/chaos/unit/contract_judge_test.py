@@ -218,6 +218,82 @@ class Restarts(Story):
         self.assertEqual(self.broken(), set())
 
 
+class NewcomerDuringRestarts(Story):
+    """The seeds 9201, 586900011 and 586900018. The member a is back first, and sees d as dead."""
+
+    def verdict(self, joins_at=43, stays_up="", returns_at=42, dead_at=44, state="dead", **instances):
+        self.setUp()
+        self.serve("d", "db")
+        self.do(1, "e", "power_off")
+        self.see(5, "abcd", "e", "dead")
+        self.do(40, [name for name in "abc" if name != stays_up], "announce_restart")
+        self.do(41, "d", "announce_restart")
+        self.do(returns_at, "a", "start")
+        self.do(46, [name for name in "bcd" if name != stays_up], "start")
+        if joins_at:
+            self.do(joins_at, "e", "start")
+        self.see(dead_at, "a", "d", state, **{"db": HELD, **instances})
+        self.see(dead_at + 3, "a", "d", db=READY)
+        return self.broken(60)
+
+    def test_may_get_a_member_declared_dead_that_is_still_down(self):
+        self.assertEqual(self.verdict(), set())
+        self.assertEqual(self.verdict(joins_at=None), {"rule 7"})
+
+    def test_must_start_after_the_announcements_and_before_the_death_and_the_return(self):
+        for joins_at, dead_at in (30, 44), (45, 44), (47, 48):
+            self.assertEqual(self.verdict(joins_at, dead_at=dead_at), {"rule 7"}, joins_at)
+
+    def test_excuses_nothing_unless_all_members_were_down_at_once(self):
+        self.assertEqual(self.verdict(stays_up="b"), {"rule 7"})
+        self.assertEqual(self.verdict(returns_at=40.5), {"rule 7"})
+
+    def test_excuses_a_death_for_5_seconds_after_the_return(self):
+        self.assertEqual(self.verdict(dead_at=50.9), set())
+        self.assertEqual(self.verdict(dead_at=51.1), {"rule 7"})
+
+    def test_excuses_no_leave_and_no_lost_hold(self):
+        self.assertEqual(self.verdict(state="left"), {"rule 7"})
+        self.assertEqual(self.verdict(db=Share("ended", 0, 1)), {"rule 7"})
+
+    def test_excuses_no_lost_instance_of_a_member_that_is_shown_as_alive(self):
+        for state, broken in ("suspect", set()), ("alive", {"rule 7"}):
+            self.verdict()
+            self.do(-7, "d", "serve", "web")
+            self.see(-5, ALL, "d", db=READY, web=READY)
+            shown = Shown(state, "run", "first", "", {"d": Share(state, 1, 1), "d/db/1": READY})
+            self.records.append(MemberUpdate(43.9, "a", "d", shown, "event"))
+            self.assertEqual(self.broken(45), broken)
+
+
+class OverdueRestart(Story):
+    """The seed 9208. The grace of e ends at 40 s, and a sees d as dead within d's grace."""
+
+    def verdict(self, *steps, restarting="bcd", begin=20, dead_at=40.1):
+        self.setUp()
+        self.do(10, "e", "announce_restart")
+        self.do(begin, restarting, "announce_restart")
+        for step in steps:
+            self.do(*step)
+        self.see(dead_at, "a", "d", "dead")
+        return self.broken(dead_at + 1)
+
+    def test_may_leave_a_member_alone_once_the_grace_is_over(self):
+        self.assertEqual(self.verdict(), set())
+        self.assertEqual(self.verdict(dead_at=39.9), {"rule 7"})
+        self.assertEqual(self.verdict((15, "e", "start"), (20, "e", "announce_restart")), {"rule 7"})
+
+    def test_excuses_nothing_unless_all_peers_are_restarting(self):
+        self.assertEqual(self.verdict(restarting="cd"), {"rule 7"})
+        self.assertEqual(self.verdict((30, "b", "start")), {"rule 7"})
+        self.assertEqual(self.verdict((20, "b", "kill"), restarting="cd"), {"rule 7"})
+
+    def test_a_member_that_died_earlier_is_no_peer(self):
+        self.assertEqual(self.verdict((14, "b", "kill"), restarting="cd"), set())
+        self.assertEqual(self.verdict(begin=44, dead_at=50), set())
+        self.assertEqual(self.verdict(begin=46, dead_at=50), {"rule 7"})
+
+
 def moves_between(*member_lists):
     before, after = (owners_of(frozenset((name, 1) for name in names)) for names in member_lists)
     return "moved b " + " ".join(":".join(move) for move in zip(KEYS, before, after) if move[1] != move[2])
