@@ -63,7 +63,7 @@ class Moves:
         """Whether rule 7 excludes this death during a restart (DETECTION_RULES.md, "Restarts")."""
         # If an agent suspects a member and declares it dead at once, the first event already lacks the instances.
         states = ("suspect", "dead") if service else ("dead",)
-        if update.shown.state not in states or service == HELD_SERVICE:
+        if update.shown.state not in states or service == HELD_SERVICE or update.member == update.machine:
             return False
         # The news of the death may still be spreading when the member starts.
         is_exposed = self.truth.time_without("exposed", update.member) < SLACK_S

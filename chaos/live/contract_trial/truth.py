@@ -228,7 +228,9 @@ class Truth:
                 yield "side", name, side
             if name not in expected:
                 yield "stopped", name
-            if one.restarts_with_all and any(peer.is_newcomer for peer in self._running_peers(name)):
+            if one.restarts_with_all and any(
+                peer.is_newcomer and peer.started_at >= one.stopped_at for peer in self._running_peers(name)
+            ):
                 yield "exposed", name
             if name in steady:
                 yield "steady", name

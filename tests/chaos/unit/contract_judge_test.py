@@ -248,6 +248,23 @@ class NewcomerDuringRestarts(Story):
         self.assertEqual(self.verdict(stays_up="b"), {"rule 7"})
         self.assertEqual(self.verdict(returns_at=40.5), {"rule 7"})
 
+    def test_is_no_member_that_was_only_frozen(self):
+        self.do(40, "abcd", "announce_restart")
+        self.pause(41, 42, "e")
+        self.do(43, "a", "start")
+        self.see(44, "a", "d", "dead")
+        self.assertEqual(self.broken(45), {"rule 7"})
+
+    def test_is_a_member_whose_restart_took_too_long(self):
+        for away_s, broken in (24, {"rule 7"}), (31, set()):
+            self.setUp()
+            self.do(43 - away_s, "e", "announce_restart")
+            self.do(40, "abcd", "announce_restart")
+            self.do(41, "ab", "start")
+            self.do(43, "e", "start")
+            self.see(44, "a", "d", "dead")
+            self.assertEqual(self.broken(45), broken, away_s)
+
     def test_excuses_a_death_for_5_seconds_after_the_return(self):
         self.assertEqual(self.verdict(dead_at=50.9), set())
         self.assertEqual(self.verdict(dead_at=51.1), {"rule 7"})
@@ -269,13 +286,13 @@ class NewcomerDuringRestarts(Story):
 class OverdueRestart(Story):
     """The seed 9208. The grace of e ends at 40 s, and a sees d as dead within d's grace."""
 
-    def verdict(self, *steps, restarting="bcd", begin=20, dead_at=40.1):
+    def verdict(self, *steps, restarting="bcd", begin=20, dead_at=40.1, dead="d"):
         self.setUp()
         self.do(10, "e", "announce_restart")
         self.do(begin, restarting, "announce_restart")
         for step in steps:
             self.do(*step)
-        self.see(dead_at, "a", "d", "dead")
+        self.see(dead_at, "a", dead, "dead")
         return self.broken(dead_at + 1)
 
     def test_may_leave_a_member_alone_once_the_grace_is_over(self):
@@ -287,6 +304,9 @@ class OverdueRestart(Story):
         self.assertEqual(self.verdict(restarting="cd"), {"rule 7"})
         self.assertEqual(self.verdict((30, "b", "start")), {"rule 7"})
         self.assertEqual(self.verdict((20, "b", "kill"), restarting="cd"), {"rule 7"})
+
+    def test_excuses_only_the_death_of_a_peer(self):
+        self.assertEqual(self.verdict(dead="a"), {"rule 7"})
 
     def test_a_member_that_died_earlier_is_no_peer(self):
         self.assertEqual(self.verdict((14, "b", "kill"), restarting="cd"), set())
