@@ -36,7 +36,7 @@ from tests.support.waits import wait_until
 # The longest detection time under load (DETECTION.md), and the grace of docs/MONITORING.md.
 DETECTION_S, GRACE_S = 20, 10
 HOLD_S = 1.5  # how long all answers must be right before the next change
-REFUSAL_SHOWN_S = 60
+REFUSAL, REFUSAL_SHOWN_S = "Two machines have the name", 60
 SERVICES = ("web", "job")  # Every machine declares the first, and some the second.
 NAMES = ("ash", "birch", "cedar", "elm", "fir", "hazel", "larch", "oak")
 HOSTS, SEED_HOSTS, SPOT_HOSTS_FROM = range(1, 9), (1, 2, 3), 11
@@ -258,6 +258,8 @@ class Fleet:
         for _ in range(4):
             time.sleep(1)
             faults = json.loads(ask_http((operator.address, HTTP_PORT), "/v1/status", limit_s=5)[1])["faults"]
+            # The status still names the original of a refused clone after that member is forgotten.
+            faults = [fault for fault in faults if not fault["title"].startswith(REFUSAL)]
             if names := {name for fault in faults for name in fault["members"]} - kept:
                 operator.ctl("forget", *sorted(names))
 
@@ -340,9 +342,7 @@ class Client:
         faults = self.fleet.faults()
         # This fault is optional here, because it ends early if a later change stops the refusing member.
         refusals = [
-            f"Two machines have the name {name}"
-            for name, at in self.fleet.refused_at.items()
-            if time.monotonic() < at + REFUSAL_SHOWN_S
+            f"{REFUSAL} {name}" for name, at in self.fleet.refused_at.items() if time.monotonic() < at + REFUSAL_SHOWN_S
         ]
         reported = [fault["text"] for fault in status.get("faults", []) if fault["title"] not in refusals]
         if (
