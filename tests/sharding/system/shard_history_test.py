@@ -166,7 +166,8 @@ class Host:
         self.readers[-1].start()
 
     def kill_and_restart(self, how=signal.SIGKILL):
-        until(lambda: self.open, f"{self.name} has open requests", 60)
+        # SQLite answers within milliseconds, so a look once a second can miss every request.
+        until(lambda: self.open, f"{self.name} has open requests", 60, pause_s=0.02)
         with self.lock:
             self.server.send_signal(how)
             assert self.server.wait(90) == -how, f"{self.name} hadn't ended by itself"
