@@ -366,13 +366,24 @@ TEST_F(Claims, NeverMakeARecordOlderWhateverTheirOrder) {
         said.claim.state =
             std::array{MemberState::Alive, MemberState::Dead, MemberState::Left}[random.below(3)];
         said.claim.incarnation = static_cast<std::uint32_t>(random.below(50));
-        const Claim before = rig.engine.find(subject.metadata.name)->claim;
+        const std::optional<MemberView> was_listed = rig.engine.find(subject.metadata.name);
         if (random.chance(0.5)) {
             rig.hear_gossip(a(), {said});
         } else {
             rig.hear_sync(a(), {said});
         }
-        const Claim after = rig.engine.find(subject.metadata.name)->claim;
+        const std::optional<MemberView> listed = rig.engine.find(subject.metadata.name);
+        if (!was_listed) {
+            ASSERT_FALSE(listed) << "No claim of the same run brings a forgotten member back.";
+            continue;
+        }
+        const Claim before = was_listed->claim;
+        if (!listed) {  // The leave of a dead member tells all members to forget it.
+            ASSERT_EQ(before.state, MemberState::Dead);
+            ASSERT_EQ(said.claim.state, MemberState::Left);
+            continue;
+        }
+        const Claim after = listed->claim;
         ASSERT_GE(rank(after), rank(before));
         const bool was_gone =
             before.state == MemberState::Dead || before.state == MemberState::Left;
