@@ -38,6 +38,9 @@ class ListCheck {
     [[nodiscard]] std::uint64_t gap() const;
     [[nodiscard]] ListProgress progress() const;
 
+    // True while this member is starting.
+    [[nodiscard]] bool is_on() const { return phase_ != StartPhase::Over; }
+
     // True while this member is starting, and no peer that has finished its own start has answered.
     [[nodiscard]] bool needs_seeds() const { return is_on() && !has_informed_peer_; }
 
@@ -62,8 +65,6 @@ class ListCheck {
         // It is true at first, because the round begins by waiting for the rest of the welcome.
         bool has_news = true;
     };
-
-    [[nodiscard]] bool is_on() const { return phase_ != StartPhase::Over; }
 
     bool note_peer(const Peer& peer);
     void note_list_of(const Peer& peer);

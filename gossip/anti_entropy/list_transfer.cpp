@@ -17,7 +17,7 @@ constexpr std::uint32_t kRepeatedRecordsMax = 3;
 
 }  // namespace
 
-void ListTransfer::on_message(const Message& message) {
+void ListTransfer::on_message(const Message& message, bool is_starting) {
     page_ = Page::Other;
     const auto* const sync = std::get_if<Sync>(&message.body);
     const auto* const welcome = std::get_if<Welcome>(&message.body);
@@ -43,6 +43,9 @@ void ListTransfer::on_message(const Message& message) {
         page_ = Page::OfFirstList;
         source_ = message.envelope.instance;
         next_page_by_ = core_.now + kSyncPageTimeout;
+    } else if (is_starting && has_begun()) {
+        // An answer has room for only so many key ranges, so the list may take further syncs.
+        page_ = Page::OfFirstList;
     }
 }
 

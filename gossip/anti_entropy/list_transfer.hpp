@@ -32,7 +32,7 @@ class ListTransfer {
     explicit ListTransfer(const Core& core) : core_(core) {}
 
     // Call this for each message, before applying its updates.
-    void on_message(const Message& message);
+    void on_message(const Message& message, bool is_starting);
 
     // Whether the last message of on_message() was a page of the first member list, a page of
     // mostly known records, or neither. The last page of a list counts as neither.

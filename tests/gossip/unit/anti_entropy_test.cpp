@@ -243,6 +243,43 @@ TEST(AntiEntropy, GivesANewcomerTheWholeTableAlsoIfTheSeedsKeyIsBeyondTheFirstPa
     EXPECT_EQ(pair.engines[0].status(pair.now).alive, 1002U);
 }
 
+// The engine hears a page of 100 members whose names begin with `prefix`. Returns the first name.
+std::string hear_page(EngineRig& rig, const Peer& from, const std::string& prefix) {
+    constexpr std::uint32_t kCount = 100;
+    std::vector<std::uint8_t> rest;
+    Encoder(rest).sync_summary(0, 0, 0, 0);
+    std::vector<std::uint8_t> bytes;
+    Encoder encoder(bytes);
+    encoder.message(rig.envelope_of(from), Sync{{rest, 1}}, kCount);
+    for (std::uint32_t i = 0; i < kCount; ++i) {
+        Peer& peer = rig.add_stranger(prefix + std::to_string(i));
+        peer.metadata.tags.emplace_back("padding", std::string(250, 'x'));
+        encoder.update(update_of(with_metadata(alive(peer), peer)));
+    }
+    rig.hear(bytes, 78);
+    return prefix + "0";
+}
+
+// An answer has room for only so many key ranges, so one sync may bring only a part of the list.
+TEST(AntiEntropy, GossipsNoPageOfAFirstListThatTakesTwoSyncsButThoseAfterTheStart) {
+    EngineRig rig;
+    const Peer& seed = rig.add("seed");
+    const Peer& last = rig.add_stranger("last");
+    const auto is_gossiped = [&rig](const std::string& name) {
+        rig.run_for(3s);
+        EXPECT_TRUE(rig.knows(name));
+        return !rig.said_of(name).empty();
+    };
+    rig.engine.set_start_phase(rig.now, StartPhase::MetSeeds);
+
+    EXPECT_FALSE(is_gossiped(hear_page(rig, seed, "first-")));
+    rig.hear_sync(seed, {with_metadata(alive(last), last)});
+    EXPECT_FALSE(is_gossiped(hear_page(rig, seed, "second-")));
+
+    rig.engine.set_start_phase(rig.now, StartPhase::Over);
+    EXPECT_TRUE(is_gossiped(hear_page(rig, seed, "merged-")));
+}
+
 TEST(AntiEntropy, SendsOurMetadataToAnUnknownProcessThatPingsUs) {
     EngineRig rig;
     rig.add_many(3);
