@@ -362,6 +362,13 @@ TEST_F(Claims, NeverMakeARecordOlderWhateverTheirOrder) {
     };
     for (int i = 0; i < 3000; ++i) {
         Peer& subject = rig.peer("p0" + std::to_string(1 + random.below(4)));
+        if (random.chance(0.2)) {  // A leave ends a run for good, so the members restart often.
+            ++subject.generation;
+            ++subject.metadata.instance;
+            rig.hear_gossip(a(), {with_metadata(alive(subject), subject)});
+            ASSERT_TRUE(rig.knows(subject.metadata.name));
+            ASSERT_EQ(rig.state_of(subject.metadata.name), MemberState::Alive);
+        }
         Said said = with_metadata(dead(subject, {"p00", "p05"}), subject);
         said.claim.state =
             std::array{MemberState::Alive, MemberState::Dead, MemberState::Left}[random.below(3)];
