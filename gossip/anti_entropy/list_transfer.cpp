@@ -43,8 +43,9 @@ void ListTransfer::on_message(const Message& message, bool is_starting) {
         page_ = Page::OfFirstList;
         source_ = message.envelope.instance;
         next_page_by_ = core_.now + kSyncPageTimeout;
-    } else if (is_starting && has_begun()) {
-        // An answer has room for only so many key ranges, so the list may take further syncs.
+    } else if (is_starting) {
+        // Gossip or an earlier sync has brought a part of the list. This download holds no other
+        // sync back, because nothing may mark its end.
         page_ = Page::OfFirstList;
     }
 }

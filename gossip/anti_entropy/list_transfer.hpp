@@ -23,7 +23,8 @@ class ListTransfer {
   public:
     enum class Page : std::uint8_t {
         Other,  // any other message, which is handled as usual
-        // Part of this member's first member list. Peers know its records, so they aren't gossiped.
+        // Part of this member's first member list. Its new members aren't gossiped: peers know
+        // them, unless this member links two clusters, which syncs then merge.
         OfFirstList,
         Repeated,  // its records are mostly known, so this member doesn't ask for the next page
     };
@@ -31,7 +32,8 @@ class ListTransfer {
     // `core` must outlive this object.
     explicit ListTransfer(const Core& core) : core_(core) {}
 
-    // Call this for each message, before applying its updates.
+    // Call this for each message, before applying its updates. `is_starting`: this member still
+    // waits for the whole list.
     void on_message(const Message& message, bool is_starting);
 
     // Whether the last message of on_message() was a page of the first member list, a page of

@@ -260,24 +260,34 @@ std::string hear_page(EngineRig& rig, const Peer& from, const std::string& prefi
     return prefix + "0";
 }
 
+bool is_gossiped(EngineRig& rig, const std::string& name) {
+    rig.run_for(3s);
+    EXPECT_TRUE(rig.knows(name));
+    return !rig.said_of(name).empty();
+}
+
 // An answer has room for only so many key ranges, so one sync may bring only a part of the list.
-TEST(AntiEntropy, GossipsNoPageOfAFirstListThatTakesTwoSyncsButThoseAfterTheStart) {
+TEST(AntiEntropy, GossipsNoPageOfAFirstListThatTakesTwoSyncs) {
     EngineRig rig;
     const Peer& seed = rig.add("seed");
     const Peer& last = rig.add_stranger("last");
-    const auto is_gossiped = [&rig](const std::string& name) {
-        rig.run_for(3s);
-        EXPECT_TRUE(rig.knows(name));
-        return !rig.said_of(name).empty();
-    };
     rig.engine.set_start_phase(rig.now, StartPhase::MetSeeds);
 
-    EXPECT_FALSE(is_gossiped(hear_page(rig, seed, "first-")));
-    rig.hear_sync(seed, {with_metadata(alive(last), last)});
-    EXPECT_FALSE(is_gossiped(hear_page(rig, seed, "second-")));
+    EXPECT_FALSE(is_gossiped(rig, hear_page(rig, seed, "first-")));
+    rig.hear_sync(seed, {with_metadata(alive(last), last)});  // ends the first sync
+    EXPECT_FALSE(is_gossiped(rig, hear_page(rig, seed, "second-")));
+}
+
+TEST(AntiEntropy, GossipsAPageOnlyAfterTheStartIfItKnewMoreMembersBefore) {
+    EngineRig rig;
+    rig.add_many(120);
+    const Peer& seed = rig.add("seed");
+
+    rig.engine.set_start_phase(rig.now, StartPhase::MetSeeds);
+    EXPECT_FALSE(is_gossiped(rig, hear_page(rig, seed, "first-")));
 
     rig.engine.set_start_phase(rig.now, StartPhase::Over);
-    EXPECT_TRUE(is_gossiped(hear_page(rig, seed, "merged-")));
+    EXPECT_TRUE(is_gossiped(rig, hear_page(rig, seed, "merged-")));
 }
 
 TEST(AntiEntropy, SendsOurMetadataToAnUnknownProcessThatPingsUs) {
