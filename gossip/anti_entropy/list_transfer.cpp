@@ -39,14 +39,11 @@ void ListTransfer::on_message(const Message& message, bool is_starting) {
         source_ = news > 0 ? 0 : source_;
     } else if (known > news + kRepeatedRecordsMax) {
         page_ = Page::Repeated;
-    } else if (source_ != 0 || news > core_.table.size()) {
+    } else if (is_starting || source_ != 0 || news > core_.table.size()) {
+        // A starting member may have a part of the list already, from gossip or an earlier sync.
         page_ = Page::OfFirstList;
         source_ = message.envelope.instance;
         next_page_by_ = core_.now + kSyncPageTimeout;
-    } else if (is_starting) {
-        // Gossip or an earlier sync has brought a part of the list. This download holds no other
-        // sync back, because nothing may mark its end.
-        page_ = Page::OfFirstList;
     }
 }
 

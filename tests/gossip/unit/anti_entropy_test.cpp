@@ -278,13 +278,16 @@ TEST(AntiEntropy, GossipsNoPageOfAFirstListThatTakesTwoSyncs) {
     EXPECT_FALSE(is_gossiped(rig, hear_page(rig, seed, "second-")));
 }
 
-TEST(AntiEntropy, GossipsAPageOnlyAfterTheStartIfItKnewMoreMembersBefore) {
+TEST(AntiEntropy, TakesAPageForTheFirstListWhileStartingThoughItKnowsManyMembers) {
     EngineRig rig;
     rig.add_many(120);
     const Peer& seed = rig.add("seed");
+    const Peer& last = rig.add_stranger("last");
 
     rig.engine.set_start_phase(rig.now, StartPhase::MetSeeds);
     EXPECT_FALSE(is_gossiped(rig, hear_page(rig, seed, "first-")));
+    EXPECT_TRUE(rig.engine.list_progress().has_pages) << "The first answer must await the ring.";
+    rig.hear_sync(seed, {with_metadata(alive(last), last)});
 
     rig.engine.set_start_phase(rig.now, StartPhase::Over);
     EXPECT_TRUE(is_gossiped(rig, hear_page(rig, seed, "merged-")));
