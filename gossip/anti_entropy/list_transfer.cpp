@@ -39,12 +39,16 @@ void ListTransfer::on_message(const Message& message, bool is_starting) {
         source_ = news > 0 ? 0 : source_;
     } else if (known > news + kRepeatedRecordsMax) {
         page_ = Page::Repeated;
-    } else if (is_starting || source_ != 0 || news > core_.table.size()) {
-        // A starting member may have a part of the list already, from gossip or an earlier sync.
+    } else if (source_ != 0 || news > core_.table.size()) {
         page_ = Page::OfFirstList;
         source_ = message.envelope.instance;
         next_page_by_ = core_.now + kSyncPageTimeout;
+    } else if (is_starting) {
+        // Gossip or an earlier sync has brought a part of the list. This page holds no other sync
+        // back: under churn, such pages would prolong the start again and again.
+        page_ = Page::OfFirstList;
     }
+    has_begun_ = has_begun_ || page_ == Page::OfFirstList;
 }
 
 // True if a sync would find no difference between the update and this member's record.

@@ -40,16 +40,18 @@ class ListTransfer {
     // mostly known records, or neither. The last page of a list counts as neither.
     [[nodiscard]] Page page() const { return page_; }
 
-    // True while this member is downloading its first member list, and expects another page.
+    // True while this member expects another page of the download that began its first list.
     [[nodiscard]] bool is_running() const { return source_ != 0 && core_.now < next_page_by_; }
 
-    [[nodiscard]] bool has_begun() const { return next_page_by_ != Instant::min(); }
+    // True once a page of the first member list has arrived.
+    [[nodiscard]] bool has_begun() const { return has_begun_; }
 
   private:
     [[nodiscard]] bool is_known(const Update& update) const;
 
     const Core& core_;
     Page page_ = Page::Other;
+    bool has_begun_ = false;
     std::uint64_t source_ = 0;  // the boot id of the peer that sends the first list; 0: none does
     Instant next_page_by_ = Instant::min();  // after this time, the next page counts as lost
 };

@@ -282,12 +282,16 @@ TEST(AntiEntropy, TakesAPageForTheFirstListWhileStartingThoughItKnowsManyMembers
     EngineRig rig;
     rig.add_many(120);
     const Peer& seed = rig.add("seed");
-    const Peer& last = rig.add_stranger("last");
+    const Peer& stranger = rig.add_stranger("stranger");
 
     rig.engine.set_start_phase(rig.now, StartPhase::MetSeeds);
     EXPECT_FALSE(is_gossiped(rig, hear_page(rig, seed, "first-")));
     EXPECT_TRUE(rig.engine.list_progress().has_pages) << "The first answer must await the ring.";
-    rig.hear_sync(seed, {with_metadata(alive(last), last)});
+
+    hear_page(rig, seed, "second-");
+    rig.forget_past();
+    rig.hear_ping(stranger, 7, 91);
+    EXPECT_EQ(rig.count<Sync>(), 1U) << "Such a page holds no sync back.";
 
     rig.engine.set_start_phase(rig.now, StartPhase::Over);
     EXPECT_TRUE(is_gossiped(rig, hear_page(rig, seed, "merged-")));
