@@ -40,7 +40,7 @@ class ListTransfer {
     // mostly known records, or neither. The last page of a list counts as neither.
     [[nodiscard]] Page page() const { return page_; }
 
-    // True while this member expects another page of the download that began its first list.
+    // True while this member expects another page from `source_`. Other syncs then wait.
     [[nodiscard]] bool is_running() const { return source_ != 0 && core_.now < next_page_by_; }
 
     // True once a page of the first member list has arrived.
