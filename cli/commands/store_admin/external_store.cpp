@@ -1,5 +1,6 @@
 // A lease store that memberd doesn't manage, such as a bucket: `memberctl setup --store ADDRESS`,
 // and `memberctl store`.
+#include <algorithm>
 #include <chrono>
 #include <filesystem>
 #include <thread>
@@ -158,6 +159,15 @@ Status check_answer(ctl::Session& session, const failover::StoreAddress& address
     return answer ? Status() : answer.error();
 }
 
+// Gives each endpoint of a slow etcd one long try. Unlike Admin, the store's client logs in.
+bool answers_slowly(const failover::StoreAddress& address) {
+    return std::ranges::any_of(address.endpoints, [&](const std::string& endpoint) {
+        failover::StoreAddress one = address;
+        one.endpoints = {endpoint};
+        return failover::open_etcd_store(one, "check", Admin::kLimitWhileSlow)->run({}).is_answered;
+    });
+}
+
 // Supervisors get the store's address from the agent, so this waits until the agent reports it.
 bool wait_until_used(ctl::Session& session, const std::string& address) {
     const Instant end = os_now() + kAgentFollowsWithin;
@@ -232,13 +242,13 @@ int run_named_store(ctl::Session& session, const std::string& address, std::stri
     if (!writes) {
         return session.fail(writes.error());
     }
-    Admin admin(*parsed);
     const bool is_slow = !writes->slowness.empty();
     if (const Status answers = check_answer(session, *parsed);
-        !answers && !(is_slow && admin.check_quorum(Admin::kLimitWhileSlow))) {
+        !answers && !(is_slow && answers_slowly(*parsed))) {
         return session.refuse(name + ", doesn't work: " + answers.error().text +
                               (is_slow ? ". " + writes->slowness : ""));
     }
+    Admin admin(*parsed);
     const Admin::Alarms alarms = admin.alarms();
     if (const std::string refusal =
             alarms.empty() ? writes->refusal : alarm_text(alarms.begin()->first);

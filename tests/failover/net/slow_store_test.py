@@ -31,7 +31,8 @@ class SlowStore(LeaseCluster):
         self.expect(self.cedar.ctl(), 1, "The lease store is slow: the writes of ash")
         self.expect(self.cedar.ctl("store"), 0, "The lease store is slow")
         self.assertTrue(self.cedar.ask("store")["works"])
-        self.etcd.read_takes_s = 1  # The reads of a real etcd wait for its writes.
+        # The reads of a real etcd wait for its writes. No try within the timeout lasts this long.
+        self.etcd.read_takes_s = 3
         self.expect(self.cedar.ctl("--timeout", "1", "store"), 0, "The lease store is slow")
 
         self.etcd.write_takes_s = self.etcd.read_takes_s = 0

@@ -100,16 +100,17 @@ std::vector<std::string> hosts_of(const StoreAddress& address) {
 class EtcdStore final : public StoreClient {
   public:
     // All keys start with `prefix`.
-    EtcdStore(StoreAddress address, std::string prefix)
+    EtcdStore(StoreAddress address, std::string prefix, milliseconds answer_limit)
         : address_(std::move(address)),
           prefix_(std::move(prefix)),
+          answer_limit_(answer_limit),
           names_(hosts_of(address_)),
           asked_(address_, names_),
           watched_(address_, names_) {}
 
-    // Asks one endpoint, usually for at most a second. A login may take longer. After a failure,
-    // the next call asks another endpoint, and candidates back off without asking, so that a busy
-    // store has time for the holders' renewals.
+    // Asks one endpoint, usually for at most answer_limit_. A login may take longer. After a
+    // failure, the next call asks another endpoint, and candidates back off without asking, so that
+    // a busy store has time for the holders' renewals.
     StoreReply run(const Transaction& transaction) override {
         StoreReply result;
         // Only a holder must write in time.
@@ -189,7 +190,7 @@ class EtcdStore final : public StoreClient {
     // Returns the answer's text.
     Result<std::string> ask(const std::string& body, bool is_urgent) {
         const auto ask_once = [&] {
-            return asked_.post({"/v3/kv/txn", body, token(), kStoreAnswerLimit});
+            return asked_.post({"/v3/kv/txn", body, token(), answer_limit_});
         };
         EtcdGateway::Answer answer = ask_once();
         bool is_new = false;  // the login
@@ -264,6 +265,7 @@ class EtcdStore final : public StoreClient {
 
     const StoreAddress address_;
     const std::string prefix_;
+    const milliseconds answer_limit_;
     NameCache names_;
     EtcdGateway asked_;
     EtcdGateway watched_;
@@ -283,8 +285,9 @@ class EtcdStore final : public StoreClient {
 }  // namespace
 
 std::unique_ptr<StoreClient> open_etcd_store(const StoreAddress& address,
-                                             const std::string& service) {
-    return std::make_unique<EtcdStore>(address, "memberd/failover/" + service + '/');
+                                             const std::string& service,
+                                             milliseconds answer_limit) {
+    return std::make_unique<EtcdStore>(address, "memberd/failover/" + service + '/', answer_limit);
 }
 
 }  // namespace memberd::failover

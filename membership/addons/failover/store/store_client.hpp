@@ -7,6 +7,7 @@
 #include <string>
 
 #include "membership/addons/failover/store/store_address.hpp"
+#include "membership/addons/leases/rules/lease_timing.hpp"
 #include "membership/addons/leases/rules/store.hpp"
 
 namespace memberd::failover {
@@ -48,8 +49,10 @@ class StoreClient {
 };
 
 // `service` is the name of a service or lock.
-std::unique_ptr<StoreClient> open_etcd_store(const StoreAddress& address,
-                                             const std::string& service);
+std::unique_ptr<StoreClient> open_etcd_store(
+    const StoreAddress& address,
+    const std::string& service,
+    std::chrono::milliseconds answer_limit = kStoreAnswerLimit);
 std::unique_ptr<StoreClient> open_s3_store(const S3Address& address, const std::string& service);
 
 inline std::unique_ptr<StoreClient> open_store(const StoreAddress& address,
