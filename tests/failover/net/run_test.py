@@ -14,6 +14,7 @@ import subprocess
 import sys
 import time
 
+from tests.support.etcd import FakeEtcd
 from tests.support.ports import free_port
 from tests.support.run_case import GRANDCHILD, LIMIT_S, MEMBERCTL, Case, FakeAgent, StoreCase, run_tests, wait_until
 from tests.support.safety import expect_safe
@@ -387,14 +388,16 @@ class Exclusive(ManyCase):
 
     @NEEDS_FAKE
     def test_says_why_the_store_refuses_its_writes(self):
+        self.etcd = FakeEtcd(free_port())  # Its own store, so that only this test's logins count.
+        self.addCleanup(self.etcd.close)
         self.free_slot("full")
         self.etcd.is_full = True
-        self.addCleanup(setattr, self.etcd, "is_full", False)
-        process, _ = self.serve("full")
+        process, _ = self.serve("full", "--store", self.etcd.address)
         self.assertIn("database space exceeded", process.stderr.readline())
-        count = self.etcd.login_count
         time.sleep(1)
-        self.assertEqual(self.etcd.login_count, count, "another login would not help")
+        if process.poll() is not None:
+            self.fail(f"it has ended with {process.returncode}: {process.stderr.read()}")
+        self.assertEqual(self.etcd.login_count, 1, "another login would not help")
 
     @NEEDS_FAKE
     def test_needs_no_login_if_the_store_has_none(self):
