@@ -31,6 +31,9 @@ class SlowStore(LeaseCluster):
         self.expect(self.cedar.ctl(), 1, "The lease store is slow: the writes of ash")
         self.expect(self.cedar.ctl("store"), 0, "The lease store is slow")
         self.assertTrue(self.cedar.ask("store")["works"])
+        with mock.patch.object(self.etcd, "login", ("ash", "another password")):
+            said = self.expect(self.cedar.ctl("--timeout", "1", "store"), 1, "authentication failed")
+            self.assertIn("The lease store is slow", said)
         # The reads of a real etcd wait for its writes. No try within the timeout lasts this long.
         self.etcd.read_takes_s = 3
         self.expect(self.cedar.ctl("--timeout", "1", "store"), 0, "The lease store is slow")
