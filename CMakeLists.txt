@@ -2,7 +2,7 @@
 # The order of the folders is a law: detector < gossip < membership < cli (tests/layers.py checks every include).
 cmake_minimum_required(VERSION 3.22)
 set(release_flags_before_project "${CMAKE_CXX_FLAGS_RELEASE}")  # for defaults.cmake
-project(memberd VERSION 0.13.0 LANGUAGES CXX DESCRIPTION "Cluster membership, failure detection and a consistent-hash ring")
+project(memberd VERSION 0.14.0 LANGUAGES CXX DESCRIPTION "Cluster membership, failure detection and a consistent-hash ring")
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)

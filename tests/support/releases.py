@@ -24,6 +24,7 @@ RELEASES = {
     "0.10.0": "4efea8e9",
     "0.11.0": "7ccc22f5",
     "0.12.0": "1329cf9d",
+    "0.13.0": "d5c16ab4",
 }
 GIT = ["git", "-C", SOURCES, "-c", "safe.directory=*"]
 
