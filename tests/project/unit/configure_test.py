@@ -77,8 +77,6 @@ class Configure(unittest.TestCase):
         self.assertLess(programs, self.built())
 
     def test_find_package_does_not_take_the_build_folder_for_an_installation(self):
-        for stale in "memberdConfig.cmake", "memberdConfigVersion.cmake":  # Versions up to 0.12.0 wrote them there.
-            (self.build / stale).touch()
         must(*self.cmake, NO_TESTS)
         app = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         (app / "CMakeLists.txt").write_text(

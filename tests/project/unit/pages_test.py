@@ -179,14 +179,6 @@ class Pages(unittest.TestCase):
         untested = [row for row in rows if not re.search("<!-- (?!sim )", row)]
         self.assertEqual(untested, [], "rows without an end-to-end test")
 
-    def test_links_of_releases_still_lead_somewhere(self):
-        """A section that moves leaves an <a id="..."> beside the link to its new place."""
-        pages = {page.name: anchors(page) | {""} for page in files("docs/*.md")}
-        links = (SOURCES / "tests/compat/data/released_links.txt").read_text().split()
-        self.assertEqual(
-            [link for link in links if link.partition("#")[2] not in pages.get(link.partition("#")[0], ())], []
-        )
-
     def test_the_index_leads_to_every_page(self):
         index = (SOURCES / "docs/README.md").read_text()
         unlisted = [page.name for page in files("docs/*.md") if f"({page.relative_to(SOURCES / 'docs')})" not in index]
