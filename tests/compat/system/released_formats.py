@@ -47,6 +47,8 @@ CANDIDACY = {
         "places": 1,
         "reports_role": True,
         "renews_in_store": True,
+        "systemd_silent": True,
+        "slow_writes": True,
     }
 }
 # Its argument is the value of the member's tag. It runs until its input ends.

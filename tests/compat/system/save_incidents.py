@@ -35,7 +35,7 @@ server.serve_forever()
 
 def history_if_written(cluster, files):
     history = cluster.ask("history")
-    return sum(file.read_text().count("\n") for file in files) == len(history) and history
+    return sum(file.read_text().count("\n") for file in files if file.exists()) == len(history) and history
 
 
 def save_history(files, history, saved):
@@ -99,7 +99,7 @@ def save_deploy(cluster, _, target):
 
 
 def tags_with_obstacles(cluster):
-    """The tags of an agent whose standby has an obstacle, and can't write to the lease store."""
+    """The tags of an agent whose standby reports each kind of obstacle."""
 
     def tags():
         cluster.ask("failover_question", **STANDBY_ROLE)
@@ -107,7 +107,7 @@ def tags_with_obstacles(cluster):
 
     cluster.agent("ash", 7747, *COMMON)
     cluster.tell("ash", "report", report=CANDIDACY)
-    words = "blocked", "refused-write", "memberd-renews"
+    words = "blocked", "refused-write", "silent-systemd", "slow-writes", "memberd-renews"
     wait_until(lambda: all(word in tags() for word in words), lambda: f"ash announces all: {tags()}", 60)
     return json.loads(tags())
 

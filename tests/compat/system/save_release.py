@@ -5,6 +5,9 @@
 
 BIN has the programs of that release. Needs root, etcd, etcdctl, PostgreSQL, Redis, faketime, uvicorn, aiohttp and
 pydantic. Run it once after a release, after adding a step for each format that the release has brought.
+
+What a release has stored stays for ever. What it has only sent matters while it is the last release, so this script
+deletes those files of earlier releases: see SENT.
 """
 
 import base64
@@ -64,6 +67,22 @@ from tests.support.queries import ask_http
 from tests.support.releases import extract
 from tests.support.waits import wait_until
 
+SENT = (
+    "cut-off.txt",
+    "damped.json",
+    "events.txt",
+    "forward.json",
+    "holds.txt",
+    "info.json",
+    "messages.txt",
+    "postponed-death.txt",
+    "reboots.txt",
+    "replies.jsonl",
+    "services.jsonl",
+    "stopped.json",
+    "*tags.json",
+    "traffic.txt",
+)
 QUESTIONS = [
     *((op, {}) for op in ("promises", "members", "snapshot", "info", "overview", "version", "versions", "ring")),
     ("overview", {"omit": ["tags", "services.tags"], "service": "web", "detail": 1}),
@@ -92,6 +111,7 @@ QUESTIONS = [
     ("no_such_op", {}),
     ("service_set", {"service": "web", "state": "ready"}),
 ]
+MAINTENANCE = [("maintenance_on", {"for_s": 600, "reason": "a new fan"}), ("maintenance_moved", {"service": "db"})]
 WRITER = """import json, sys, time, memberd
 with memberd.connect(sys.argv[1]) as cluster:
     for service, values in json.loads(sys.argv[3]).items():
@@ -415,7 +435,7 @@ def save_cluster(cluster, ports, target):
     wait_until((root / "ash.data/weights").exists, "the members even out their shares", 110)
     shutil.copy(root / "ash.data/weights", target)
     cluster.ask("order", member="cedar", for_s=600, reason="a new disk", user="anna", force=1)
-    cluster.ask("maintenance_on", for_s=600, reason="a new fan")
+    replies += [(op, arguments, cluster.reply(op, arguments)) for op, arguments in MAINTENANCE]
 
     agents["birch"].kill()
     wait_until(lambda: cluster.states()["birch"] == "dead", "birch is declared dead")
@@ -495,6 +515,8 @@ def main():
                     own_ports,
                     root / "saved",
                 )
+        for file in [file for pattern in SENT for file in target.parent.rglob(pattern)]:
+            file.unlink()
         shutil.copytree(root / "saved", target, copy_function=shutil.copyfile, ignore=UNSAVED)
 
 
