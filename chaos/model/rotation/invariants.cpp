@@ -24,11 +24,6 @@ class Judge {
     }
 
   private:
-    // In a mixed cluster, members of 0.4.0 keep their faults.
-    [[nodiscard]] bool is_judged(Id id) const {
-        return !gossip_[id].is_0_4_0 || scenario_.old_machines == 7;
-    }
-
     [[nodiscard]] bool is_excluded(std::size_t i) const { return (world_.excluded >> i & 1) != 0; }
 
     void expect(bool holds, const char* rule, const char* when, const Cluster& cluster) {
@@ -53,9 +48,6 @@ class Judge {
     void check_retirement(const Cluster& cluster, const char* when) {
         for (std::size_t i = 0; i < kMachines; ++i) {
             const Machine& machine = gossip_[cluster[i]];
-            if (!is_judged(cluster[i])) {
-                continue;
-            }
             for (const std::uint32_t id : machine.keyring.accepted) {
                 expect((machine.retired_keys >> id & 1U) == 0, "K2 a retired key is accepted again",
                        when, cluster);
@@ -71,7 +63,7 @@ class Judge {
         for (std::size_t i = 0; i < kMachines; ++i) {
             const Machine& sender = gossip_[cluster[i]];
             const bool has_retired = (sender.retired_keys >> kFirstKey & 1U) != 0;
-            for (std::size_t j = 0; j < kMachines && has_retired && !sender.is_0_4_0; ++j) {
+            for (std::size_t j = 0; j < kMachines && has_retired; ++j) {
                 // A reinstalled member may have older keys than its last metadata shows.
                 expect(!gossip_.can_talk(cluster, i, j) || (world_.without_past >> j & 1) != 0 ||
                            !gossip_[cluster[j]].keyring.accepts(kFirstKey) ||
@@ -82,8 +74,8 @@ class Judge {
     }
 
     // A member without a past knows an absent member only through the third one.
-    [[nodiscard]] bool must_connect(const Cluster& cluster, std::size_t i, std::size_t j) const {
-        const auto counts = [&](std::size_t m) { return is_judged(cluster[m]) && !is_excluded(m); };
+    [[nodiscard]] bool must_connect(std::size_t i, std::size_t j) const {
+        const auto counts = [&](std::size_t m) { return !is_excluded(m); };
         const std::size_t k = 3 - i - j;
         const bool has_witness = counts(k) && (world_.without_past >> k & 1) == 0;
         return counts(i) && counts(j) &&
@@ -94,7 +86,7 @@ class Judge {
     void check_ended(const Cluster& cluster, const char* when) {
         for (const Id id : cluster) {
             const Keyring& keyring = gossip_[id].keyring;
-            if (is_judged(id) && gossip_.runs(id)) {
+            if (gossip_.runs(id)) {
                 expect(!keyring.next, "K3 the rotation doesn't end", when, cluster);
                 expect(keyring.accepted.back() < kFirstLeakKey || !keyring.accepts(kFirstKey),
                        "K3 the leaked key stays", when, cluster);
@@ -111,7 +103,7 @@ class Judge {
                 return false;
             }
         }
-        return scenario_.old_machines % 7 == 0;
+        return true;
     }
 
     void run_for_weeks(Cluster& cluster) {
@@ -134,14 +126,13 @@ class Judge {
         run_for_weeks(cluster);
         for (std::size_t i = 0; i < kMachines; ++i) {
             const std::size_t j = (i + 1) % kMachines;
-            if (must_connect(cluster, i, j)) {
+            if (must_connect(i, j)) {
                 expect(gossip_[cluster[i]].keyring.in_use == gossip_[cluster[j]].keyring.in_use,
                        "K1 a member is locked out", when, cluster);
             }
         }
         for (const Id id : cluster) {
-            expect(world_.excluded != 0 || scenario_.old_machines != 0 ||
-                       gossip_[id].keyring.accepted.size() == 1,
+            expect(world_.excluded != 0 || gossip_[id].keyring.accepted.size() == 1,
                    "K3 an old key stays", when, cluster);
         }
         check_ended(must_end_at_once(cluster) ? at_once : cluster, when);

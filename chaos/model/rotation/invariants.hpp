@@ -18,7 +18,7 @@ struct World {
     Id late_key = 0;  // 4 times the message that is still on its way, plus its receiver
     // A bit for each machine:
     std::uint8_t excluded = 0;      // by `--leaked`, `forget`, or the end of the grace period
-    std::uint8_t without_past = 0;  // reinstalled or upgraded, so it began without a roster
+    std::uint8_t without_past = 0;  // reinstalled, so it began without a roster
     // How many have happened:
     std::uint8_t rotations = 0;
     std::uint8_t leaks = 0;

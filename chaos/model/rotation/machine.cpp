@@ -79,15 +79,8 @@ std::vector<KeyHolder> Machine::others() const {
     return listed;
 }
 
-OldRules::Situation Machine::situation() const {
-    return {kNames[index], others(), has_program ? kNames.back() : "",
-            (kFirstDay + clock_days) * kDayMs};
-}
-
 void Machine::observe() {
-    if (!is_0_4_0) {
-        rules.observe(keyring, others(), has_joined);
-    }
+    rules.observe(keyring, others(), has_joined);
 }
 
 void Machine::save(Keyring changed) {
@@ -96,19 +89,13 @@ void Machine::save(Keyring changed) {
     }
     keyring = std::move(changed);
     has_ended_leak = has_ended_leak || keyring.accepted.front() >= kFirstLeakKey;
-    if (!is_0_4_0) {
-        rules.pass_time(keyring, {});
-    }
+    rules.pass_time(keyring, {});
 }
 
 KeyHolder Machine::metadata() const {
-    return {kNames[index],
-            MemberState::Alive,
-            address_of(index),
-            keyring.in_use,
-            keyring.accepted,
-            true,
-            is_0_4_0 ? std::nullopt : std::optional(rules.report(keyring))};
+    return {kNames[index],        MemberState::Alive, address_of(index),
+            keyring.in_use,       keyring.accepted,   true,
+            rules.report(keyring)};
 }
 
 std::optional<Offer> Machine::offer_for(std::size_t other) const {
@@ -118,9 +105,6 @@ std::optional<Offer> Machine::offer_for(std::size_t other) const {
     }
     Offer offer{index, *keyring.next};
     offer.next.waited = {};
-    if (is_0_4_0) {
-        return OldRules::sends_key(keyring, *listing) ? std::optional(offer) : std::nullopt;
-    }
     RotationRules now = rules;
     now.observe(keyring, others(), has_joined);
     offer.next.missing = now.missing(keyring);
@@ -131,20 +115,19 @@ std::optional<Offer> Machine::offer_for(std::size_t other) const {
 
 void Machine::tick() {
     observe();
-    save(is_0_4_0 ? old_rules.step(keyring, situation()) : rules.step(keyring));
+    save(rules.step(keyring));
 }
 
 void Machine::receive(const Offer& offer) {
     const Listing& sender = list[offer.from];
     if (sender && sender->is_live()) {  // Else the engine drops the message.
         observe();
-        save(is_0_4_0 ? old_rules.on_key(keyring, sender->name, offer.next, situation())
-                      : rules.on_key(keyring, sender->name, offer.next));
+        save(rules.on_key(keyring, sender->name, offer.next));
     }
 }
 
 void Machine::rotate(std::uint32_t key, unsigned trusted) {
-    NextKey next{key, static_cast<std::uint64_t>(situation().now_ms), {}, {}};
+    NextKey next{key, static_cast<std::uint64_t>((kFirstDay + clock_days) * kDayMs), {}, {}};
     std::optional<std::vector<std::string>> names;
     for (std::size_t i = 0; i < kMachines; ++i) {
         if ((trusted >> i & 1U) != 0) {
@@ -152,33 +135,25 @@ void Machine::rotate(std::uint32_t key, unsigned trusted) {
             (names ? *names : names.emplace()).emplace_back(kNames[i]);
         }
     }
-    // 0.4.0 refuses in the same cases, except that it needn't have joined.
     RotationRules judge = rules;
-    judge.observe(keyring, others(), has_joined || is_0_4_0);
+    judge.observe(keyring, others(), has_joined);
     if ((keyring.next && trusted == 0) || !judge.refusal(names).empty()) {
         return;
     }
     observe();
-    save(is_0_4_0 ? old_rules.begin(keyring, next, situation()) : rules.begin(keyring, next));
+    save(rules.begin(keyring, next));
 }
 
 void Machine::forget(std::size_t other, bool was_listed) {
-    if (is_0_4_0 && keyring.next) {
-        std::erase(keyring.next->missing, kNames[other]);
-        old_rules.had_others.erase(kNames[other]);
-    } else if (!is_0_4_0 && (was_listed || rules.roster().contains(kNames[other]))) {
+    if (was_listed || rules.roster().contains(kNames[other])) {
         rules.forget(kNames[other]);
         observe();
     }
 }
 
 void Machine::pass_time(Duration elapsed) {
-    if (is_0_4_0) {
-        old_rules.is_leak_timeout_over = keyring.has_leaked();
-    } else {
-        rules.pass_time(keyring, {});
-        rules.pass_time(keyring, elapsed);
-    }
+    rules.pass_time(keyring, {});
+    rules.pass_time(keyring, elapsed);
 }
 
 void Machine::power_off() {
@@ -188,21 +163,13 @@ void Machine::power_off() {
     rules = RotationRules(kNames[index], rules.is_informed()
                                              ? std::optional(rules.roster_to_save(keyring))
                                              : std::nullopt);
-    old_rules = {};
 }
 
 std::string fingerprint(const Machine& m) {
     Print print;
-    print.all(m.index, m.is_0_4_0, m.has_program, static_cast<int>(m.power), m.clock_days + 64,
-              m.keyring.in_use, m.keyring.accepted, m.keyring.next, m.keyring.retired.ended,
-              m.keyring.retired.keys, m.list[0], m.list[1], m.list[2], m.retired_keys,
-              m.has_ended_leak);
-    if (m.is_0_4_0) {
-        const OldRules& old = m.old_rules;
-        print.all(old.next_id, old.is_leak_timeout_over,
-                  std::vector(old.had_others.begin(), old.had_others.end()));
-        return print.bytes;
-    }
+    print.all(m.index, static_cast<int>(m.power), m.clock_days + 64, m.keyring.in_use,
+              m.keyring.accepted, m.keyring.next, m.keyring.retired.ended, m.keyring.retired.keys,
+              m.list[0], m.list[1], m.list[2], m.retired_keys, m.has_ended_leak);
     const RotationRules::Timers& timers = m.rules.timers();
     print.all(m.has_joined || m.rules.is_informed(), m.rules.is_informed(),
               m.rules.report(m.keyring).forgotten, timers.key, timers.in_this_run.count(),

@@ -1,5 +1,5 @@
 // One machine of the rotation model: its folder of keys, its member list, and the product's
-// RotationRules (or those of 0.4.0). It calls them as KeyRotation does.
+// RotationRules. It calls them as KeyRotation does.
 #pragma once
 
 #include <array>
@@ -9,7 +9,6 @@
 #include <string>
 #include <vector>
 
-#include "chaos/model/rotation/rules_0_4_0.hpp"
 #include "membership/addons/keys/rotation/rotation_rules.hpp"
 
 namespace memberd::rotation_model {
@@ -53,15 +52,12 @@ struct Machine {
     void power_off();
 
     std::size_t index;
-    bool is_0_4_0 = false;
-    bool has_program = false;  // cedar is a program that has called join()
     Power power = Power::Running;
     int clock_days = 0;
     Keyring keyring{kFirstKey, {kFirstKey}};
     std::array<Listing, kMachines> list;
     bool has_joined = false;
     RotationRules rules;
-    OldRules old_rules;
 
     // For the invariants only:
     unsigned retired_keys = 0;    // a bit for each key that it has stopped accepting
@@ -69,7 +65,6 @@ struct Machine {
 
   private:
     [[nodiscard]] std::vector<KeyHolder> others() const;
-    [[nodiscard]] OldRules::Situation situation() const;
     void observe();
     void save(Keyring changed);
 };

@@ -83,10 +83,7 @@ class Rotation {
     World first_world() {
         World world;
         for (std::size_t i = 0; i < kMachines; ++i) {
-            Machine machine(i);
-            machine.is_0_4_0 = (scenario_.old_machines & bit(i)) != 0;
-            machine.has_program = scenario_.has_program;
-            world.cluster[i] = gossip_.add(std::move(machine));
+            world.cluster[i] = gossip_.add(Machine(i));
         }
         gossip_.settle(world.cluster);
         return world;
@@ -177,9 +174,8 @@ class Rotation {
     void add_commands(const World& world, std::size_t i) {
         const Machine& machine = gossip_[world.cluster[i]];
         const bool is_stranger = scenario_.has_stranger && i == kStranger;
-        const bool is_symmetric =
-            scenario_.old_machines % 7 == 0 && !scenario_.has_stranger && !scenario_.has_program;
-        if (machine.power != Power::Running || (scenario_.has_program && i == kMachines - 1) ||
+        const bool is_symmetric = !scenario_.has_stranger;
+        if (machine.power != Power::Running ||
             (is_symmetric && i != 0 && world.rotations + world.leaks == 0)) {
             return;
         }
@@ -207,23 +203,6 @@ class Rotation {
 
     void add_faults(const World& world, std::size_t i) {
         const Machine& machine = gossip_[world.cluster[i]];
-        if (machine.is_0_4_0 && scenario_.old_machines != 7) {
-            fault(world, kUpgrade, {"%1 stops for an upgrade", i}, [&](World& w) {
-                gossip_.power_off(w.cluster, i);
-                gossip_.edit(w.cluster, i, [](Machine& m) {
-                    m.is_0_4_0 = false;
-                    m.retired_keys = 0;
-                    m.has_ended_leak = false;
-                });
-                w.without_past |= bit(i);
-                // 0.4.0 may have locked it out already.
-                for (std::size_t j = 0; j < kMachines; ++j) {
-                    if (!gossip_.share_key(w.cluster[i], w.cluster[j])) {
-                        w.excluded |= bit(i);
-                    }
-                }
-            });
-        }
         const bool is_spared =
             scenario_.is_cedar_away_first && (i != kMachines - 1 || world.rotations > 0);
         if (machine.power != Power::Running || is_spared) {
@@ -235,9 +214,8 @@ class Rotation {
         fault(world, kFreeze, {"%1 freezes", i}, [&](World& w) {
             gossip_.edit(w.cluster, i, [](Machine& m) { m.power = Power::Frozen; });
         });
-        // Today's rules read the time of day only when a rotation begins.
-        if (machine.is_0_4_0 ||
-            world.rotations + world.leaks < scenario_.rotations + scenario_.leaks) {
+        // The rules read the time of day only when a rotation begins.
+        if (world.rotations + world.leaks < scenario_.rotations + scenario_.leaks) {
             for (const int days : {8, -8}) {
                 fault(world, kWrongClock,
                       {days > 0 ? "%1's clock jumps ahead" : "%1's clock jumps back", i},
@@ -277,14 +255,10 @@ class Rotation {
             fault(world, kReinstall, {"%2 is reinstalled, and invited by %1", i, j}, [&](World& w) {
                 const Machine& old = gossip_[w.cluster[j]];
                 Machine machine(j);
-                machine.is_0_4_0 = old.is_0_4_0;
-                machine.has_program = old.has_program;
                 machine.clock_days = old.clock_days;
                 machine.power = Power::Off;
                 const Machine& host = gossip_[w.cluster[i]];
                 std::vector<std::uint32_t> keys = host.keyring.keys_for_invitation();
-                keys.resize(host.is_0_4_0 && host.keyring.next ? 1 : keys.size());
-                keys.front() = host.is_0_4_0 ? host.keyring.in_use : keys.front();
                 machine.keyring.in_use = keys.front();
                 std::sort(keys.begin(), keys.end());
                 machine.keyring.accepted = keys;
@@ -311,10 +285,8 @@ class Rotation {
         if (!gossip_.can_talk(world.cluster, i, j)) {
             return;
         }
-        if (!gossip_[world.cluster[i]].is_0_4_0) {
-            fault(world, kTornWrite, {"%1 hears %2, and loses its power between two files", i, j},
-                  [&](World& w) { tear(w, i, j); });
-        }
+        fault(world, kTornWrite, {"%1 hears %2, and loses its power between two files", i, j},
+              [&](World& w) { tear(w, i, j); });
         if (const Id offer = gossip_.offer(world.cluster, i, j);
             offer != 0 && world.late_key == 0) {
             fault(world, kLateKey, {"a key from %1 to %2 is delayed", i, j},

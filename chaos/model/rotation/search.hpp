@@ -19,8 +19,7 @@ enum Fault : unsigned {
     kWeek = 1U << 7U,        // the grace period passes
     kWrongClock = 1U << 8U,  // by 8 days, ahead or behind
     kLateKey = 1U << 9U,     // a new-key arrives at any later step
-    kUpgrade = 1U << 10U,    // from 0.4.0
-    kAllFaults = (1U << 11U) - 1,
+    kAllFaults = (1U << 10U) - 1,
 };
 
 struct Scenario {
@@ -29,19 +28,16 @@ struct Scenario {
     int leaks = 0;      // the same with --leaked
     int faults = 0;
     unsigned kinds = kAllFaults;
-    unsigned old_machines = 0;  // a bit for each that runs 0.4.0
     bool has_stranger = false;  // each --leaked excludes cedar
     // Only cedar goes down, only ash is reinstalled, and both before the first command.
     bool is_cedar_away_first = false;
     // In a step, a member hears all members that it can reach, not only one.
     bool is_coarse = false;
-    bool has_program = false;  // cedar is a program that has called join()
     // birch has run alone, and the others start with copies of its folder. Only ash must stay.
     bool are_folders_copied = false;
 };
 
-// A violation begins with its invariant, as in "K1: ...". In a mixed cluster, only today's members
-// must keep the invariants.
+// A violation begins with its invariant, as in "K1: ...".
 model::Verdict search(const Scenario& scenario);
 
 }  // namespace memberd::rotation_model

@@ -314,10 +314,7 @@ TEST_F(RotationRulesTest, RefusesWhatWouldLockAMemberOut) {
     EXPECT_EQ(refusal({good, bad}), "");
 
     bad.takes_keys = std::nullopt;
-    EXPECT_THAT(refusal({good, bad}), HasSubstr("birch can't get a new key"));
-    bad.state = MemberState::Dead;
-    EXPECT_THAT(refusal({good, bad}), HasSubstr("memberctl forget birch"));
-    bad = key_holder("birch", kOld, {kOld});
+    EXPECT_THAT(refusal({good, bad}), HasSubstr("birch can't write its folder"));
     bad.takes_keys = false;
     EXPECT_THAT(refusal({good, bad}), HasSubstr("birch can't write its folder"));
     EXPECT_EQ(refusal({good, bad}, trusted), "") << "a stranger can't prevent its exclusion";

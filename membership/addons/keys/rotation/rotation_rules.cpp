@@ -66,12 +66,8 @@ bool needs_key(const Keyring& keyring, const KeyHolder& member) {
     if (!member.accepts(id)) {
         return true;
     }
-    if (member.report) {
-        return member.report->next != id && member.report->ended != id &&
-               member.accepted.size() > 1;
-    }
-    // A member of 0.4.0 doesn't say which rotation it follows.
-    return keyring.in_use == id && member.key != id;
+    return member.report && member.report->next != id && member.report->ended != id &&
+           member.accepted.size() > 1;
 }
 
 void follow_rotation(Keyring& keyring, NextKey next) {
@@ -128,16 +124,7 @@ void follow_announcement(Keyring& keyring, const KeyHolder& member) {
 }
 
 std::string inability(const KeyHolder& member) {
-    if (!member.takes_keys) {
-        return fmt::format(
-            "{0} can't get a new key from other members, because its memberd is older than 0.4. "
-            "Upgrade it first, or replace the keys in steps: memberctl help keys{1}",
-            member.name,
-            member.is_live()
-                ? ""
-                : ". If it won't come back: memberctl forget " + shell_word(member.name));
-    }
-    if (!*member.takes_keys) {
+    if (member.takes_keys != true) {
         return fmt::format(
             "{0} can't write its folder of keys. On {0}, as root, run: memberctl setup. If the "
             "folder is read-only, replace the keys in steps: memberctl help keys",

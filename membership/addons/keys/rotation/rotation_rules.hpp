@@ -39,7 +39,7 @@ struct KeyHolder {
     std::uint32_t key = 0;  // in use
     std::vector<std::uint32_t> accepted = {};
     std::optional<bool> takes_keys = {};       // as in Metadata
-    std::optional<KeyringReport> report = {};  // nothing up to 0.4.0
+    std::optional<KeyringReport> report = {};  // nothing if it uses no keys
     bool is_ephemeral = false;
 
     [[nodiscard]] bool is_live() const {
