@@ -88,10 +88,6 @@ class LocalHealth {
     // Since when no request of this member has been answered; kNever if none is waiting.
     [[nodiscard]] Instant unanswered_since() const { return unanswered_since_; }
 
-    [[nodiscard]] bool has_skipped_wait() const {
-        return unanswered_since_ != kNever && waiting_since() == kNever;
-    }
-
     [[nodiscard]] bool awaits_restarts(Instant now) const { return now < restarts_due_at_; }
 
     // When the doubt next begins or ends if no input arrives; kNever if it doesn't.

@@ -42,8 +42,9 @@ struct SavedTable {
 };
 
 // True if peers may have missed this member's announcement of its restart. They may then take its
-// keys, and the acks of a peer before 0.11.0 wouldn't show that later. False while any peer is
-// restarting too: that peer can't acknowledge, and will presume a restart of this member.
+// keys, and the ack of one peer that has missed the death would still confirm the next run. False
+// while any peer is restarting too: that peer can't acknowledge, and will presume a restart of this
+// member.
 bool is_announcement_unheard(EngineImpl& engine) {
     const Core& core = engine.core;
     for (Row row = 0; row < core.table.row_count(); ++row) {
@@ -156,13 +157,13 @@ Result<SavedTable> decode_restart_table(Bytes bytes, Instant saved_at) {
     }
     table.untold_deaths = wire::read_elements<Update>(reader, reader.array(kRecordCountMax));
     table.returned_from = {wire::read_u64(reader), wire::read_u32(reader)};
-    if (appended >= 2) {  // 0.9.0 doesn't write these.
+    if (appended >= 2) {  // A table of 0.9.0 lacks these.
         appended -= 2;
         for (std::uint32_t left = reader.array(kRecordCountMax); left > 0 && reader.ok(); --left) {
             table.absence.lost_majority.push_back(wire::read_u64(reader));
         }
         table.absence.is_return_due = reader.boolean();
-        if (appended > 0) {  // Versions up to 0.10.0 don't write this.
+        if (appended > 0) {  // A table of 0.10.0 lacks this.
             --appended;
             table.absence.unconfirmed_for = std::chrono::milliseconds(wire::read_u32(reader));
         }

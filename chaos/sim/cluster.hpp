@@ -49,7 +49,7 @@ struct ClusterOptions {
     Checks checks = Checks::On;
     bool has_services = false;                // each member offers kSimulatedService from its start
     Duration hold = std::chrono::seconds(3);  // of the service that only some members offer
-    // The first members even out their shares of keys. The others are like older versions.
+    // The first members even out their shares of keys. The others announce their set weights.
     std::size_t even_count = 0;
     std::optional<LogChoice> log;
     std::size_t flight_recorder_entries = 0;  // for each engine

@@ -32,6 +32,8 @@ SEED = f"127.1.0.1:{PORT}"
 STEADY_COUNT = 4
 PING, ACK, PING_REQ, NACK, PROOF, GOSSIP, JOIN, WELCOME = 1, 2, 3, 4, 5, 6, 8, 9
 SYNC, LEAVE, LEAVE_ACK, EVIDENCE_REQUEST, EVIDENCE, SERVICE_NEWS = 11, 12, 13, 14, 15, 16
+LISTED_MS = 86_400_000  # In each ack, a member says that it has listed the agent as live for a day.
+SILENCE_MS = 2800  # the silence that a member requires for a death, in its evidence
 READY, DRAINING, ENDED = 0, 1, 3
 UPDATES_PER_MESSAGE = 40
 LEFT_KEPT_S = 3600  # An older leave means that the member is forgotten.
@@ -299,7 +301,7 @@ class Feeder:
 
     def answer(self, member: Record, kind: int, body: Wire) -> tuple[int, Wire, list[Wire]] | None:
         if kind == PING:
-            return ACK, [body[0], 0], []
+            return ACK, [body[0], 0, 0, 0, LISTED_MS], []
         if kind == PING_REQ:
             subject = self.table.by_name.get(body[1])
             is_alive = subject is not None and subject.state == ALIVE
@@ -311,7 +313,7 @@ class Feeder:
             sync = SyncAnswer(self.table, body[0])
             return (SYNC, [sync.items], sync.updates) if sync.items or sync.updates else None
         if kind == EVIDENCE_REQUEST:
-            return EVIDENCE, [body[0], []], []
+            return EVIDENCE, [body[0], [], SILENCE_MS], []
         return (LEAVE_ACK, [body[0]], []) if kind == LEAVE else None
 
     def receive(self) -> None:

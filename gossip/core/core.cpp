@@ -15,6 +15,7 @@ Core::Core(EngineConfig engine_config,
            Instant start)
     : config(std::move(engine_config)),
       timing(config.timing),
+      version(self_metadata.version),
       now(start),
       timeouts(timeouts_under(timing, {})),
       random(seed),

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <span>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -54,6 +55,8 @@ struct Core {
 
     const EngineConfig config;
     const Timing& timing;
+    // This member's version of memberd. Its record lacks that while its metadata is full.
+    const std::string version;
     const Row self = 0;
     Instant now;        // the time of the current input; only the engine's entry points write it
     Timeouts timeouts;  // a copy of the failure detector's timeouts; only Detection writes it

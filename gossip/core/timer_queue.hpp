@@ -26,7 +26,6 @@ enum class TimerKind : std::uint8_t {
     CallerProbe,
     ServiceNews,
     OldServices,
-    ServiceDetails,
     OwnServices,  // announces this member's services again, shortly after its join
     Holds,
     Unconfirmed,

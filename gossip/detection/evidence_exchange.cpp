@@ -123,9 +123,7 @@ void EvidenceExchange::on_evidence(const Evidence& evidence, Row sender) {
         entry.kind = static_cast<EvidenceKind>(item.kind);
         entry.other = item.other;
         entry.age = std::chrono::milliseconds(item.age_ms);
-        // The phi of an agent up to 0.11.0 is about 100 at a death, so it would mislead here.
-        const bool has_old_scale = evidence.silence_ms == 0 && item.phi_milli != 0;
-        entry.phi = has_old_scale ? kUnknownPhi : phi_of(item.phi_milli);
+        entry.phi = phi_of(item.phi_milli);
         reply.entries.push_back(std::move(entry));
     }
     core_.outbox.output().evidence_replies.push_back(std::move(reply));

@@ -29,7 +29,6 @@ constexpr std::uint32_t kAskersOfNewList = 64;
 constexpr std::size_t kWaitingMax = 4096;
 constexpr std::size_t kEarlyMax = 256;
 constexpr std::size_t kAnnouncedMax = 4 * kServiceInstancesMax;
-constexpr Duration kAskForDetailsEvery = 1s;
 // A member doesn't repeat an unanswered request for a peer's service list within this time. No
 // retry timer is needed: if the answer is lost, digests differ, and anti-entropy brings the list.
 constexpr Duration kFetchTimeout = 250ms;
@@ -227,29 +226,25 @@ void Services::on_service_news(const ServiceNews& news, Row sender) {
             continue;
         }
         if (member == kNoRow || core_.table.metadata(member).instance != entry.run) {
-            early_.push_back(
-                {std::string(entry.member), entry.run, service_in(entry), entry.has_long_details});
+            early_.push_back({std::string(entry.member), entry.run, service_in(entry)});
             if (early_.size() > kEarlyMax) {
                 early_.pop_front();
             }
         } else if (accepts_changes_of(member)) {
-            apply_change(member, service_in(entry), entry.has_long_details, sender);
+            apply_change(member, service_in(entry), sender);
         }
     }
 }
 
-void Services::apply_change(Row member,
-                            NumberedInstance change,
-                            bool has_long_details,
-                            Row sender) {
+void Services::apply_change(Row member, NumberedInstance change, Row sender) {
     const std::uint64_t first = first_service_version(core_.table[member].generation);
     const ServiceList* known = core_.table.services(member);
     ServiceList list = known == nullptr ? ServiceList() : *known;
-    if (change.number <= first || (change.number <= list.version() && !list.lacks_details())) {
+    if (change.number <= first || change.number <= list.version()) {
         return;
     }
     keep_details(list, change);
-    if (has_long_details && change.missing_details != 0) {
+    if (change.missing_details != 0) {
         fetch(member, sender);
         return;
     }
@@ -276,7 +271,7 @@ void Services::apply_early_changes(Row member) {
         if (early.member != name) {
             early_.push_back(early);
         } else if (early.run == run) {
-            apply_change(member, early.change, early.has_long_details, member);
+            apply_change(member, early.change, member);
         }
     }
 }
@@ -289,15 +284,11 @@ void Services::on_list(const Update& update) {
     }
     const ServiceList* known = core_.table.services(member);
     ServiceList list = known == nullptr ? ServiceList() : *known;
-    if (update.services_version <= list.version() && !list.lacks_details()) {
+    if (update.services_version <= list.version()) {
         return;
     }
-    std::vector<NumberedInstance> whole = services_in(update);
-    for (NumberedInstance& entry : whole) {
-        keep_details(list, entry);
-    }
     const std::uint64_t version = list.version();
-    const bool is_different = list.apply(update.services_version, std::move(whole));
+    const bool is_different = list.apply(update.services_version, services_in(update));
     if (end_fetch(member)) {
         for (const NumberedInstance& entry : list.entries()) {
             if (entry.number > version && entry.details.size() > kInlineDetailsBytesMax) {
@@ -373,11 +364,7 @@ void Services::drop_old_list(Row member) {
 }
 
 void Services::store(Row member, ServiceList list) {
-    const bool lacks_details = list.lacks_details();
     core_.holds.set_services(member, std::move(list));
-    if (lacks_details && !is_among(asked_, member)) {
-        ask_for_details(member);
-    }
     // A sync can bring instances of an earlier run long after the news of the restart. No digest
     // shows them, so only this wait ends them.
     if (!old_lists_.contains(member)) {
@@ -407,17 +394,6 @@ void Services::ask_for_list(Row member, Row from) {
     item.sync_wanted(1);
     item.wanted_key(core_.table.metadata(member).key);
     core_.outbox.request(core_.endpoint_of(from), Sync{{buffer_, 1}});
-}
-
-void Services::ask_for_details(Row member) {
-    std::erase(asked_, member);
-    const ServiceList* known = core_.table.is_live(member) ? core_.table.services(member) : nullptr;
-    if (known == nullptr || !known->lacks_details()) {
-        return;
-    }
-    ask_for_list(member, member);
-    asked_.push_back(member);
-    core_.timers.set(core_.now + kAskForDetailsEvery, TimerKind::ServiceDetails, member);
 }
 
 // A member accepts service changes of a dead member too: before that member refutes its death, it

@@ -3,10 +3,9 @@
 // A member sends each change within 10 ms to its neighbours on the observer rings, which forward
 // it. A member that misses a change notices that by the digests, and gets the whole list by a sync.
 //
-// An instance's details are the fields that members of 0.1.0 can't read. Details longer than
-// kInlineDetailsBytesMax have no room in a service-news, so the receiver fetches the list from the
-// sender before it forwards the change. Members of 0.1.0 forward a change without its details; the
-// receiver then asks the member that offers the service.
+// An instance's details are the fields that have no room in its 200 bytes. Details longer than
+// kInlineDetailsBytesMax have no room in a service-news either, so the receiver fetches the list
+// from the sender before it applies and forwards the change.
 //
 // A change takes O(instances of the member + observer rings).
 #pragma once
@@ -28,8 +27,8 @@
 
 namespace memberd {
 
-// Members up to 0.2.0 drop a message if a member has more than 64 entries. So further service
-// instances travel in the details of other entries, which these members skip but pass on.
+// Peers drop a message in which a member has more than 64 entries. So further service instances
+// travel in the details of other entries.
 //
 // The entries of `all` that change when the member offers `instance`, or no longer does
 // (is_gone()). They are in the order in which to announce them, and their numbers are 0.
@@ -62,8 +61,6 @@ class Services {
     // After a member's restart, asks for its new list, and in the end drops the instances that it
     // hasn't announced again.
     void check_old_list(Row member, std::span<const Row> subjects);
-    // Asks the member for details that a peer has left out, and repeats that until they arrive.
-    void ask_for_details(Row member);
 
     // Sends the queued changes: all to `subjects`, and this member's own to `observers` too.
     void flush(std::span<const Row> subjects, std::span<const Row> observers);
@@ -81,7 +78,6 @@ class Services {
         std::string member;
         std::uint64_t run = 0;
         NumberedInstance change;
-        bool has_long_details = false;
     };
 
     // A member whose service list this member has requested, because a change was too long for
@@ -91,7 +87,7 @@ class Services {
         Instant until;  // no second request before this time
     };
 
-    void apply_change(Row member, NumberedInstance change, bool has_long_details, Row sender);
+    void apply_change(Row member, NumberedInstance change, Row sender);
     void apply_early_changes(Row member);
     void await_new_list(Row member);
     void drop_old_list(Row member);
@@ -111,7 +107,6 @@ class Services {
     std::vector<std::uint8_t> buffer_;
     std::vector<Waiting> waiting_;  // sent by the next flush()
     std::deque<Early> early_;       // applied when the member's join or restart arrives
-    std::vector<Row> asked_;  // members that were asked for missing details; each has a retry timer
     std::vector<Fetched> fetched_;
     // For each restarted member, when its last run's instances are dropped. Each entry has a timer.
     std::map<Row, Instant> old_lists_;

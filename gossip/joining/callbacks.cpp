@@ -59,7 +59,7 @@ bool Callbacks::defer_join(const Update& newcomer, ReplyToken token) {
 }
 
 // The seed asks random members to connect to a newcomer, by sending them a join with the newcomer's
-// record. Versions up to 0.4.0 ignore a join that is not about its sender.
+// record.
 void Callbacks::ask_helpers_to_call_back(const Update& newcomer) {
     std::vector<Row> helpers;
     core_.pick_live(kCallbackHelpers, {}, helpers);

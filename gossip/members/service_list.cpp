@@ -63,11 +63,6 @@ std::vector<ServiceInstance> ServiceList::changes_since(const ServiceList& befor
     return changes;
 }
 
-bool ServiceList::lacks_details() const {
-    return std::any_of(entries_.begin(), entries_.end(),
-                       [](const NumberedInstance& entry) { return entry.missing_details != 0; });
-}
-
 void ServiceList::begin_run(std::uint64_t first) {
     version_ = first;
     ahead_.clear();
@@ -91,9 +86,6 @@ bool ServiceList::drop_old(std::uint64_t first) {
 }
 
 bool ServiceList::apply(const NumberedInstance& change) {
-    if (complete(change)) {
-        return true;
-    }
     if (change.number <= version_ ||
         std::find(ahead_.begin(), ahead_.end(), change.number) != ahead_.end()) {
         return false;
@@ -108,8 +100,7 @@ bool ServiceList::apply(const NumberedInstance& change) {
 
 bool ServiceList::apply(std::uint64_t version, std::vector<NumberedInstance> whole) {
     if (version <= version_) {
-        return std::count_if(whole.begin(), whole.end(),
-                             [this](const NumberedInstance& entry) { return complete(entry); }) > 0;
+        return false;
     }
     const std::vector<ServiceInstance> before = instances();
     std::vector<NumberedInstance> old = std::exchange(entries_, std::move(whole));
@@ -122,20 +113,6 @@ bool ServiceList::apply(std::uint64_t version, std::vector<NumberedInstance> who
     }
     advance();
     return instances() != before;
-}
-
-// Members of 0.1.0 forward a service instance without its newer fields (details). This fills them
-// in from a full copy of the same change. Returns false if it completes no stored entry.
-bool ServiceList::complete(const NumberedInstance& change) {
-    const auto known =
-        std::find_if(entries_.begin(), entries_.end(), [&](const NumberedInstance& entry) {
-            return entry.missing_details != 0 && entry.number == change.number;
-        });
-    if (known == entries_.end() || change.missing_details != 0) {
-        return false;
-    }
-    *known = change;
-    return true;
 }
 
 // Stores the change, unless a later change of the same service instance is known. Returns true if

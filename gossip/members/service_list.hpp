@@ -20,9 +20,9 @@ inline bool is_gone(const ServiceInstance& instance) {
 struct NumberedInstance {
     std::uint64_t number = 0;  // the sequence number of the instance's latest change
     ServiceInstance instance;
-    // The encoded fields that members of 0.1.0 can't read (wire/service.hpp). May be empty.
+    // The encoded fields that have no room in the instance (wire/service.hpp). May be empty.
     std::vector<std::uint8_t> details{};
-    // The hash of the details, if a member of 0.1.0 has passed the entry on without them; else 0.
+    // The hash of the details, if a service-news has omitted them for their size; else 0.
     std::uint32_t missing_details = 0;
     // The member's service instances that have no entry of their own, because a list has at most 64
     // entries. They travel in this entry's details (see changed_entries()).
@@ -57,8 +57,6 @@ class ServiceList {
     // The instances that differ from `before`. A removed instance is Ended, with `hold_ms` 0.
     [[nodiscard]] std::vector<ServiceInstance> changes_since(const ServiceList& before) const;
 
-    [[nodiscard]] bool lacks_details() const;
-
     // Records that the member has restarted, and now numbers its changes above `first`. Its earlier
     // service instances stay listed until drop_old(), so that clients don't notice the restart.
     void begin_run(std::uint64_t first);
@@ -72,7 +70,7 @@ class ServiceList {
     // Drops the instances that the restarted member hasn't announced again. True if there were any.
     bool drop_old(std::uint64_t first);
 
-    // Applies one change, or adds the details to a known one. Returns true if the list differs now.
+    // Applies one change. Returns true if the list differs now.
     bool apply(const NumberedInstance& change);
 
     // Applies the whole list as it was after the change `version`. Known changes that are newer
@@ -84,7 +82,6 @@ class ServiceList {
     static constexpr std::size_t kAheadMax = 64;
 
     bool put(const NumberedInstance& change);
-    bool complete(const NumberedInstance& change);
     void advance();
 
     std::uint64_t version_ = 0;

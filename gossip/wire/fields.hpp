@@ -143,7 +143,7 @@ class FieldWriter {
 
     void number(std::uint64_t value) { next().unsigned_integer(value); }
 
-    // A field that older versions lack. The writer omits it if it is 0.
+    // An optional field at the end of a body. The writer omits it if it is 0.
     void later(std::uint64_t value) {
         if (value != 0) {
             number(value);

@@ -25,8 +25,8 @@ std::vector<std::uint32_t> read_report_ids(wire::Reader& reader, std::uint32_t c
 
 }  // namespace
 
-// A member's key rotation state is encoded as a binary that begins with a zero. Members up to 0.4.0
-// skip that (unless it has four bytes, like a key id), but would misread a plain array as cordons.
+// A member's key rotation state is encoded as a binary that begins with a zero. Peers tell the
+// optional fields of the metadata apart by type, and would misread a plain array as cordons.
 void write_keyring_report(wire::Writer& writer, const KeyringReport& report) {
     std::vector<std::uint8_t> bytes{0};
     wire::Writer inner(bytes);

@@ -1,5 +1,5 @@
-// How a member reports broken links in its metadata: by tags and the field `trouble`, which
-// released agents already disseminate (PROTOCOL.md, "Broken links").
+// How a member reports broken links in its metadata: by tags and the field `trouble` (PROTOCOL.md,
+// "Broken links").
 #pragma once
 
 #include <cstddef>

@@ -92,8 +92,8 @@ std::uint64_t machine_boot_in(Bytes element) {
     return (boot & kMachineBootMark) != 0 ? boot : 0;
 }
 
-// memberd's version is encoded as a binary that begins with 'v'. It can't be a text, because older
-// members would show any optional text field to operators as a fault.
+// memberd's version is encoded as a binary that begins with 'v'. It can't be a text, because peers
+// read any optional text field as `trouble`, and show it to operators as a fault.
 constexpr std::uint8_t kVersionMark = 'v';
 constexpr std::size_t kVersionBytesMax = 64;
 
@@ -192,6 +192,12 @@ bool is_valid(const Metadata& metadata) {
     encode_metadata(metadata, bytes);
     const std::optional<Metadata> decoded = decode_metadata(bytes);
     return decoded && decoded->cordons == metadata.cordons;  // The decoder skips invalid cordons.
+}
+
+bool has_room_for_version(Bytes encoded) {
+    // The binary has a head of two bytes, and a 16th element adds two to the head of the array.
+    constexpr std::size_t kHeadBytesMax = 4;
+    return encoded.size() + kHeadBytesMax + kVersionBytesMax <= kMetadataBytesMax;
 }
 
 bool read_metadata(wire::Reader& reader, MetadataView& metadata) {

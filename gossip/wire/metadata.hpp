@@ -29,23 +29,24 @@ struct Metadata {
     bool restarting = false;  // it has announced a restart, so observers ignore its silence
     std::vector<std::pair<std::string, std::string>> tags;  // sorted by key, keys distinct
     std::uint32_t key_id = 0;                               // of the encryption key in use; 0: none
-    std::vector<std::uint32_t> accepted_keys = {};          // ids; empty: none, or an older version
+    std::vector<std::uint32_t> accepted_keys = {};          // ids; empty: none
     std::string trouble = {};  // what is wrong, such as "loses many packets"; usually empty
     // The configured weight, if `weight_milli` differs from it to even out shares of keys; else 0.
     std::uint32_t set_weight_milli = 0;
-    // The cordons that this member announces. Nothing: the member's version ignores cordons.
+    // The cordons that this member announces. Agents and embedded members send the array even if it
+    // is empty: 0.13.0 refuses every cordon while a live member's metadata lacks it.
     std::optional<std::vector<Cordon>> cordons = {};
-    // Whether the member can save a new encryption key. Nothing: no keys, or 0.3.0 or older.
+    // Whether the member can save a new encryption key. Nothing: it uses no keys.
     std::optional<bool> takes_keys = {};
     // True for an embedded member, whose one process both gossips and runs its services. So if its
     // address refuses connections, peers know that all its service instances have ended.
     bool is_program = false;
-    // The member's state in key rotations. Nothing: no keys, or 0.4.0 or older.
+    // The member's state in key rotations. Nothing: it uses no keys.
     std::optional<KeyringReport> keyring = {};
     // Changes when the member's machine reboots. Its highest bit is set; 0: unknown.
     std::uint64_t machine_boot = 0;
-    // The member's version of memberd, such as "0.9.0"; for operators only. Empty if it is 0.8.0 or
-    // older, or if the metadata has no room left.
+    // The member's version of memberd, such as "0.13.0", for operators and for the seed that admits
+    // it. Empty if the metadata has no room left.
     std::string version = {};
 
     bool operator==(const Metadata&) const = default;
@@ -79,6 +80,8 @@ struct MetadataView {
 void encode_metadata(const Metadata& metadata, std::vector<std::uint8_t>& buffer);
 // True if the metadata is within the limits of messages.hpp.
 bool is_valid(const Metadata& metadata);
+// True if any version would fit into this encoded metadata, which has none.
+bool has_room_for_version(Bytes encoded);
 
 // Reads and checks one member's metadata without allocation. Returns false, and fails the reader,
 // if it is invalid. Accepts elements that a later version has added at the end. They stay part of

@@ -17,8 +17,8 @@ namespace {
 using Tags = std::vector<std::pair<std::string, std::string>>;
 
 constexpr std::uint32_t kInstanceElements = 9;
-// Members of 0.2.0 send this many fields of a service instance's extended data (details), so the
-// decoder treats all later fields as optional.
+// A service instance's extended data (details) has at least this many fields. All later fields are
+// optional.
 constexpr std::uint32_t kDetailsElementsMin = 3;
 constexpr std::uint32_t kDetailsWithRequests = 4;
 constexpr std::uint32_t kDetailsWithFurther = 5;
@@ -31,7 +31,7 @@ constexpr std::uint32_t kKeyReportElements = 5;
 constexpr std::size_t kHeldBytesMax = 30'000;
 constexpr std::size_t kHostBytesMax = 45;  // the longest IPv6 address
 // This tag holds a hash (8 hex digits) of a service instance's extended fields, the details.
-// Members of 0.1.0 forward the tag but drop the details, so a receiver can tell what it lacks.
+// A service-news omits long details, and the hash tells its receiver whether it has them already.
 constexpr std::string_view kDetailsTag = "memberd.details";
 constexpr std::size_t kHashDigits = 8;
 // Whether an instance fits must not depend on the number of its change: the member assigns that
@@ -100,7 +100,7 @@ std::uint32_t hash_of(const std::vector<std::uint8_t>& details) {
     return std::max<std::uint32_t>(hash, 1);
 }
 
-// The tags of a service instance that members of 0.1.0 can read: as many as fit their size limit,
+// The tags in the array of a service instance that has details: as many as fit its size limit,
 // plus one with the hash of the extended fields (details), which hold all tags.
 Tags short_tags(const ServiceInstance& instance, std::uint32_t details) {
     Tags tags{{std::string(kDetailsTag), hex_text(details, kHashDigits)}};
@@ -135,7 +135,7 @@ NumberedInstance numbered(std::uint64_t change,
     if (!result.more.empty() || !wire::read_instance(reader, &without_details) ||
         without_details.instance != instance) {
         wire::Writer writer(result.details);
-        // Empty trailing fields are omitted, so most service instances encode exactly as in 0.2.0.
+        // Empty trailing fields are omitted, so that more details fit into a service-news.
         const bool has_keys = instance.keys.run != 0;
         const bool has_further = has_keys || !result.more.empty();
         const bool has_requests = has_further || instance.requests_milli != 0;
@@ -188,8 +188,6 @@ void keep_details(const NumberedInstance& known, NumberedInstance& change) {
         hash_of(known.details) == change.missing_details) {
         wire::Reader reader(known.details);
         wire::read_details(reader, &change);
-    } else if (change.missing_details != 0) {
-        change.more = known.more;
     }
 }
 

@@ -1,8 +1,8 @@
 // The encoding of a service instance in messages (PROTOCOL.md, "Details of a service").
 //
-// Members of 0.1.0 drop a message if an instance has more than 200 bytes. So longer and newer
-// fields follow in a separate array, the details, which these members skip and don't pass on. The
-// instance carries a tag with the hash of its details, so a receiver notices if they are missing.
+// Peers drop a message in which an instance has more than 200 bytes. So long and rare fields follow
+// in a separate array, the details. The instance carries a tag with the hash of its details, so a
+// receiver notices if they are missing.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,7 @@ NumberedInstance numbered(std::uint64_t change,
 void encode_instance(const NumberedInstance& instance, std::vector<std::uint8_t>& buffer);
 
 // If `change` arrived without details, and their hash matches those of `known`, copies them from
-// there. Otherwise the instances nested in `known` stay valid until the new details arrive.
+// there.
 void keep_details(const NumberedInstance& known, NumberedInstance& change);
 
 // True if the instance is within the limits of PROTOCOL.md.

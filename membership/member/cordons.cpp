@@ -6,7 +6,6 @@
 #include <utility>
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
 #include "membership/member/core/arguments.hpp"
 #include "membership/member/core/cordoned_view.hpp"
@@ -167,19 +166,6 @@ void Cordons::serve_end(const Requester& requester, const local::Request& reques
 }
 
 Status Cordons::check(const Cordon& wanted, bool force) const {
-    std::vector<std::string> old;
-    for (const MemberView& member : core_.engine.members()) {
-        if (!is_gone(member.claim.state) && !core_.pool.open(member.metadata).cordons) {
-            old.emplace_back(core_.pool[member.metadata].name());
-        }
-    }
-    if (!old.empty()) {
-        std::sort(old.begin(), old.end());
-        return Error{ErrorCode::Conflict,
-                     fmt::format("older versions of memberd would go on sending work to {}: first "
-                                 "upgrade {}",
-                                 wanted.member, fmt::join(old, ", "))};
-    }
     const MemberInfo* const member = core_.recorder.view().find(wanted.member);
     if (!wanted.service.empty() &&
         (member == nullptr ||

@@ -116,7 +116,7 @@ void ConnectionCheck::tick() {
 
 // Every second round tries the subject on the first observer ring, so each member is tried by one
 // observer within two rounds. The other rounds take the remaining subjects in turn, because a
-// firewall may admit that observer, or it may run an older version.
+// firewall may admit only that observer.
 void ConnectionCheck::try_next_subject() {
     std::vector<std::string_view> subjects = core_.engine.subjects();
     if (subjects.empty()) {

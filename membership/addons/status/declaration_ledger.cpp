@@ -200,8 +200,8 @@ void DeclarationLedger::read(const MemberInfo& member) {
     } else if (!announced.is_null()) {
         adopt(member.name, declaration_in(announced));
     } else if (member.is_on_ring() && known != nullptr && !known->is_empty()) {
-        // A live member that no longer declares its services was rebuilt or downgraded, so a
-        // tombstone replaces its declaration. Versions are times in ms, generations in seconds.
+        // A live member that no longer declares its services was rebuilt, so a tombstone replaces
+        // its declaration. Versions are times in ms, generations in seconds.
         set(member.name, {std::max(known->version + 1, member.generation * 1000)});
     }
 }

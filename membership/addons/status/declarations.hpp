@@ -1,6 +1,6 @@
 // A member announces its declaration, and the faults that it has found on its own machine, so that
-// every agent can compute the cluster's status. Both travel as JSON in tags, which older agents
-// pass on (PROTOCOL.md, "Status tags"). Pure functions.
+// every agent can compute the cluster's status. Both travel as JSON in tags, which the gossip
+// protocol passes on unread (PROTOCOL.md, "Status tags"). Pure functions.
 #pragma once
 
 #include <cstddef>

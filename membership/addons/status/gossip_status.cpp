@@ -19,9 +19,8 @@ Fault discards_fault(const std::string& self, const Document& peers) {
         senders.push_back(fmt::format("{} at {}", fault.members.back(), text_at(peer, "address")));
     }
     fault.text = fmt::format(
-        "{0} discards malformed messages from {1}. So {0} may miss members and services. An agent "
-        "up to 0.10.0 sends such messages for service tags of certain sizes: upgrade it.",
-        self, few_of(senders, kNamesInFault));
+        "{0} discards malformed messages from {1}. So {0} may miss members and services.", self,
+        few_of(senders, kNamesInFault));
     fault.next = fmt::format("on {}: memberctl version", fault.members.front());
     return fault;
 }

@@ -34,7 +34,7 @@ std::vector<KeyMismatch> KeyGroups::mismatches() const {
     };
     std::vector<KeyMismatch> found;
     for (const std::uint32_t key : used) {
-        // Older versions don't list the keys they accept, so assume that they refuse none.
+        // The protocol lets a member omit the keys that it accepts. Assume that it refuses none.
         std::vector<std::string> refusers = members_of([key](std::uint32_t, const auto& accepted) {
             return !accepted.empty() && std::count(accepted.begin(), accepted.end(), key) == 0;
         });

@@ -1,6 +1,6 @@
 // What a member announces about its programs, apart from their instances: which have failed, which
-// are candidates for a lease, and whether the lease store answers. It travels in tags, which older
-// agents pass on. Pure functions.
+// are candidates for a lease, and whether the lease store answers. It travels in tags, which the
+// gossip protocol passes on unread. Pure functions.
 #pragma once
 
 #include <cstdint>

@@ -53,9 +53,8 @@ std::string text_of(const EvidenceEntry& entry, const Pronouns& w) {
             return fmt::format("{} told {} that it had no answer from {} either", other, w.whom,
                                name);
         case EvidenceKind::Suspected:
-            return fmt::format("{} {} {} after {:.2f} s of silence{}", w.who,
-                               w.verb("suspect", "suspects"), name, age,
-                               std::isnan(entry.phi) ? "" : fmt::format(", phi {:.1f}", entry.phi));
+            return fmt::format("{} {} {} after {:.2f} s of silence, phi {:.1f}", w.who,
+                               w.verb("suspect", "suspects"), name, age, entry.phi);
         case EvidenceKind::SuspectedBy:
             return fmt::format("{} suspects {} after {:.2f} s of silence{}", other, name, age,
                                w.told());
@@ -180,14 +179,11 @@ Document no_more_time_document(const WhyAnswer& answer) {
     return observers;
 }
 
-// An agent up to 0.11.0 reports no required silence.
 Document observers_document(const WhyAnswer& answer) {
     Document observers = Document::array();
     for (const auto& [source, required] : answer.required) {
         const double steady_ms = std::round(milliseconds(required.total - required.gained));
-        observers.push_back(
-            Document{{"source", source},
-                     {"steady_silence_ms", steady_ms > 0 ? Document(steady_ms) : Document()}});
+        observers.push_back(Document{{"source", source}, {"steady_silence_ms", steady_ms}});
     }
     return observers;
 }

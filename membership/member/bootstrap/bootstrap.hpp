@@ -44,7 +44,7 @@ class Bootstrap {
 
     void on_resolved(const Resolver::Answer& answer);
 
-    // The notices Joined, JoinRefused, StrangerRefused and OldAgent.
+    // The notices Joined, JoinRefused and StrangerRefused.
     void on_notice(const Notice& notice);
     // Notes why the agent at `from` refuses this one, or that no process listens there.
     void note_refusal(const Endpoint& from, const std::string& reason);

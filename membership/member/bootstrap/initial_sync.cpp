@@ -64,8 +64,9 @@ void InitialSync::enter(InitialSyncState state) {
 }
 
 // Having joined is not enough: a large table arrives in several messages, and the peer may be
-// starting too. The engine checks both. But agents before 0.9.0 don't say that they are starting,
-// so this member also waits a moment for each seed and saved peer.
+// starting too. The engine checks both. This member also waits a moment for each seed and saved
+// peer that isn't in its list: that one may be booting too, and know members that the first peer
+// doesn't.
 bool InitialSync::finish_learning() {
     const bool has_joined = core_.engine.status(core_.now).joined;
     if (has_table_) {

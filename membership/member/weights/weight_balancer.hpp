@@ -1,6 +1,6 @@
 // Evens out the shares of keys: this member corrects the weight that it announces until it owns
 // about its fair share, and so does each instance on it. All programs compute the ring from what is
-// announced, older ones too, so they agree on every owner.
+// announced, so they agree on every owner.
 //
 // The corrections are saved in SavedState::corrections, so a restart moves no keys. OwnMetadata and
 // LocalServices apply them to the weights that they announce.

@@ -109,13 +109,12 @@ TEST_F(SurvivorWait, GoesOnWhereItWasAfterALongStall) {
 }
 
 TEST_F(SurvivorWait, IsSkippedOnlyAfterHalfTheDoubtTime) {
-    EXPECT_FALSE(health.has_skipped_wait());
     health.on_request_sent(kStart);
 
     health.skip_wait(kStart + 1250ms - 1ns);
-    EXPECT_FALSE(health.has_skipped_wait());
+    EXPECT_EQ(health.waiting_since(), kStart);
     health.skip_wait(kStart + 1250ms);
-    EXPECT_TRUE(health.has_skipped_wait());
+    EXPECT_EQ(health.waiting_since(), kNever);
 }
 
 TEST_F(SurvivorWait, IsShorterByTheTimeInWhichAllSubjectsWereRestarting) {

@@ -7,9 +7,8 @@
 #include <gtest/gtest.h>
 
 #include "gossip/wire/metadata.hpp"
-#include "membership/member/cluster_member.hpp"
 #include "membership/member/core/cordoned_view.hpp"
-#include "tests/support/unit/core_rig.hpp"
+#include "membership/member/core/own_metadata.hpp"
 #include "tests/support/unit/wire_samples.hpp"
 
 namespace memberd {
@@ -95,19 +94,15 @@ TEST(Cordon, TakesKeysAndRequestsFromAMember) {
     EXPECT_EQ(of_web.services[1].weight_milli, 1000U);
 }
 
-// Such a member would go on sending work to cedar.
-TEST(Cordon, IsRefusedWhileAnOlderMemberIsThere) {
-    tests::CoreRig rig;
-    const ServiceNotifier systemd = ServiceNotifier::silent();
-    ClusterMember member(rig.core, wanted_attributes({}, {}), systemd, nullptr);
-    ASSERT_TRUE(member.metadata.renew());
-    rig.add_member("cedar", 1);
-    rig.add_member("elm", 2);
+// 0.13.0 refuses every cordon while a live member's metadata lacks the array.
+TEST(Cordon, AMemberWithoutAnyAnnouncesAnEmptyArray) {
+    Metadata metadata = ash();
+    set_attributes(metadata, wanted_attributes({}, {}));
+    std::vector<std::uint8_t> bytes;
 
-    const Status given = member.cordons.add(disk(), 1h, true);
+    encode_metadata(metadata, bytes);
 
-    ASSERT_FALSE(given);
-    EXPECT_TRUE(given.error().text.ends_with("first upgrade cedar, elm")) << given.error().text;
+    EXPECT_EQ(decode_metadata(bytes).value().cordons, std::vector<Cordon>());
 }
 
 }  // namespace

@@ -216,15 +216,5 @@ TEST_F(EvidenceCase, IsReceivedWithOurTimesAndWithoutUnknownKinds) {
     EXPECT_TRUE(std::isinf(reply.entries[1].phi));
 }
 
-TEST_F(EvidenceCase, OfAnOlderAgentKeepsItsSilenceButNotItsPhi) {
-    const auto suspected = static_cast<std::uint32_t>(EvidenceKind::Suspected);
-
-    rig.hear_evidence(rig.peer("p05"), 12, {{suspected, "", 1500, 1800, 70'000}}, 0);
-
-    const EvidenceEntry& entry = rig.evidence_replies.at(0).entries.at(0);
-    EXPECT_EQ(entry.age, 1800ms);
-    EXPECT_TRUE(std::isnan(entry.phi));
-}
-
 }  // namespace
 }  // namespace memberd::tests

@@ -1,4 +1,4 @@
-// Returns beside agents before 0.11.0, whose acks report no listing, as those of the rig's peers.
+// When a member of a pair counts a return, after a pause or a restart.
 #include <algorithm>
 #include <cstddef>
 
@@ -11,9 +11,9 @@ namespace {
 
 using namespace std::chrono_literals;
 
-class BesideAnOlderPeer : public ::testing::Test {
+class InAPair : public ::testing::Test {
   protected:
-    BesideAnOlderPeer() { first.run_for(10s); }
+    InAPair() { first.run_for(10s); }
 
     static std::ptrdiff_t returns_soon(EngineRig& rig) {
         rig.run_for(6s);
@@ -35,7 +35,7 @@ class BesideAnOlderPeer : public ::testing::Test {
         first.collect();
     }
 
-    // The returns of the run that follows `run`.
+    // The returns of the run that follows `run`. The peer gives up on it after the restart's grace.
     static std::ptrdiff_t returns_after(EngineRig& run, Duration away, Duration silence) {
         RigOptions options;
         options.self.instance = 0xdef;
@@ -47,6 +47,9 @@ class BesideAnOlderPeer : public ::testing::Test {
         next.collect();
         next.run_for(silence);
         same.answers = true;
+        if (away + silence > options.timing.membership.restart_grace) {
+            same.lists_since = next.now;
+        }
         return returns_soon(next);
     }
 
@@ -54,7 +57,7 @@ class BesideAnOlderPeer : public ::testing::Test {
     Peer& peer = first.add("ash");
 };
 
-TEST_F(BesideAnOlderPeer, APauseIsAReturnOnlyIfThePeerCanHaveGivenUp) {
+TEST_F(InAPair, APauseIsAReturnOnlyIfThePeerCanHaveGivenUp) {
     pause(9s);
     EXPECT_EQ(returns_soon(first), 0);
 
@@ -62,16 +65,17 @@ TEST_F(BesideAnOlderPeer, APauseIsAReturnOnlyIfThePeerCanHaveGivenUp) {
     EXPECT_EQ(returns_soon(first), 1);
 }
 
-TEST_F(BesideAnOlderPeer, AShortPauseIsAReturnIfThePeerHasRestarted) {
+TEST_F(InAPair, AShortPauseIsAReturnIfThePeerHasRestarted) {
     pause(4s);
     ++peer.generation;
     ++peer.metadata.instance;
+    peer.lists_since = first.now;
     first.hear_gossip(peer, {alive(peer)});
 
     EXPECT_EQ(returns_soon(first), 1);
 }
 
-TEST_F(BesideAnOlderPeer, ARestartIsAReturnOnlyBeyondItsGrace) {
+TEST_F(InAPair, ARestartIsAReturnOnlyBeyondItsGrace) {
     announce_restart();
     first.hear_leave_ack(peer, first.all_sent<Leave>().at(0)->body<Leave>().sequence);
 
@@ -79,14 +83,14 @@ TEST_F(BesideAnOlderPeer, ARestartIsAReturnOnlyBeyondItsGrace) {
     EXPECT_EQ(returns_after(first, 25s, 7s), 1);
 }
 
-TEST_F(BesideAnOlderPeer, ARestartIsAReturnIfThePeerHasMissedItsAnnouncement) {
+TEST_F(InAPair, ARestartIsAReturnIfThePeerHasMissedItsAnnouncement) {
     announce_restart();
 
     EXPECT_EQ(returns_after(first, 5s, 0s), 1);
 }
 
 // The peer's ack of the second announcement says nothing about the time of the first restart.
-TEST_F(BesideAnOlderPeer, AReturnThatIsDueOutlastsAnAcknowledgedRestart) {
+TEST_F(InAPair, AReturnThatIsDueOutlastsAnAcknowledgedRestart) {
     announce_restart();
     RigOptions options;
     options.self.instance = 0xbcd;

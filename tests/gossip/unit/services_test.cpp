@@ -274,7 +274,7 @@ TEST_F(Services, TooManyOrTooLargeOnesAreRefused) {
     EXPECT_TRUE(rig.engine.put_service(rig.now, web(999), rig.out));
 }
 
-// --- What members of 0.1.0 can't read ---
+// --- Details ---
 
 ServiceInstance described(ServiceState state = ServiceState::Ready) {
     ServiceInstance instance = web();
@@ -282,16 +282,6 @@ ServiceInstance described(ServiceState state = ServiceState::Ready) {
     instance.tags = {{"a", "1"}, {"rule", std::string(500, 'x')}};
     instance.host = "192.0.2.99";
     return instance;
-}
-
-// The change as a member of 0.1.0 passes it on.
-NumberedInstance passed_on(const NumberedInstance& change) {
-    std::vector<std::uint8_t> bytes;
-    encode_instance(change, bytes);
-    NumberedInstance result;
-    wire::Reader reader(bytes);
-    EXPECT_TRUE(wire::read_instance(reader, &result)) << "it has at most 200 bytes";
-    return result;
 }
 
 TEST_F(Services, LongTagsAndAnAddressAreToldInSmallMessages) {
@@ -314,34 +304,6 @@ TEST_F(Services, LongTagsAndAnAddressAreToldInSmallMessages) {
     }
     ASSERT_EQ(told.size(), 5U);
     EXPECT_EQ(told.front(), described());
-}
-
-TEST_F(Services, DetailsThatOthersLeftOutComeFromTheMemberItself) {
-    const Peer& member = rig.peer("p00");
-    const NumberedInstance change = numbered(first() + 1, described());
-
-    hear_news(rig.peer("p01"), member, passed_on(change));
-    ASSERT_EQ(rig.engine.services("p00").size(), 1U);
-    EXPECT_EQ(rig.engine.services("p00")[0].tags.size(), 1U) << "the short one";
-    EXPECT_EQ(rig.count<Sync>(&member), 1U);
-    rig.run_for(1500ms);
-    EXPECT_EQ(rig.count<Sync>(&member), 2U) << "the first one may have been lost";
-
-    hear_news(member, member, change);
-    EXPECT_EQ(rig.engine.services("p00"), std::vector{described()});
-    rig.run_for(5s);
-    EXPECT_EQ(rig.count<Sync>(&member), 2U);
-}
-
-TEST_F(Services, DetailsStayWhenAnOldMemberTellsAnotherState) {
-    const Peer& member = rig.peer("p00");
-    hear_news(member, member, numbered(first() + 1, described()));
-
-    const NumberedInstance drained = numbered(first() + 2, described(ServiceState::Draining));
-    hear_news(rig.peer("p01"), member, passed_on(drained));
-
-    EXPECT_EQ(rig.engine.services("p00"), std::vector{described(ServiceState::Draining)});
-    EXPECT_EQ(rig.count<Sync>(&member), 0U);
 }
 
 ServiceInstance tagged_like_traefik() {
@@ -398,7 +360,7 @@ TEST_F(Services, TheDetailsOfAllServicesFitIntoOneMessage) {
     EXPECT_EQ(received, count - 1);
 }
 
-// --- More than 64, which older members don't accept ---
+// --- More instances than a list has entries ---
 
 // Changes what a member offers. Returns the entries that it tells about.
 std::vector<NumberedInstance> change(ServiceList& list, const ServiceInstance& instance) {
@@ -416,7 +378,7 @@ ServiceInstance ended(std::uint32_t number) {
     return instance;
 }
 
-TEST_F(Services, OlderMembersGet64OfThemAndNewerOnesAll) {
+TEST_F(Services, AllOfThemTravelIn64Entries) {
     const Peer& member = rig.peer("p00");
     ServiceList list;
     list.begin_run(first());
@@ -456,22 +418,6 @@ TEST_F(Services, OneThatEndsTakesNoOtherAlong) {
         EXPECT_EQ(rig.engine.services("p00").size(), --present);
         EXPECT_LE(list.entries().size(), 64U);
     }
-}
-
-TEST_F(Services, FurtherOnesStayWhenAnOldMemberTellsAboutTheirEntry) {
-    const Peer& member = rig.peer("p00");
-    ServiceList list;
-    list.begin_run(first());
-    for (std::uint32_t i = 1; i <= 70; ++i) {
-        hear_news(member, member, change(list, web(i)).front());
-    }
-    ServiceInstance drained = web(70);
-    drained.state = ServiceState::Draining;
-    hear_news(rig.peer("p01"), member, passed_on(change(list, drained).front()));
-    EXPECT_EQ(rig.engine.services("p00").size(), 70U);
-    EXPECT_EQ(rig.count<Sync>(&member), 1U) << "what has changed comes from the member itself";
-    hear_list(member, member, list);
-    EXPECT_EQ(rig.engine.services("p00"), list.instances());
 }
 
 // The member has replaced an instance, and the news of the old one's end is lost.

@@ -44,6 +44,8 @@ struct Peer {
     std::uint32_t next_ping_ms = 0;
     double loss = 0;               // the share of its answers that get lost
     bool knows_of_removal = true;  // see EngineRig::removed_at
+    // Its acks say that it has listed the engine as live since then.
+    Instant lists_since = kRigStart - std::chrono::minutes(10);
 
     [[nodiscard]] Claim claim(MemberState state = MemberState::Alive,
                               std::uint32_t raised_by = 0) const {
@@ -141,8 +143,7 @@ class EngineRig {
                                ReplyToken token);
     void hear_evidence(const Peer& from,
                        std::uint64_t cookie,
-                       const std::vector<EvidenceItem>& items,
-                       std::uint64_t silence_ms = 2800);
+                       const std::vector<EvidenceItem>& items);
     void hear_leave_ack(const Peer& from, std::uint32_t sequence);
     void hear_refuse(const Refuse& refuse);
     // Reports to the engine that the peer has refused a connection.
