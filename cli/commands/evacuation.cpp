@@ -140,7 +140,7 @@ class Evacuation {
           self_(std::move(self)),
           store_(store),
           is_here_(session.options().drain.member.empty()),
-          awaits_starts_(is_here_ && !session.options().drain.force) {
+          awaits_starts_(!session.options().drain.force) {
         if (store) {
             jobs_.emplace(
                 session, *store, self_, is_here_ ? "here" : "on " + self_,
@@ -242,8 +242,8 @@ class Evacuation {
         return {};
     }
 
-    // An older agent refuses the request, and then only this call knows of the move. A silent agent
-    // finds the request when it resumes.
+    // The agent remembers the move for a repeated call. A silent agent finds the request when it
+    // resumes. A cordoned member isn't asked, so only this call knows of its moves.
     void note_move(const std::string& service) {
         all_moved_.insert(service);
         if (is_here_) {
@@ -297,15 +297,19 @@ class Evacuation {
             return {switchover_first_text(*jobs_->primaries().begin(), self_),
                     Obstacle::Kind::Final};
         }
-        if (!is_here_ || has_ended_) {
+        if (has_ended_) {
             return {};
         }
-        if (std::string rest = find_rest(); !rest.empty()) {
+        // A cordoned member may be faulty, so nothing but its leases is waited for there.
+        if (std::string rest = is_here_ ? find_rest() : ""; !rest.empty()) {
             return {rest};
         }
         if (std::string unserved = awaits_starts_ ? jobs_->find_unserved(all_moved_) : "";
             !unserved.empty()) {
             return {unserved};
+        }
+        if (!is_here_) {
+            return {};
         }
         const Result<Document> extensions = ask_for_extensions(session_);
         return {extensions ? jobs_->find_need(*extensions) : extensions.error().text};

@@ -2,8 +2,9 @@
 // answered their requests.
 //
 // The machine can go only while it is in maintenance, and each service that this maintenance has
-// moved runs on another machine. Scripts retry, so the agent remembers those services. A cordon and
-// --force don't wait for that start: the operator wants the machine out of service at any price.
+// moved runs on another machine. Scripts retry, so the agent remembers those services, except for
+// a cordon. --force doesn't wait for that start: the operator wants the machine out of service at
+// any price.
 #pragma once
 
 #include <chrono>

@@ -82,7 +82,7 @@ JobMover::Job& JobMover::job_of(const std::string& service) {
         job.store = open_store(session_, address_, service);
         job.holders = failover::Holders(witnessed_leases_of(session_, service),
                                         failover::properties_of(address_));
-        job.successor.emplace(session_, service, member_);
+        job.successor.emplace(session_, service, member_, place_);
     }
     return job;
 }

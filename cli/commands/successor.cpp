@@ -41,10 +41,11 @@ const MemberEntry* member_in_store(const MemberList& members, const std::string&
 
 }  // namespace
 
-Successor::Successor(Session& session, std::string service, std::string former)
+Successor::Successor(Session& session, std::string service, std::string former, std::string place)
     : session_(session),
       service_(std::move(service)),
-      former_(std::move(former)) {}
+      former_(std::move(former)),
+      place_(std::move(place)) {}
 
 Result<std::string> Successor::find(failover::StoreClient& store, failover::Holders& holders) {
     Result<Sighting> seen = look(store, holders);
@@ -74,7 +75,8 @@ Result<Successor::Sighting> Successor::look(failover::StoreClient& store,
     if (!members) {
         return members.error();
     }
-    std::string problem = service_ + " has stopped here, and runs on no other machine";
+    std::string problem =
+        fmt::format("{} has stopped {}, and runs on no other machine", service_, place_);
     // Of several holders, the one with the newest lease has taken this machine's place.
     std::optional<Sighting> newest;
     for (const Document& holder : holders.list()) {
@@ -86,9 +88,8 @@ Result<Successor::Sighting> Successor::look(failover::StoreClient& store,
         const MemberEntry* const member = member_in_store(*members, failover::name_in_store(name));
         const std::uint64_t token = count_at(holder, "token").value_or(0);
         if (member != nullptr && !runs_service(*member, service_)) {
-            problem =
-                fmt::format("{} has stopped here, and isn't ready on {}, which holds the lease",
-                            service_, name);
+            problem = fmt::format("{} has stopped {}, and isn't ready on {}, which holds the lease",
+                                  service_, place_, name);
         } else if (!newest || token > newest->token) {
             newest = Sighting{name, token};
         }

@@ -17,8 +17,9 @@ class Session;
 
 class Successor {
   public:
-    // `former` is the member in maintenance, by its name in the store. `session` must outlive this.
-    Successor(Session& session, std::string service, std::string former);
+    // `former` is the member in maintenance, by its name in the store. Sentences call its machine
+    // `place`, such as "here". `session` must outlive this object.
+    Successor(Session& session, std::string service, std::string former, std::string place);
 
     // Returns the member that runs the service. The name is empty if no start is needed: the
     // service is switched off, or is a job that has finished. The error says what is missing.
@@ -39,6 +40,7 @@ class Successor {
     Session& session_;
     std::string service_;
     std::string former_;
+    std::string place_;
     std::optional<Sighting> confirmed_;
     // The history is large, so it is searched once for each release of the lease.
     std::uint64_t searched_revision_ = 0;

@@ -92,10 +92,23 @@ class CanGo(LeaseCluster):
             self.expect(self.on(wait="20s"), 0, "ash can go")
             self.expect(job.result(), 0)
 
-    def test_a_cordon_and_a_later_maintenance_need_no_start(self):
+    def cordon(self, *words, wait):
+        return self.cedar.ctl("maintenance", "on", "--member", "ash", "--for", "1h", "--wait", wait, *words)
+
+    def test_a_failed_start_fails_a_cordon_but_no_later_maintenance(self):
         self.stand_by(self.birch, "exit 1")
-        self.expect(self.cedar.ctl("maintenance", "on", "--member", "ash", "--for", "1h"), 0, "doesn't start on birch")
+        said = self.expect(self.cordon(wait="5s"), 1, "db has stopped on ash")
+        self.assertIn("`memberctl maintenance off --member ash`", said)
+        self.assertEqual(self.cedar.member("ash")["health"], "draining")
         self.expect(self.on(wait="20s"), 0, "ash can go")
+
+    def test_a_cordon_succeeds_once_the_service_runs_elsewhere(self):
+        self.stand_by(self.birch)
+        self.expect(self.cordon(wait="30s"), 0, "db runs on birch now. ash is out of service")
+
+    def test_a_forced_cordon_needs_no_start(self):
+        self.stand_by(self.birch, "exit 1")
+        self.expect(self.cordon("--force", wait="30s"), 0, "doesn't start on birch")
 
     def test_it_ends_with_its_maintenance(self):
         self.stand_by(self.birch, service=f"db:{free_port()}")
