@@ -151,7 +151,7 @@ def memberctl_machine(name, memberctl, store, writes_to, may_unshare, addresses,
                   "--vip", f"{VIP}/16%eth0", *(["--takeover", takeover] if takeover else []), "--",
                   "/usr/bin/python3", "-S", "-E", "/run/server", writes_to]
     return Machine(name, ["unshare", "--uts", "--mount", "sh", "-c", f"hostname {name}; {start}", "sh", *supervisor], pathlib.Path(memberctl).name,
-                   "waiting for (the lease|its turn): ", agent)  # Versions before 0.5 say "its turn".
+                   "waiting for the lease: ", agent)
 
 
 def keepalived_machine(name, priority, every_s, writes_to):

@@ -114,6 +114,7 @@ def make_parser() -> argparse.ArgumentParser:
         description=DESCRIPTION,
         epilog=EPILOG,
         formatter_class=argparse.RawDescriptionHelpFormatter,
+        allow_abbrev=False,
     )
     parser.add_argument("fault", choices=list(FAULTS), help=argparse.SUPPRESS)
     victim = parser.add_argument_group("victim (default: a random other agent on this machine)")
@@ -169,15 +170,6 @@ def advice_on(words: list[str], options: argparse.Namespace) -> str:
     return f"to name several victims, write --victims {shlex.join(names)}"
 
 
-def named_victims(options: argparse.Namespace) -> list[str]:
-    """Only the last --member counts: a wrapper may pass a default, which its caller replaces."""
-    names = list(dict.fromkeys(options.member))
-    if ignored := [f"--member {shlex.quote(name)}" for name in names if name != options.member[-1]]:
-        advice = f"for several victims, write --victims {shlex.join(names)}"
-        print(f"memberd-chaos: ignoring {' '.join(ignored)}, because only the last counts; {advice}", file=sys.stderr)
-    return options.victims or options.member[-1:]
-
-
 def parse_options() -> argparse.Namespace:
     """`victims` also has the name of --member. `seconds` is None for a kill without --down-for, and `max_outage` is
     None if no verdict is wanted. These fields are added:
@@ -185,8 +177,8 @@ def parse_options() -> argparse.Namespace:
     is_aimed        an option chooses the victim, which alone permits ssh and sudo
     repeats         the run has rounds, and a summary
     starts_victims  the tool starts a killed agent that is still down when the next round is due
-    awaits_parents  but not one whose parent may still do so. Scripts for 0.12.0 rely on that, so only an option that
-                    0.12.0 lacks can end the wait
+    awaits_parents  but not one whose parent may still do so. A late parent would find the runtime directory in
+                    use, so only --count, --victims or a range in --every ends the wait
     """
     parser = make_parser()
     options, words = parser.parse_known_args()
@@ -195,7 +187,9 @@ def parse_options() -> argparse.Namespace:
     ignores_service = options.member or options.victims or options.holder_of or options.zone
     options.is_aimed = bool(ignores_service or options.random or options.owner_of or options.service)
     wants_verdict = options.check or options.max_outage is not None
+    members = shlex.join(dict.fromkeys(options.member))
     for is_wrong, text in (
+        (len(options.member) > 1, f"--member names one victim: write --victims {members}"),
         (options.service and options.victims, "--service doesn't go with --victims"),
         (options.service and ignores_service, "--service doesn't go with --member, --holder-of or --zone"),
         (options.count and not (options.random or options.service), "--count needs --random or --service"),
@@ -203,6 +197,7 @@ def parse_options() -> argparse.Namespace:
         (options.loss and options.fault != "cut", "--loss is for cut"),
         (options.loss and wants_verdict and not options.check, "--loss needs --check for a verdict"),
         (options.down_for is not None and options.fault != "kill", "--down-for is for kill: use --for"),
+        (options.seconds is not None and options.fault == "kill", "--for is for freeze and cut: use --down-for"),
         ((options.holder_of or "").startswith("-"), "--holder-of: a lease's name can't begin with '-'"),
         (options.rounds and options.every is None, "--rounds needs --every"),
         (options.until_failure and options.every is None, "--until-failure needs --every"),
@@ -214,8 +209,6 @@ def parse_options() -> argparse.Namespace:
         if is_wrong:
             parser.error(text)
     if options.fault == "kill":
-        if options.seconds is not None:
-            print("memberd-chaos: --for has no effect on kill: use --down-for", file=sys.stderr)
         options.seconds = options.down_for
     elif options.seconds is None:
         options.seconds = FAULT_S
@@ -223,7 +216,7 @@ def parse_options() -> argparse.Namespace:
         options.max_outage, options.check_timeout = options.max_outage or 0, options.check_timeout or CHECK_TIMEOUT_S
     has_range = options.every is not None and options.every.shortest_s != options.every.longest_s
     options.awaits_parents = not (options.victims or options.count or has_range)
-    options.victims = named_victims(options)
+    options.victims = options.victims or options.member
     options.repeats = options.every is not None and not options.dry_run
     has_next_round = options.every is not None and options.rounds != 1
     options.starts_victims = has_next_round and options.seconds is None and not options.at_most

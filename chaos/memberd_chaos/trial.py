@@ -18,7 +18,7 @@ POLL_S = 0.1
 AGREEMENT_S = 10
 RECOVERY_S = 90  # A member that was removed twice may stay away for a minute.
 RESTART_S = 15  # how long the tool waits for what another program may never start again
-STATUS_S = 20  # A candidate before 0.10.0 reports a returned holder as unreachable for 15 s.
+STATUS_S = 20  # how long a fault may stay in the status after all else has recovered
 SETTLE_S = 1.5  # A fault's effects may lag behind its end, so a recovery counts only once it has lasted this long.
 PARTICIPLES = {"kill": "killed", "freeze": "frozen", "cut": "cut off"}
 

@@ -83,27 +83,17 @@ class View:
         return {name for name, member in self.live.items() if lease in member["tags"].get(STANDBY_TAG, "").split("/")}
 
     def status(self) -> Document:
-        """What `memberctl` prints without a command. Empty if the agent is too old to have a status."""
-        with contextlib.suppress(Refused):  # An older or a busy agent takes no arguments.
+        """What `memberctl` prints without a command."""
+        with contextlib.suppress(Refused):  # A busy agent refuses the arguments.
             return ask(self.runtime_dir, "overview", omit=["members"])["status"]
-        try:
-            return ask(self.runtime_dir, "overview").get("status", {})
-        except Refused as refusal:
-            if refusal.code != "unknown_op":
-                raise
-            return {}
+        return ask(self.runtime_dir, "overview")["status"]
 
     def fault_titles(self) -> set[str]:
-        return {fault["title"] for fault in self.status().get("faults", [])}
+        return {fault["title"] for fault in self.status()["faults"]}
 
     def absent(self) -> set[str]:
         """The members that have left, but that the cluster expects back."""
-        status = self.status()
-        # Before 0.10.0, the status names absent members only with their services and faults.
-        names = set(status.get("absent", []))
-        if "absent" not in status:
-            names.update(*(service.get("declared", []) for service in status.get("services", [])))
-            names.update(*(fault["members"] for fault in status.get("faults", [])))
+        names = set(self.status()["absent"])
         for name, member in self.members.items():
             if member["state"] != "left" or EPHEMERAL_TAG in member["tags"]:
                 names.discard(name)

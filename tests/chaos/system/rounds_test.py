@@ -101,7 +101,7 @@ def trial_victims_are_named_or_counted_and_a_released_seed_keeps_its_victims():
         refused(f"kill {all_five}", "no member would be left alive")
 
     *played, _ = rounds("freeze --random --for 0s --every 0s..10ms --rounds 4 --seed 7")
-    assert [name for one in played for name in names(one)] == ["elm", "cedar", "fir", "birch"], "as in 0.12.0"
+    assert [name for one in played for name in names(one)] == ["elm", "cedar", "fir", "birch"], "a seed fixes them"
 
 
 def trial_a_victim_stays_down_until_the_next_round_and_ctrl_c_starts_it_and_gives_a_report():

@@ -1,4 +1,4 @@
-"""The command line of memberd-chaos: released abbreviations, ranges, percentages, and advice on a wrong one."""
+"""The command line of memberd-chaos: ranges, percentages, and advice on a wrong one."""
 
 import contextlib
 import io
@@ -8,11 +8,6 @@ import unittest
 from unittest import mock
 
 from chaos.memberd_chaos.options import parse_options
-
-# The shortest abbreviation of each option of 0.12.0, with a value.
-RELEASED = """--me|mber a; --ra|ndom; --o|wner-of a; --ho|lder-of a; --z|one a; --ser|vice a; --f|or 1s;
---do|wn-for 1s; --e|very 1s; --ro|unds 2; --u|ntil-failure; --check| a; --check-|timeout 1s; --ma|x-outage 1s;
---a|t-most 2; --dr|y-run; --y|es; --see|d 2; --j|son; --ss|h a --random; --ru|ntime-dir a"""
 
 
 def parse(arguments):
@@ -27,20 +22,8 @@ def parse(arguments):
 
 
 class Options(unittest.TestCase):
-    def test_released_abbreviations_keep_their_meaning(self):
-        base = "kill --seed 1 --every 9s --check true"
-        for option in RELEASED.split(";"):
-            start, rest = option.split("|")
-            ending, _, value = rest.partition(" ")
-            whole = parse(f"{base} {start}{ending} {value}")
-            self.assertTrue(whole[0], option)
-            self.assertEqual(parse(f"{base} {start} {value}"), whole)
-
-    def test_a_second_member_replaces_the_first_and_says_so(self):
-        options, said = parse("kill --member birch --member cedar")
-        self.assertEqual(options.victims, ["cedar"])
-        self.assertRegex(said, "ignoring --member birch, .* --victims birch cedar$")
-        self.assertEqual(parse("kill --member birch --member birch")[1], "")
+    def test_a_member_is_the_only_victim(self):
+        self.assertEqual(parse("kill --member birch")[0].victims, ["birch"])
 
     def test_a_percentage_is_rounded_down_but_not_to_zero(self):
         for text, candidates, victims in ("40%", 5, 2), ("39%", 5, 1), ("1%", 5, 1), ("29%", 100, 29), ("3", 9, 3):
@@ -62,6 +45,10 @@ class Options(unittest.TestCase):
             "kill --yes cedar --check true": "write --member cedar",
             "kill birch cedar": "write --victims birch cedar",
             "kill --member birch cedar": "write --victims birch cedar",
+            "kill --member birch --member cedar": "write --victims birch cedar",
+            "kill --for 10s": "use --down-for",
+            "kill --for 0s --down-for 10s": "use --down-for",
+            "kill --mem birch": "unrecognized arguments: --mem birch",
             "kill --check curl shop": "unrecognized arguments: shop",
             "kill --random 2": "unrecognized arguments: 2",
             "kill --typo cedar": "unrecognized arguments: --typo cedar",
