@@ -55,9 +55,8 @@ Libs: -lmemberd_testing -lmemberd_join -lnorm -lpgm -lsodium -lgssapi_krb5 -lbsd
 install(FILES ${pkg_config_files} DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig)
 
 # These files work only when installed, so they lie where find_package() doesn't search. It searches the build's root if the build's
-# bin folder is on the PATH, and versions up to 0.12.0 wrote them there.
+# bin folder is on the PATH.
 set(to_install ${PROJECT_BINARY_DIR}/CMakeFiles/package)
-file(REMOVE ${PROJECT_BINARY_DIR}/memberdConfig.cmake ${PROJECT_BINARY_DIR}/memberdConfigVersion.cmake)
 configure_package_config_file(${here}/memberdConfig.cmake ${to_install}/memberdConfig.cmake
                               INSTALL_DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/memberd PATH_VARS CMAKE_INSTALL_DATADIR)
 write_basic_package_version_file(${to_install}/memberdConfigVersion.cmake COMPATIBILITY AnyNewerVersion)

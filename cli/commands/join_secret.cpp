@@ -121,7 +121,7 @@ std::string to_text(const ClusterExport& exported) {
                       {"store", exported.store},
                       {"store_files", exported.store_files}};
     if (exported.phi_threshold > kPhiThresholdDefault) {
-        document["phi_threshold"] = exported.phi_threshold;  // Versions up to 0.11.0 ignore it.
+        document["phi_threshold"] = exported.phi_threshold;
     }
     return std::string(kExportBegin) + to_checked_word(json_line(document));
 }

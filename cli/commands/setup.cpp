@@ -212,10 +212,6 @@ class Setup {
         }
         if (!present_.phi_threshold && exported_->phi_threshold > kPhiThresholdDefault) {
             set("phi_threshold", fmt::format("{}", exported_->phi_threshold));
-            session_.console().print_advice(fmt::format(
-                "Copying phi_threshold = {} from the export. Before a downgrade to 0.11 or older, "
-                "remove it from {}.\n",
-                exported_->phi_threshold, file_.string()));
         }
         // Ansible runs the same command on the seeds too. The first member may be the only one.
         const auto bind = parse_endpoint(present_.bind.value_or(""));

@@ -2,18 +2,13 @@
 #
 # MONITORING.md has the lines for prometheus.yml, and the two settings that let Prometheus reach the agents.
 #
-# The first rules only repeat what `memberctl` says: exit code 2 is a page, and 1 a ticket. They need agents of 0.5 or later. Each
-# asks all agents that can tell, so one that is wrong or partitioned can't invent a fault. The other rules need Prometheus' history.
+# The first rules only repeat what `memberctl` says: exit code 2 is a page, and 1 a ticket. Each asks all agents that can tell,
+# so one that is wrong or partitioned can't invent a fault. The other rules need Prometheus' history.
 groups:
   - name: memberd
     rules:
-      # A sole instance that hangs stays ready, and agents before 0.11.0 take that for well. So they count only if no newer one reports.
       - alert: ServiceHasNoReadyInstance
-        expr: |
-          (
-            min by (cluster, service) (memberd_service_down * on (instance, job) group_left (cluster) memberd_info{version!~`0\.([0-9]|10)\..*`})
-            or min by (cluster, service) (memberd_service_down * on (instance, job) group_left (cluster) memberd_info)
-          ) == 1
+        expr: min by (cluster, service) (memberd_service_down * on (instance, job) group_left (cluster) memberd_info) == 1
         for: 30s
         labels:
           severity: page

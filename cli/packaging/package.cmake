@@ -24,7 +24,7 @@ set(CPACK_DEBIAN_MEMBERD_PACKAGE_NAME memberd)
 set(CPACK_DEBIAN_MEMBERD_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_MEMBERD_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_MEMBERD_PACKAGE_DEPENDS adduser)
-# Older versions of memberd-dev have some of the pages.
+# An installed memberd-dev of an earlier release may own some of the pages, and dpkg would refuse to overwrite them.
 set(CPACK_DEBIAN_MEMBERD_PACKAGE_REPLACES "memberd-dev (<< ${MEMBERD_VERSION})")
 # systemd tells over D-Bus which process runs a unit. python3 runs memberd-chaos, and the example that connects HAProxy.
 set(CPACK_DEBIAN_MEMBERD_PACKAGE_RECOMMENDS "dbus, python3")

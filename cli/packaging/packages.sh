@@ -28,9 +28,9 @@ memberd_system_packages=(
     python3-uvicorn python3-hypercorn python3-gunicorn python3-httpx python3-yaml python3-psycopg libpq-dev
     python3-aiohttp python3-websockets python3-django golang-go mkdocs python3-markdown-it
 )
-# Only needed for the slow tests, which `tests/release` runs. 0.1.0 needs cpp-httplib.
+# Only needed for the slow tests, which `tests/release` runs.
 memberd_slow_packages=(
-    debootstrap python3-consul2 libcpp-httplib-dev podman podman-compose runc containernetworking-plugins
+    debootstrap python3-consul2 podman podman-compose runc containernetworking-plugins
     golang-github-containernetworking-plugin-dnsname containerd busybox-static
 )
 # Only needed for the presets `asan`, `tsan` and `fuzz`, which use clang, and for `bench`.

@@ -429,19 +429,18 @@ class Turns(unittest.TestCase):
         active, other = self.active_and_other()
         shutil.copytree(SOURCES / "cli/packaging", active.root / "root/packaging")
         scripts = "/root/packaging/debian/memberd"
-        for words in (["remove"], ["upgrade", "0.2.0"]):
-            said = active.must("sh", f"{scripts}/prerm", *words)
-            self.assertIn(f"systemctl enable --now {UNIT}", said)
-            self.expect_on(other)
-            self.assertFalse((active.root / f"etc/systemd/system/{UNIT}.d/memberd.conf").exists())
-            active.run("systemctl", "start", UNIT)
-            self.assertEqual(active.run("systemctl", "is-active", UNIT)[1].strip(), "inactive")
+        said = active.must("sh", f"{scripts}/prerm", "remove")
+        self.assertIn(f"systemctl enable --now {UNIT}", said)
+        self.expect_on(other)
+        self.assertFalse((active.root / f"etc/systemd/system/{UNIT}.d/memberd.conf").exists())
+        active.run("systemctl", "start", UNIT)
+        self.assertEqual(active.run("systemctl", "is-active", UNIT)[1].strip(), "inactive")
 
-            active.must("sh", f"{scripts}/postinst", "configure", "0.3.0")  # The package is back.
-            active.must("systemctl", "start", "memberd")
-            self.expect_standby(active, other)
-            other.must("memberctl", "move", "cache", "--to", active.name)
-            self.expect_on(active)
+        active.must("sh", f"{scripts}/postinst", "configure", "0.13.0")  # The package is back.
+        active.must("systemctl", "start", "memberd")
+        self.expect_standby(active, other)
+        other.must("memberctl", "move", "cache", "--to", active.name)
+        self.expect_on(active)
 
     def step_without_the_line_it_is_an_ordinary_unit(self):
         for machine in (self.ash, self.elm):

@@ -355,7 +355,8 @@ def test_an_export_lets_machines_in_and_never_replaces_working_keys(cluster):
     assert set_up("birch", old[:-9].encode())[0] == 2 and not (cluster.folder / "birch/keys").exists()
     assert "command lines" in memberctl("setup", "--dir", cluster.folder / "birch", "--join", old.strip())[1]
     code, said = set_up("birch", old.replace("\n", "\r\n").encode("utf-16"))
-    assert code == 0 and "Copying phi_threshold = 12.5 from the export" in said, said
+    assert code == 0, said
+    assert "\nphi_threshold = 12.5\n" in (cluster.folder / "birch/memberd.toml").read_text()
     assert sorted(file.suffix for file in (cluster.folder / "birch/keys").iterdir()) == [
         "",
         ".key",

@@ -179,7 +179,7 @@ class TarFile(unittest.TestCase):
         self.assertEqual(self.do("find /opt/memberd ! -user root -o ! -perm -o+r", self.birch), "")
         self.expect_refusal("dpkg --install /srv/memberd.deb", "/opt/memberd/uninstall", self.birch)
         self.do("/usr/bin/memberctl --version; /opt/memberd/uninstall", self.birch)
-        # After a downgrade, the uninstall of 0.10.0 leaves such a link. The package replaces it.
+        # The uninstall of 0.10.0 may have left such a link. The package replaces it.
         self.do("ln -s /opt/memberd/bin/memberctl /usr/bin", self.birch)
         for machine in self.ash, self.birch:
             self.do("dpkg --install --no-triggers /srv/memberd.deb", machine)

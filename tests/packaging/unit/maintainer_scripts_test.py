@@ -111,8 +111,11 @@ class MaintainerScripts(unittest.TestCase):
             ln -s /opt/memberd/bin/memberd /usr/local/bin; ./postrm purge; ls -d /etc/memberd/keys; id -un memberd""")
         self.assertTrue(said.endswith("/etc/memberd/keys\nmemberd\n"), said)
 
-    def test_an_older_version_can_take_over_without_the_settings(self):
-        self.run_scripts("mkdir /etc/memberd; touch /etc/memberd/memberd.toml.dpkg-new; ./postrm upgrade 0.1.0")
+    def test_the_way_back_to_the_last_release_stops_nothing_and_keeps_the_settings(self):
+        said = self.run_scripts("""./postinst configure; cp /etc/memberd/memberd.toml /tmp/before; : >/tmp/calls
+            ./prerm upgrade 0.13.0; ./postrm upgrade 0.13.0; cmp /etc/memberd/memberd.toml /tmp/before
+            echo calls:; cat /tmp/calls""")
+        self.assertNotRegex(said.partition("calls:")[2], "stop|mask")
 
 
 if __name__ == "__main__":

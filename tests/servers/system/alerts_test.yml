@@ -2,7 +2,7 @@
 rule_files: [../../../cli/packaging/alerts.yml]
 evaluation_interval: 15s
 tests:
-  - name: a dead member is a ticket, although a partitioned agent and one of 0.4.0 see no fault
+  - name: a dead member is a ticket, although a partitioned agent and one without the store's metric see no fault
     interval: 1m
     input_series:
       - {series: 'memberd_info{instance="a", job="memberd", cluster="prod", member="a"}', values: 1x90}
@@ -51,42 +51,6 @@ tests:
           - exp_labels: {severity: page, cluster: prod, service: db}
             exp_annotations:
               summary: No member serves db in the cluster prod
-              description: "It has a service file or has crashed, and no instance is ready. On any member: `memberctl` says why. If it was stopped for good, remove its service files."
-
-  - name: agents before 0.11.0 miss that the sole instance of db hangs, and count only in a cluster without newer ones
-    interval: 1m
-    input_series:
-      - {series: 'memberd_info{instance="a", job="memberd", cluster="prod", member="a", version="0.9.0"}', values: 1x9}
-      - {series: 'memberd_info{instance="b", job="memberd", cluster="prod", member="b", version="0.10.0+20261201.120000"}', values: 1x9}
-      - {series: 'memberd_info{instance="c", job="memberd", cluster="prod", member="c", version="0.11.0+20261220.120000"}', values: 1x9}
-      - {series: 'memberd_info{instance="d", job="memberd", cluster="prod", member="d", version="1.0.0"}', values: 1x9}
-      - {series: 'memberd_info{instance="e", job="memberd", cluster="old", member="e", version="0.9.0"}', values: 1x9}
-      - {series: 'memberd_info{instance="f", job="memberd", cluster="old", member="f", version="0.10.0"}', values: 1x9}
-      - {series: 'memberd_service_down{instance="a", job="memberd", service="db"}', values: 0x9}
-      - {series: 'memberd_service_down{instance="b", job="memberd", service="db"}', values: 0x9}
-      - {series: 'memberd_service_down{instance="c", job="memberd", service="db"}', values: 1x9}
-      - {series: 'memberd_service_down{instance="d", job="memberd", service="db"}', values: 1x9}
-      - {series: 'memberd_service_down{instance="e", job="memberd", service="db"}', values: 1x9}
-      - {series: 'memberd_service_down{instance="f", job="memberd", service="db"}', values: 1x9}
-      - {series: 'memberd_service_down{instance="a", job="memberd", service="web"}', values: 1x9}
-      - {series: 'memberd_service_down{instance="b", job="memberd", service="web"}', values: 1x9}
-      - {series: 'memberd_service_down{instance="c", job="memberd", service="web"}', values: 0x9}
-      - {series: 'memberd_service_down{instance="d", job="memberd", service="web"}', values: 1x9}
-      - {series: 'memberd_service_down{instance="e", job="memberd", service="web"}', values: 1x9}
-      - {series: 'memberd_service_down{instance="f", job="memberd", service="web"}', values: 0x9}
-      - {series: 'memberd_service_down{instance="c", job="memberd", service="cache"}', values: 1x9}
-      - {series: 'memberd_service_down{instance="d", job="memberd", service="cache"}', values: 0x9}
-    alert_rule_test:
-      - eval_time: 2m
-        alertname: ServiceHasNoReadyInstance
-        exp_alerts:
-          - exp_labels: {severity: page, cluster: prod, service: db}
-            exp_annotations:
-              summary: No member serves db in the cluster prod
-              description: "It has a service file or has crashed, and no instance is ready. On any member: `memberctl` says why. If it was stopped for good, remove its service files."
-          - exp_labels: {severity: page, cluster: old, service: db}
-            exp_annotations:
-              summary: No member serves db in the cluster old
               description: "It has a service file or has crashed, and no instance is ready. On any member: `memberctl` says why. If it was stopped for good, remove its service files."
 
   - name: one side of a partition can't tell
