@@ -17,7 +17,7 @@
 // With dead disks, a command may become one that can't be killed. Then all use --fence, and nobody
 // is paused. Whoever kills memberctl then has told it to end before, and given it 10 s.
 //
-// Not here: several leases, `move`, earlier versions, a store that is restored. And between a pause
+// Not here: several leases, `move`, and a store that is restored. And between a pause
 // of a machine and its next write, no bucket looks at the condition of a write first, and writes
 // later.
 #pragma once

@@ -19,7 +19,7 @@ class FakeAgent {
     // What a test may change at any time.
     bool is_frozen = false;
     bool is_in_maintenance = false;
-    bool is_older = false;              // It doesn't tell its clock.
+    bool omits_clock = false;
     std::uint64_t clock_begin = 1;      // differs after each boot
     Duration takes = Duration::zero();  // for each answer
 
@@ -39,9 +39,10 @@ class FakeAgent {
                 is_in_maintenance,
                 witness_.candidates(now, lease),
                 witness_.note_revision(now, lease, question.newest_write),
-                is_older ? 0
-                         : clock_begin + static_cast<std::uint64_t>(now.time_since_epoch() /
-                                                                    std::chrono::milliseconds(1))};
+                omits_clock
+                    ? 0
+                    : clock_begin + static_cast<std::uint64_t>(now.time_since_epoch() /
+                                                               std::chrono::milliseconds(1))};
     }
 
   private:

@@ -1,4 +1,4 @@
-"""Mutants of the failover supervisor and the in-sync set. The first four restore the rules of 0.5.0."""
+"""Mutants of the failover supervisor and the in-sync set."""
 
 from mutants import mutant
 

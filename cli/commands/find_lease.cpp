@@ -8,7 +8,7 @@ namespace memberd::ctl {
 
 std::string find_lease(Session& session, const failover::StoreAddress& address) {
     const RunOptions& options = session.options().run;
-    const std::string service = failover::older_lock_in_store(options.offer.service);
+    const std::string service = failover::service_before_port(options.offer.service);
     const bool is_lock = service.empty() ||
                          !open_store(session, address, options.lease_name)->run({}).entries.empty();
     return is_lock ? options.lease_name : service;

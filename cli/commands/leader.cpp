@@ -101,8 +101,7 @@ int follow_leader(Session& session,
     return kExitDone;
 }
 
-// Names the members that can't run the service, or run it without a lease. An agent before 0.3
-// doesn't know `active` in a service file, so systemd runs the unit there all the time.
+// Names the members that can't run the service, or run it without a lease.
 void name_others(Session& session, const std::string& service, const Document& holders) {
     const Result<Document> members = session.members_with(service);
     if (!members) {
@@ -118,8 +117,7 @@ void name_others(Session& session, const std::string& service, const Document& h
             [&member](const Document& holder) { return text_at(holder, "member") == member; });
         if (!is_holder && text_at(instance, "state") == "ready") {
             session.console().print_error(fmt::format(
-                "memberctl leader: {} also runs on {}, without the lease. Stop it there. "
-                "Then see `memberctl version`: memberd before 0.3 ignores `active`.",
+                "memberctl leader: {} also runs on {}, without the lease. Stop it there.",
                 printable(service), printable(member)));
         }
     }

@@ -94,7 +94,8 @@ std::optional<WallTime> first_held_at(const Term& term, const LeaseNews& news) {
                                                                            : std::optional(*first);
 }
 
-// An old agent announces no lease, and a candidate's term may end before its tag has spread.
+// The history may have no tag of the member at all, and a candidate's term may end before its tag
+// has spread.
 bool may_be_unannounced(const Term& term, const LeaseNews& news) {
     return !news.competes_since || (term.begin && term.end && *news.competes_since <= *term.begin &&
                                     (term.is_member_lost || *term.end < *term.begin + kNewsSkew));

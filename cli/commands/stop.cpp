@@ -60,10 +60,9 @@ int await_stop(Switch& service) {
         const std::vector<std::string> running =
             service.holders.list().empty() ? standbys : service.holder_names();
         if (!running.empty() && os_now() >= begin + kStopsWithin) {
-            return service.session.refuse(fmt::format(
-                "{} is switched off, but still runs on {}. It may be slow to stop, or run under a "
-                "memberctl before 0.5, which must be stopped there",
-                service.name, enumeration(running)));
+            return service.session.refuse(
+                fmt::format("{} is switched off, but still runs on {}. It may be slow to stop",
+                            service.name, enumeration(running)));
         }
         ran_at = running.empty() ? ran_at : os_now();
     }

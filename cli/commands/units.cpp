@@ -104,13 +104,6 @@ bool end_units(Session& session,
     return true;
 }
 
-// A supervisor before 0.7 has no record of a term while the units stop. If systemd doesn't say
-// whether they do, the supervisor's last note decides.
-bool had_unrecorded_term(const std::string& name, const Names& names) {
-    const auto unit_state = units::look_at(names, kFirstLook);
-    return unit_state ? units::is_stopping(*unit_state) : units::wait_note(name).is_in_term();
-}
-
 // Kills the units if they may have run under the lease. `declared` are those of the service file.
 bool kill_holder(Session& session,
                  const std::string& name,
@@ -120,19 +113,16 @@ bool kill_holder(Session& session,
     const auto recorded = units::units_of_term(units::permission_of(name));
     const Names& names = recorded && !recorded->empty() ? *recorded : declared;
     // Spare a hot standby, and units whose service file has only just got `active`.
-    const bool had_term = recorded || had_unrecorded_term(name, names);
-    return !had_term || names.empty() || end_units(session, name, names, keep_lease);
+    return !recorded || names.empty() || end_units(session, name, names, keep_lease);
 }
 
 // Fences a driver's program. If that fails, leaves the file by which kill_holder() kills it.
 bool drop_addresses(const std::string& name, const services::ServiceFile& file) {
-    const std::string permission = units::permission_of(name);
     if (units::wait_note(name).is_in_term() &&
         !failover::VirtualIps::drop_of_other(file.policy.vips)) {
-        units::Runner({file.policy.units, permission}, nullptr).on_term_started();
+        units::Runner({file.policy.units, units::permission_of(name)}, nullptr).on_term_started();
         return false;
     }
-    ::unlink(permission.c_str());  // A supervisor before 0.7 has written it.
     return true;
 }
 
@@ -193,7 +183,7 @@ int run_units_wait(Session& session) {
 
 // systemd runs this after each end of `units wait`, also if all its processes were killed.
 int run_units_end(Session& session) {
-    // Older unit files pass the path of the permission file, not the name.
+    // A unit file of 0.3.0, which an operator may have copied, passes the permission file's path.
     const std::string name = fs::path(session.options().units.name).filename();
     const std::string path = std::string(kServiceFolder) + name + ".toml";
     const Result<services::ServiceFile> file = load(path);

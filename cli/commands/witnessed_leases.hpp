@@ -8,7 +8,7 @@
 
 namespace memberd::ctl {
 
-// The answer to `promises`. An absent or older agent extends no leases; a silent one is an error.
+// The answer to `promises`. An absent agent extends no leases; a silent one is an error.
 Result<Document> ask_for_extensions(Session& session);
 
 // `session` must outlive the function.

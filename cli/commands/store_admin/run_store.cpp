@@ -31,7 +31,8 @@ using EndpointList = std::vector<std::string>;
 
 // Sends `request` to the agent every few seconds, on a thread of its own. The returned function
 // never waits: it returns what `find` has made of the latest answer, which is null if the agent
-// gave none. `filter` has arguments that only shorten the answer, and that older agents refuse.
+// gave none. `filter` has arguments that only shorten the answer. A busy agent may refuse
+// them, and still have room for the whole answer, which all its clients share.
 std::function<EndpointList()> poll_agent(const std::string& folder,
                                          const char* request,
                                          const Document& filter,

@@ -15,7 +15,7 @@ constexpr Duration kRefusalLasts = std::chrono::seconds(2);
 std::string obstacle_of_candidate(const CandidateReport& report, const LocalFacts& facts) {
     const bool is_heard = facts.supervised.contains(report.service);
     if (facts.is_in_maintenance || (report.has_ended && is_heard)) {
-        return "";  // A supervisor before 0.12 reports only its role.
+        return "";  // The role that is heard may be that of a new supervisor.
     }
     return report.has_ended ? wording_of(ReasonCode::SupervisorEnded) + ", or has given up"
            : report.reports_role && !is_heard ? "its supervisor is silent, and may be frozen"

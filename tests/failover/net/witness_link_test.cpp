@@ -72,9 +72,9 @@ TEST_F(WitnessLinkTest, AsksAndHasTheAnswerWithTheNumberOfItsQuestion) {
                                                        {"store_silent_s", 0}}));
 }
 
-// An older agent doesn't know the question, and another member may be silent.
+// A busy agent refuses the question, and another member may be silent.
 TEST_F(WitnessLinkTest, HasNoAnswerWithoutOne) {
-    agent.refuse("failover_question", "unknown_op", "this agent has no such op");
+    agent.refuse("failover_question", "limit", "too many questions wait for other members");
     link.ask({Question::Kind::Extend, 1, "elm", "slot/000"});
     EXPECT_FALSE(next(500ms));
     agent.answer("failover_question", {{"member", "elm"}, {"answered", false}});
@@ -89,6 +89,19 @@ TEST_F(WitnessLinkTest, HasNoAnswerWithoutOne) {
     const auto answer = next(10s);
     ASSERT_TRUE(answer);
     EXPECT_EQ(answer->number, 4U);
+}
+
+TEST_F(WitnessLinkTest, StillNamesTheHolderAfterARefusal) {
+    Question question{Question::Kind::Takeover, 1, "", "slot/000"};
+    question.holder = "ash";
+    agent.refuse("failover_question", "limit", "too many questions wait for other members");
+    link.ask(question);
+    EXPECT_FALSE(next(500ms));
+
+    agent.answer("failover_question", yes_of("elm"));
+    link.ask(question);
+    ASSERT_TRUE(next(10s));
+    EXPECT_EQ(agent.requests().back().arguments.value("holder", ""), "ash");
 }
 
 // What was asked long ago says nothing about now.

@@ -1,4 +1,4 @@
-"""A unit's ExecStop= moves a failover service with a disk away in a shutdown. Units for 0.12.0 rely on that.
+"""A unit's ExecStop= moves a failover service with a disk away in a shutdown.
 
     move_in_shutdown_test.py BIN
 

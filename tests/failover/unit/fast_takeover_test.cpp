@@ -125,8 +125,8 @@ TEST_F(FastTakeover, TheGuardKnowsOfItBeforeTheOthers) {
     EXPECT_GT(fast_steps, 1000);
 }
 
-TEST_F(FastTakeover, AllThreeAgentsMustKnowHow) {
-    machines[2]->agent->is_older = true;
+TEST_F(FastTakeover, NeedsTheClocksOfAllThreeAgents) {
+    machines[2]->agent->omits_clock = true;
     active()->is_paused = true;  // The next one asks anew.
     cluster.pass(seconds(10));
     machines[0]->is_paused = machines[1]->is_paused = false;

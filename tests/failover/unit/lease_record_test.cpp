@@ -27,6 +27,19 @@ TEST(StoredStates, OfAMoveAndAJobHaveTheirReleasedWords) {
     EXPECT_EQ(job_record(JobState::Done, 17), "done 17");
 }
 
+// 0.13.0 has left them in `orders` for its locks `orders:17` and `orders:18`.
+TEST(StoredStates, OfOtherLocksAreNoHolderAndNoJobOfThisOne) {
+    const Entries entries{{"", {"memberd 0.3 or later", 5}},
+                          {"count", {"1+", 5}},
+                          {"slot/+5f0c@7a+", {"held ash 5f0c@7a+ 0 1 +:0,+:1", 5}},
+                          {"slot/000", {"new", 5}}};
+
+    EXPECT_EQ(count_in(entries), "1");
+    EXPECT_EQ(holders_in(entries), "");
+    EXPECT_TRUE(parse_job("done 17 +").is_of_another);
+    EXPECT_FALSE(parse_job("done 17").is_of_another);
+}
+
 TEST(StoredStates, OfALaterVersionAreUnknownAndKeepTheirWord) {
     const LeaseRecord lease = parse_record("parked ash");
     const MoveRequest move = parse_move("postponed elm slot/000 force");

@@ -163,32 +163,33 @@ TEST(Standbys, TheFormerHolderTakesOverAgainIfThePromotionFails) {
     EXPECT_TRUE(pair.ash.serves());
 }
 
-// A supervisor without these rules reads and writes what 0.4.0 does.
-TEST(Standbys, ShareAServiceWithAVersionThatKeepsNoSet) {
-    SupervisorOptions released;
-    released.is_hot = true;
+// The supervisor of a cold service keeps no set, and the records of any service before 0.5 lack
+// one.
+TEST(Standbys, ShareAServiceWithASupervisorThatKeepsNoSet) {
+    SupervisorOptions without_set;
+    without_set.is_hot = true;
     FailoverCluster cluster;
     FakeMachine& ash = cluster.add("ash", replica_options());
     cluster.pass(seconds(3));
     ash.receives({SIGTERM, false});
     cluster.pass(seconds(1));
-    FakeMachine& older_ash = cluster.add("ash", released);
+    FakeMachine& plain_ash = cluster.add("ash", without_set);
     cluster.pass(seconds(3));
     FakeMachine& empty = cluster.add("oak", replica_options());
     empty.unfit = "its link is down";
     FakeMachine& elm = cluster.add("elm", replica_options());
     cluster.pass(seconds(15));
 
-    older_ash.receives({SIGTERM, false});
+    plain_ash.receives({SIGTERM, false});
     cluster.pass(seconds(1));
     ASSERT_TRUE(elm.serves()) << "the set of ash's first term says nothing";
 
-    const FakeMachine& older = cluster.add("fir", released);
+    const FakeMachine& fir = cluster.add("fir", without_set);
     cluster.pass(seconds(3));
     elm.failure = "its check fails";
     elm.is_healthy = false;
     cluster.pass(minutes(11));
-    EXPECT_TRUE(older.serves());
+    EXPECT_TRUE(fir.serves());
 }
 
 TEST(Standbys, AnAddressGoesOnlyWhereItsCheckPasses) {

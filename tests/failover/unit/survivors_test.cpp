@@ -20,7 +20,7 @@ TEST(Survivors, HaveEndedIfTheirOwnMachineHasStartedAgain) {
     const std::string unknown = ids_at({"-", "first boot", "pid:[1]"}) + ",71.5";
     EXPECT_EQ(have_ended_at({"-", "second boot", "pid:[1]"}, unknown), false);
     EXPECT_EQ(have_ended_at({"-", "second boot", "pid:[1]"}, "first boot,pid:[1],71.5"), true)
-        << "versions before 0.4 name no machine";
+        << "a stuck record from before 0.4 names no machine";
 }
 
 }  // namespace

@@ -72,7 +72,7 @@ TEST_F(WitnessExtensions, AreNotGivenToAHolderFromBeforeAGrant) {
 
     EXPECT_TRUE(witness.extend(now + 7s, lease, "elm", 72));
     EXPECT_FALSE(witness.extend(now + 8s, lease, "ash", 71));
-    EXPECT_TRUE(witness.extend(now + 8s, lease, "ash")) << "an older version";
+    EXPECT_TRUE(witness.extend(now + 8s, lease, "ash")) << "a request needn't name a revision";
 }
 
 // It may have extended the lease before it started.

@@ -41,8 +41,6 @@ struct Failures {
 };
 
 constexpr Duration kConnectAgain = std::chrono::milliseconds(200);
-// Agents before 0.5 refuse the argument `holder`. Retry it after this time, in case of an upgrade.
-constexpr Duration kOlderAgentFor = std::chrono::minutes(10);
 // Requests to witnesses beyond this many pending ones are dropped. A holder sends a few a second.
 constexpr std::size_t kOpenMax = 256;
 
@@ -104,9 +102,6 @@ class OpenQuestions {
           service_(service) {}
 
     void add(Instant now, Question question) {
-        if (now < without_holder_until_) {
-            question.holder.clear();
-        }
         if (open_.size() < kOpenMax) {
             open_.emplace(++last_id_, Open{std::move(question), now + WitnessLink::kAnswerLimit});
         }
@@ -126,10 +121,6 @@ class OpenQuestions {
             const auto question = reply ? open_.find(reply->id) : open_.end();
             if (question == open_.end()) {
                 continue;
-            }
-            if (reply->status != local::ReplyStatus::Ok &&
-                !question->second.question.holder.empty()) {
-                without_holder_until_ = now + kOlderAgentFor;
             }
             if (auto answer = answer_in(*reply, question->second.question.number)) {
                 answers.push_back(*std::move(answer));
@@ -184,7 +175,6 @@ class OpenQuestions {
     const std::string& service_;
     std::unique_ptr<ZmqStream> agent_;  // empty: not connected
     Instant connect_at_;
-    Instant without_holder_until_ = Instant::min();
     std::map<std::uint64_t, Open> open_;  // by the id of the request
     std::uint64_t last_id_ = 0;
 };

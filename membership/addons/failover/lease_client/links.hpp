@@ -89,8 +89,8 @@ class StoreLink {
 // Connects an event loop to the witnesses. A thread sends each question to the local agent, which
 // forwards it to the witness.
 //
-// A question gets no answer if the witness is unreachable or too old, or if this user may not
-// connect to the local agent. The link drops an answer that takes longer than kAnswerLimit.
+// A question gets no answer if the witness is unreachable, or if this user may not connect to the
+// local agent. The link drops an answer that takes longer than kAnswerLimit.
 class WitnessLink {
   public:
     // Longer than the agent of this machine waits for a witness.

@@ -158,8 +158,8 @@ std::string own_machine() {
     return "-";
 }
 
-// The machine's id is written as a process with an impossible pid. So versions before 0.4, which
-// don't know PidSpace::machine, read it as a process that has ended.
+// The machine's id is written as a process with an impossible pid, which counts as one that has
+// ended. Stuck records store this form, and 0.13.0 reads it.
 constexpr std::string_view kMachine = "2147483647.";
 
 }  // namespace
@@ -208,7 +208,7 @@ std::optional<bool> have_ended_at(const PidSpace& here, const std::string& ids) 
         return false;
     }
     if (boot != here.boot) {
-        // Versions before 0.4 name no machine. For their ids, another boot counts as proof.
+        // A stuck record from before 0.4 names no machine. For it, another boot counts as proof.
         const bool is_known = machine.starts_with(kMachine);
         return !is_known ||
                (here.machine != "-" && machine.substr(kMachine.size()) == here.machine);

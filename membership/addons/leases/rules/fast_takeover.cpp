@@ -26,7 +26,7 @@ Instant quorum_time(std::vector<Instant> times) {
 
 void FastValidity::on_extension(Instant now, const Questions::Asked& asked, const Answer& answer) {
     check_expiry(now);
-    // Ignore a witness before 0.4, which sends no clock: it doesn't know fast takeover.
+    // An extension without a clock doesn't count: the holder couldn't notice the gap below.
     if (!answer.is_yes || answer.id.empty() || answer.clock_ms == 0) {
         return;
     }

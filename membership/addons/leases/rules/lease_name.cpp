@@ -32,7 +32,7 @@ Result<std::string> lock_in_store(const std::string& name) {
     return start + ' ' + hex16(ring_key_hash(name));
 }
 
-std::string older_lock_in_store(const std::string& name) {
+std::string service_before_port(const std::string& name) {
     const std::size_t colon = name.rfind(':');
     const auto in_store = lock_in_store(name);
     if (colon == std::string::npos || colon == 0 || !in_store || *in_store != name) {

@@ -16,8 +16,8 @@ namespace memberd::failover {
 // What the store and witnesses call the lock. An error says why the name is invalid.
 Result<std::string> lock_in_store(const std::string& name);
 
-// The lock's name for versions before 0.3, which strip a trailing number as a port: `invoices:17`
-// is their `invoices`. Empty if they use the same name, or refuse the name.
-std::string older_lock_in_store(const std::string& name);
+// The service that a name means if it is read as SERVICE:PORT, such as `db` for `db:5432`. Empty if
+// it can't be read so.
+std::string service_before_port(const std::string& name);
 
 }  // namespace memberd::failover

@@ -233,7 +233,7 @@ bool Standbys::may_replace(const Entries& entries, const std::string& lease) con
 }
 
 // The first machine of a new service reserves the lease by recording itself as the last holder,
-// with an empty in-sync set. In this form, supervisors of 0.5.0 obey the reservation too.
+// with an empty in-sync set. So the rule that keeps stale machines out enforces the reservation.
 void Standbys::add_to_creation(Transaction& to) const {
     if (is_first_applicant()) {
         to.writes[lease_key(0)] = reserved_record(member_, run_);
@@ -359,7 +359,7 @@ std::optional<InSyncSet> Standbys::set_to_write(const Entries& entries,
 std::optional<Fitness> Standbys::successor_fitness(const Entries& entries,
                                                    const std::string& lease,
                                                    const std::string& member) const {
-    // Ignore a report that a candidate no longer refreshes: it predates that machine's downgrade.
+    // Ignore a report that a candidate no longer refreshes: its fitness may have changed since.
     const auto report = reports_.find(member);
     if (report == reports_.end() || is_silent(report->second, 0, report->second.heard_at)) {
         return Fitness::Unfit;

@@ -33,7 +33,7 @@ enum class Fitness : std::uint8_t {
     Barred    // It would be fit, but only `move --force` may promote it.
 };
 
-// The member's last report. Nothing for a cold standby or a version before 0.5, which write none.
+// The member's last report. Nothing for a cold standby, which writes none.
 std::optional<Fitness> fitness_in(const Entries& entries, const std::string& member);
 
 // What a holder says about its own program.

@@ -37,8 +37,6 @@ class StoreSync {
         read_at_ = now + view.options.store.read_interval;
     }
 
-    void pause_until(Instant end) { not_before_ = end; }
-
     [[nodiscard]] bool is_in_flight() const { return is_in_flight_; }
 
     // True from a failed request until the next reply.

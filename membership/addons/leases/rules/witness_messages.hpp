@@ -43,7 +43,7 @@ struct Answer {
     bool is_in_maintenance = false;       // The witness may soon be switched off.
     std::vector<std::string> candidates;  // members that have asked within kCandidateTtl
     std::uint64_t newest_write = 0;       // the highest revision that this witness was told
-    // The witness's clock, so that a holder notices a pause of its own. 0: a version before 0.4.
+    // The witness's clock, so that a holder notices a pause of its own. 0: the answer has none.
     std::uint64_t clock_ms = 0;
 };
 
