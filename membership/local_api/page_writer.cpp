@@ -17,42 +17,11 @@ constexpr std::size_t kArrayHeadBytes = 5;
 // Each page repeats a value up to this size. A larger one is only in the first.
 constexpr std::size_t kRepeatedBytesMax = std::size_t{16} * 1024;
 constexpr std::size_t kPieceBytes = std::size_t{32} * 1024;
-// For a shortened value. It leaves room for a second one, and for the map's other values.
-constexpr std::size_t kShortenedBytesMax = kMessageBytesMax / 3;
+// A value above this size travels in pieces if the first page has no room for all values.
+constexpr std::size_t kLargeValueBytes = kMessageBytesMax / 3;
 
 void append_bytes(MessageBytes& bytes, MessageView more) {
     bytes.insert(bytes.end(), more.begin(), more.end());
-}
-
-// Keeps the beginning of each array in `value`: `names_max` strings, or `others_max` other
-// elements. NOLINTNEXTLINE(misc-no-recursion): a reply is at most kDepthMax deep
-Document with_short_arrays(const Document& value, std::size_t names_max, std::size_t others_max) {
-    if (!value.is_structured()) {
-        return value;
-    }
-    Document result(value.type());
-    for (auto part = value.begin(); part != value.end(); ++part) {
-        if (value.is_object()) {
-            result[part.key()] = with_short_arrays(*part, names_max, others_max);
-        } else if (result.size() < (part->is_string() ? names_max : others_max)) {
-            result.push_back(with_short_arrays(*part, names_max, others_max));
-        }
-    }
-    return result;
-}
-
-// The form of a value for readers that don't know kWholeKey. Its lists of names are cut first, so
-// that it keeps as many services and faults as possible.
-MessageBytes shortened_bytes(const Document& value) {
-    constexpr std::size_t kNamesMin = 4;
-    std::size_t names_max = 256;
-    std::size_t others_max = 1024;
-    MessageBytes bytes;
-    do {
-        bytes = readable_bytes(with_short_arrays(value, names_max, others_max));
-        (names_max > kNamesMin ? names_max : others_max) /= 4;
-    } while (bytes.size() > kShortenedBytesMax && others_max > 0);
-    return bytes;
 }
 
 void add_whole_value(const std::string& key, const Document& value, Document& pieces) {
@@ -68,7 +37,7 @@ void add_whole_value(const std::string& key, const Document& value, Document& pi
 MessageBytes readable_bytes(const Document& value) {
     MessageBytes bytes = Document::to_msgpack(value);
     if (bytes.size() > kMessageBytesMax || is_acceptable(bytes)) {
-        return bytes;  // The caller splits or shortens a value that is too large.
+        return bytes;  // The caller splits a value that is too large.
     }
     return Document::to_msgpack(
         parse_json(value.dump(-1, ' ', false, Document::error_handler_t::replace)));
@@ -107,8 +76,8 @@ PageWriter::PageWriter(std::uint64_t request_id,
     constexpr std::size_t kReserveBytes = 128;
     Document pieces = Document::array();
     for (std::size_t i = keys.size(); i-- > 0 && page_bytes() + kReserveBytes > kMessageBytesMax;) {
-        if (fields_[i].value.size() > kShortenedBytesMax) {
-            fields_[i].value = shortened_bytes(document[keys[i]]);
+        if (fields_[i].value.size() > kLargeValueBytes) {
+            fields_[i].value = Document::to_msgpack(Document());
             add_whole_value(keys[i], document[keys[i]], pieces);
         }
     }

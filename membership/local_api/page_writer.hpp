@@ -23,7 +23,8 @@ namespace memberd::local {
 MessageBytes readable_bytes(const Document& value);
 
 // The array in which a map's pages carry the values that are too large for one page. Its elements
-// are [KEY, TEXT, IS_LAST], and the texts of a key make up its value in JSON.
+// are [KEY, TEXT, IS_LAST], and the texts of a key make up its value in JSON. The first page has
+// nil at that key.
 inline constexpr const char* kWholeKey = "whole";
 
 class PageWriter {
@@ -62,7 +63,7 @@ class PageWriter {
 // Appends the first byte of a MessagePack array or map, and then its count.
 void append_header(MessageBytes& bytes, std::uint8_t type, std::size_t count, int count_bytes);
 
-// Puts the values that are complete in `whole[kWholeKey]` in the place of their shortened forms.
+// Puts the values that are complete in `whole[kWholeKey]` at their keys.
 void restore_whole_values(Document& whole);
 
 }  // namespace memberd::local

@@ -253,20 +253,18 @@ TEST(LocalProtocol, AValueOfAnySizeArrivesWhole) {
     }
 }
 
-TEST(LocalProtocol, AReleasedClientGetsAValueThatExceedsAPageWithShorterLists) {
+TEST(LocalProtocol, AValueThatExceedsAPageIsNilInTheFirstPageAndMissingInTheOthers) {
     const auto pages = encode_pages(1, overview_with(10'000), "members");
 
-    Document status;
     std::size_t member_count = 0;
     for (const MessageBytes& page : pages) {
         const Document payload = decode_reply(page)->payload;
         EXPECT_EQ(payload["seq"], 2);
+        EXPECT_EQ(payload.contains("status"), &page == &pages.front());
+        EXPECT_TRUE(payload.value("status", Document()).is_null());
         member_count += payload["members"].size();
-        status = payload.value("status", status);
     }
     EXPECT_EQ(member_count, 1000U);
-    EXPECT_EQ(status["exit"], 1);
-    EXPECT_EQ(status["services"][1]["runs"].size(), 256U);
 }
 
 TEST(LocalProtocol, EveryArrayOfAMapIsSplitAndAMapMayHaveManyKeys) {
