@@ -12,7 +12,6 @@
 #include "membership/addons/status/status.hpp"
 #include "membership/instance.hpp"
 #include "membership/local_api/msgpack_tree.hpp"
-#include "membership/local_api/reason_codes.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/servers/http/json_text.hpp"
@@ -96,16 +95,13 @@ std::string why_not_ready(const SharedView& view, const std::string& service) {
             !consul::tag_value(instance, consul::kNodeTag).empty()) {
             continue;
         }
-        const bool is_ready = instance.state == ServiceState::Ready;
-        if (is_ready && instance.request_weight() == 0) {
-            why = fmt::format("{} has the weight 0", service);
-        } else if (is_ready &&
-                   reason_code(ReasonField::Instance, instance.reason) != ReasonCode::Starting) {
-            return "";
-        } else {
-            why = fmt::format("{} is {}{}{}", service,
-                              is_ready ? "starting" : to_string(instance.state),
+        if (instance.state != ServiceState::Ready) {
+            why = fmt::format("{} is {}{}{}", service, to_string(instance.state),
                               instance.reason.empty() ? "" : ": ", instance.reason);
+        } else if (instance.request_weight() == 0) {
+            why = fmt::format("{} has the weight 0", service);
+        } else {
+            return "";
         }
     }
     return why;

@@ -223,9 +223,8 @@ TEST_F(SavedFilesProperty, HoldsForTheInstancesOfPrograms) {
     first["for_other"] = true;
     Document list = parse_json(
         R"([{"operator_on": "web", "word": {"draining": {"reason": "", "ends": 1}}}, {"boot": 1}])");
-    list.push_back(RegisteredService::from_saved(os_moment(), first)
-                       .value()
-                       .saved(os_moment(), "ash", member));
+    list.push_back(
+        RegisteredService::from_saved(os_moment(), first).value().saved(os_moment(), "ash"));
     EXPECT_FALSE(is_set_aside("services", list.dump()));
     check("services", json_variants(list.dump()), {"name", "address"});
     expect_all_releases_decode("services");

@@ -369,6 +369,23 @@ TEST(LocalServices, ADrainSurvivesChecksAndARestartOfTheAgent) {
     EXPECT_EQ(changes.back().state, ServiceState::Unhealthy);
 }
 
+// 0.13.0 requires `state`, and takes a drain and its end from `by_program` and `by_operator`.
+TEST(LocalServices, ASavedInstanceHasWhatTheLastReleaseReadsAfterADowngrade) {
+    const TemporaryDirectory directory;
+    const std::string path = directory.path() + "/services.sock";
+    auto services = LocalServices::create(path, "ash");
+    ASSERT_TRUE(services) << services.error().text;
+    Program program(path);
+    program.say(*services, R"({"op": "serve", "service": "web", "state": "draining", "for": 5})");
+
+    const Document saved = Document::parse(services->saved({})).at(0);
+
+    EXPECT_EQ(saved.at("state"), "ready");
+    EXPECT_EQ(saved.at("by_program").at("draining").at("ends"), Duration(5s).count());
+    EXPECT_EQ(saved.at("by_operator"), Document::object());
+    EXPECT_EQ(saved.at("strict_readiness"), true);
+}
+
 TEST(LocalServices, ADrainThatAnAgentOf010HasSavedGoesOn) {
     const TemporaryDirectory directory;
     const std::string path = directory.path() + "/services.sock";

@@ -19,7 +19,7 @@ from signal import SIGCONT, SIGKILL, SIGSTOP, SIGUSR1
 from tests.client.system.probe_cluster import LIMIT_S, ProbeCluster
 from tests.client.system.promises_test import passes
 from tests.support import LIBRARY, SOURCES
-from tests.support.instances import SERVER, serve, start
+from tests.support.instances import serve, start
 from tests.support.ports import free_port
 from tests.support.safety import expect_safe
 from tests.support.waits import poll, wait_until
@@ -165,20 +165,6 @@ time.sleep(600)"""
         process.send_signal(SIGSTOP)
     for name, state in wanted.items():
         expect_lasting(view.service(name), READY, state, seconds=1)
-
-
-def test_an_older_memberctl_run_keeps_its_keys_while_it_is_stopped(cluster):
-    """Up to 0.10.0, its `serve` has no `recoverable`, like that of any other program."""
-    ash = cluster.agent("ash")
-    (memberctl := cluster.folder / "memberctl").symlink_to(sys.executable)
-    command = memberctl, "-c", SERVER, ash.runtime_dir, '{"service": "web"}'
-    stopped = start(cluster, *command, stdout=subprocess.PIPE)
-    assert stopped.stdout.readline()
-    serve(cluster, ash, "web")
-    web = follow(cluster, ash).service("web")
-    expect(web, READY, READY)
-    stopped.send_signal(SIGSTOP)
-    expect_lasting(web, KEEPS_KEYS, READY)
 
 
 def count_through_hangs(cluster, save_after_s, while_hung):

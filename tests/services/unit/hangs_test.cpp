@@ -2,6 +2,7 @@
 #include "membership/addons/services/registry/hangs.hpp"
 
 #include <algorithm>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -27,6 +28,10 @@ class HangingService {
             MemberInfo& member = members[std::to_string(i)];
             member.name = std::to_string(i);
             member.services = {all[i].shown({})};
+        }
+        if (foreign) {
+            members["foreign"].name = "foreign";
+            members["foreign"].services = {*foreign};
         }
         const SharedView view = View(1, 1, "", std::move(members));
         for (std::size_t i = 0; i < all.size(); ++i) {
@@ -55,6 +60,7 @@ class HangingService {
     }
 
     std::vector<RegisteredService> all;
+    std::optional<ServiceInstance> foreign;  // as a further member announces it
 
   private:
     Instant now_{};
@@ -120,8 +126,11 @@ TEST(Hangs, AStartingInstanceIsNoProofThatTheOthersAreDeadlocked) {
     web.time_out(0);
     web.time_out(1);
     web.all[2].status.check.awaited_until = Instant();
-    web.all[2].status.is_presumed_ready = true;
-    EXPECT_EQ(web.after(2 * kDecisionsToDeadlock), "-rr");
+    EXPECT_EQ(web.after(2 * kDecisionsToDeadlock), "-rk");
+
+    web.foreign = web.all[2].shown({});
+    web.foreign->state = ServiceState::Ready;  // An agent of 0.13.0 may announce it so.
+    EXPECT_EQ(web.after(2 * kDecisionsToDeadlock), "-rk");
 }
 
 TEST(Hangs, InstancesReturnIfTooManyHaveLeft) {
@@ -144,7 +153,7 @@ TEST(Hangs, ATimeoutMakesNoFailedOrStartingInstanceReady) {
     EXPECT_EQ(web.after(3), "kk");
 }
 
-TEST(Hangs, AShardOfAnOlderLibraryKeepsItsKeysUntilItsCheckFails) {
+TEST(Hangs, AShardThatIsNotRecoverableKeepsItsKeysUntilItsCheckFails) {
     HangingService web(2);
     web.all[0].offered.keys.run = 1;
     web.all[0].apply_options({{"only_copy", false}});

@@ -330,7 +330,7 @@ TEST_F(ListenProbeTest, ARestartOfTheAgentChangesNothing) {
     const std::uint16_t port = port_of(listener_at("127.0.0.1"));
     offer(port);
     const auto restart = [this](const auto& change) {
-        Document saved = Document::parse(all[0].saved(Moment{now, {}}, "ash", member).dump());
+        Document saved = Document::parse(all[0].saved(Moment{now, {}}, "ash").dump());
         change(saved);
         probe = {};
         all.clear();
@@ -350,7 +350,7 @@ TEST_F(ListenProbeTest, ARestartOfTheAgentChangesNothing) {
                   saved.erase("is_starting");
               }),
               ServiceState::Ready)
-        << "as an older agent saw it";
+        << "as an early release has saved it";
 }
 
 TEST_F(ListenProbeTest, WhatCannotBeSeenStaysAsItWas) {

@@ -316,6 +316,26 @@ def test_an_orderly_stop_just_after_a_restart_of_the_agent_is_no_crash(cluster):
     assert ash.status()["faults"] == [], ash.status()["faults"]
 
 
+def test_an_instance_is_not_ready_before_its_program_listens(cluster):
+    (ash,) = cluster.machines("ash")
+    requests = {"plain": {}, "strict": {"strict_readiness": True}, "lenient": {"strict_readiness": False}}
+
+    def states():
+        return [one["state"] for service in requests for one in ash.instances(service)]
+
+    with socket.socket() as server:
+        server.bind(("127.0.0.1", 0))
+        for service, more in requests.items():
+            reply = ash.send({"op": "serve", "service": service, "port": server.getsockname()[1], **more})
+            assert reply["ok"] and ("ignored" in reply) == (service == "lenient"), reply
+        until(lambda: len(states()) == len(requests), states)
+        assert set(states()) == {"unhealthy"}, states()
+        assert ash.instances("plain")[0]["reason"].startswith("it is starting")
+
+        server.listen()
+        until(lambda: set(states()) == {"ready"}, states)
+
+
 def test_set_changes_an_instance_and_the_reply_names_what_it_ignores(cluster):
     ash, birch = cluster.machines("ash", "birch")
 

@@ -246,11 +246,6 @@ ServiceInstance shown_instance(ServiceInstance offered,
         unhealthy =
             fmt::format("{}: its check hasn't passed yet", wording_of(ReasonCode::Starting));
     }
-    std::string starting;  // the reason of an instance that is presumed ready
-    if (status.is_presumed_ready && unhealthy &&
-        reason_code(ReasonField::Instance, *unhealthy) == ReasonCode::Starting) {
-        starting = *std::exchange(unhealthy, std::nullopt);
-    }
     if (const Endpoint* const address = reachable_address(addresses_of(status), member);
         address == nullptr) {
         offered.port = 0;
@@ -280,7 +275,7 @@ ServiceInstance shown_instance(ServiceInstance offered,
     offered.state = draining != nullptr ? ServiceState::Draining
                     : unhealthy         ? ServiceState::Unhealthy
                                         : ServiceState::Ready;
-    offered.reason = draining != nullptr ? *draining : unhealthy.value_or(starting);
+    offered.reason = draining != nullptr ? *draining : unhealthy.value_or("");
     if (draining != nullptr && unhealthy) {
         offered.problem = unhealthy->empty() ? "it is unhealthy" : *unhealthy;
     }

@@ -6,8 +6,7 @@
 //   drain     requested by the operator or the program; lasts until that party ends it
 //   address   where the program listens
 //
-// Members of 0.1.0 and older programs know only a single state, which shown_instance() derives from
-// these inputs. Plain values.
+// The cluster sees a single state, which shown_instance() derives from these inputs. Plain values.
 #pragma once
 
 #include <cstdint>
@@ -112,8 +111,6 @@ struct InstanceStatus {
     // If the program has a network of its own that other machines reach: its addresses there.
     std::vector<Endpoint> pod;
     bool has_listened = false;  // ListenProbe has seen it listen before
-    // The agent announces this starting instance as ready; see LocalServices::presume_readiness().
-    bool is_presumed_ready = false;
 
     // Why the program seems to hang. Empty if it doesn't.
     [[nodiscard]] std::string hang_reason() const;

@@ -1,29 +1,14 @@
 #include "membership/addons/services/registry/instance_table.hpp"
 
 #include <algorithm>
-#include <set>
+#include <utility>
 
 #include "gossip/wire/service.hpp"
 #include "membership/addons/services/registry/hangs.hpp"
 #include "membership/instance.hpp"
-#include "membership/local_api/reason_codes.hpp"
 #include "membership/service_document.hpp"
 
 namespace memberd {
-namespace {
-
-bool may_be_presumed_ready(const RegisteredService& registered) {
-    return !registered.has_strict_readiness && !registered.has_ended() &&
-           (registered.status.is_starting() || registered.status.check.is_awaited());
-}
-
-// True if an instance can get requests and is known to be ready, not presumed so while it starts.
-bool is_proven_ready(const ServiceInstance& instance) {
-    return instance.state == ServiceState::Ready && instance.request_weight() > 0 &&
-           reason_code(ReasonField::Instance, instance.reason) != ReasonCode::Starting;
-}
-
-}  // namespace
 
 RegisteredService* InstanceTable::find(std::string_view service, std::uint32_t number) {
     const auto found =
@@ -124,42 +109,6 @@ void InstanceTable::add_check_reports(std::vector<Document>& reports) const {
                                {"checks", Document::array({result})}});
         }
     }
-}
-
-std::vector<const RegisteredService*> InstanceTable::presume_readiness(const SharedView& view) {
-    std::vector<RegisteredService*> starting;
-    std::set<std::string_view> unserved;
-    for (RegisteredService& registered : all) {
-        if (may_be_presumed_ready(registered)) {
-            starting.push_back(&registered);
-            unserved.insert(registered.offered.service);
-        }
-    }
-    if (starting.empty()) {
-        return {};
-    }
-    // Judge local instances by their registrations: the view may still show an earlier process.
-    for (const RegisteredService& registered : all) {
-        if (unserved.contains(registered.offered.service) &&
-            is_proven_ready(announced(registered))) {
-            unserved.erase(registered.offered.service);
-        }
-    }
-    for (const auto& [name, member] : view.members()) {
-        for (const ServiceInstance& instance : member.services) {
-            if (name != member_ && member.is_on_ring() && is_proven_ready(instance)) {
-                unserved.erase(instance.service);
-            }
-        }
-    }
-    std::vector<const RegisteredService*> changed;
-    for (RegisteredService* const registered : starting) {
-        const bool is_presumed = unserved.contains(registered->offered.service);
-        if (std::exchange(registered->status.is_presumed_ready, is_presumed) != is_presumed) {
-            changed.push_back(registered);
-        }
-    }
-    return changed;
 }
 
 std::vector<const RegisteredService*> InstanceTable::judge_failures(Instant now,

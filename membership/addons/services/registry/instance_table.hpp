@@ -51,17 +51,6 @@ class InstanceTable {
     // The instances that are announced as unhealthy, each with the reason.
     [[nodiscard]] std::vector<std::pair<const RegisteredService*, std::string>> unhealthy() const;
 
-    // Decides which starting instances count as ready. Returns those for which that has changed.
-    //
-    // The libraries of 0.3.0 and 0.4.0 register with the same request, but expect different things.
-    // Up to 0.3.0, a program is ready at once, and pick() fails if no instance is ready. In 0.4.0,
-    // a starting instance gets requests only if no instance is ready. To serve both, the agent
-    // presumes a starting instance ready while its service has no ready instance.
-    //
-    // An instance that is presumed ready keeps the reason "it is starting", and this rule doesn't
-    // count it as ready. Otherwise two such instances would each yield to the other, and flap.
-    std::vector<const RegisteredService*> presume_readiness(const SharedView& view);
-
     // Decides what the instances lose that hang, or whose check fails. Returns those for which that
     // has changed. Call this once a second, and at next_judgement().
     std::vector<const RegisteredService*> judge_failures(Instant now, const SharedView& view);

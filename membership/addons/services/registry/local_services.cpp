@@ -257,7 +257,7 @@ std::string LocalServices::saved(const Moment& now) const {
     Document list = Document::array();
     for (const RegisteredService& registered : table_.all) {
         if (!registered.has_ended() && (registered.owner.pid != 0 || registered.is_for_other)) {
-            list.push_back(registered.saved(now, table_.member(), table_.address()));
+            list.push_back(registered.saved(now, table_.member()));
         }
     }
     for (const auto& [service, word] : operator_states_) {
@@ -289,8 +289,8 @@ void LocalServices::restore(const Moment& now,
         if (registered->is_for_other) {
             registered->silence_ends = now.at + kSilenceMax;
         }
-        // Older agents saved a state set by the operator, such as a drain, only per instance. Apply
-        // it to the whole service.
+        // A file of 0.1.0 has a state set by the operator, such as a drain, only per instance.
+        // Apply it to the whole service.
         if (const RequestedState& said = registered->status.by_operator; !said.is_empty()) {
             operator_states_.try_emplace(registered->offered.service, said);
         }
@@ -358,15 +358,6 @@ Document LocalServices::reports() const {
     std::sort(reports.begin(), reports.end(),
               [&key](const Document& a, const Document& b) { return key(a) < key(b); });
     return Document(std::move(reports));
-}
-
-void LocalServices::presume_readiness(const SharedView& view, ServiceChanges& changes) {
-    for (const RegisteredService* const registered : table_.presume_readiness(view)) {
-        std::erase_if(changes, [registered](const ServiceInstance& change) {
-            return change.is_same_place(registered->offered) && change.state != ServiceState::Ended;
-        });
-        announce(*registered, changes);
-    }
 }
 
 }  // namespace memberd

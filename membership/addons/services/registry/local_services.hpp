@@ -133,10 +133,6 @@ class LocalServices {
                              bool do_they_count,
                              ServiceChanges& changes);
 
-    // Shows a starting instance as ready while its service has no ready instance in `view`, unless
-    // its program has asked for `strict_readiness`. Corrects the entries of `changes` to match.
-    void presume_readiness(const SharedView& view, ServiceChanges& changes);
-
     // Records that the engine has refused to announce this instance, or has now accepted it.
     void refuse(const ServiceInstance& instance, const std::string& why);
     void accept(const ServiceInstance& instance);

@@ -47,7 +47,6 @@ void Offers::restore(std::string_view saved, bool was_announced) {
     ServiceChanges changes;
     follow_machine(changes);
     programs.restore(core_.moment(), saved, changes, was_announced);
-    programs.presume_readiness(core_.recorder.view(), changes);
     offer(changes);
 }
 
@@ -60,7 +59,6 @@ void Offers::advance() {
         apply_outlier_reports(changes);
     }
     programs.judge_failures(core_.now, core_.recorder.view(), changes);
-    programs.presume_readiness(core_.recorder.view(), changes);
     offer(changes);
 }
 

@@ -9,20 +9,17 @@
 #include "membership/addons/services/registry/service_request.hpp"
 #include "membership/config/json_shape.hpp"
 #include "membership/local_api/parse_json.hpp"
-#include "membership/os/process_tree.hpp"
 #include "membership/service_document.hpp"
 
 namespace memberd {
 namespace {
 
-// `memberctl run` says `"recoverable": false` only since 0.11.0, and an older one may outlast an
-// upgrade of its agent. Its command runs on while memberctl alone is stopped.
 bool is_recoverable_in(const Document& document, const RegisteredService& registered) {
     const Document* const said = value_of(document, "recoverable");
     return said != nullptr && said->is_boolean()
                ? said->get<bool>()
                : registered.offered.keys.run == 0 && !registered.has_only_copy &&
-                     !registered.is_for_other && process_name(registered.owner.pid) != "memberctl";
+                     !registered.is_for_other;
 }
 
 // A program that hangs doesn't register again, and a restart of its agent must move no key.
@@ -71,7 +68,6 @@ bool RegisteredService::is_replaced_by(const RegisteredService& wanted) const {
 }
 
 void RegisteredService::apply_options(const Document& request) {
-    has_strict_readiness = true_at(request, "strict_readiness") || offered.keys.run != 0;
     has_only_copy = true_at(request, "only_copy");
     is_recoverable = is_recoverable_in(request, *this);
     status.reported_hang = text_at(request, "hangs");
@@ -120,26 +116,16 @@ ServiceInstance RegisteredService::shown(const Endpoint& member,
     return instance;
 }
 
-Document RegisteredService::saved(const Moment& now,
-                                  const std::string& member_name,
-                                  const Endpoint& member) const {
-    // For a downgrade to 0.1.0, which reads only one state per instance and its expiry, also save
-    // the state that results from the program's and the operator's.
-    const ServiceInstance seen = shown(member);
-    ServiceInstance instance = offered;
-    instance.state = seen.state;
-    instance.reason = seen.reason;
-    const Instant ends =
-        std::min(status.by_program.next_deadline(), status.by_operator.next_deadline());
-    Document entry = to_document(instance, member_name, "");
+Document RegisteredService::saved(const Moment& now, const std::string& member_name) const {
+    Document entry = to_document(offered, member_name, "");
     entry["pid"] = owner.pid;
     entry["started"] = owner.started;
-    entry["state_ends"] = ends.time_since_epoch().count();
     entry["by_program"] = status.by_program.saved(now);
     entry["by_operator"] = status.by_operator.saved(now);
     entry["for_other"] = is_for_other;
     entry["from_file"] = is_from_file;
-    entry["strict_readiness"] = has_strict_readiness;
+    // Without this, 0.13.0 would show a starting instance as ready after a downgrade.
+    entry["strict_readiness"] = true;
     entry["check"] = status.check.wanted;
     entry["check_problem"] = status.check.problem.value_or(status.reported);
     entry["has_lost_keys"] = status.check.has_lost_keys;
@@ -168,7 +154,6 @@ std::optional<RegisteredService> RegisteredService::from_saved(const Moment& now
     RegisteredService result;
     result.is_for_other = true_at(saved, "for_other");
     result.is_from_file = saved.value("from_file", false);
-    result.has_strict_readiness = saved.value("strict_readiness", instance->keys.run != 0);
     result.owner = {static_cast<pid_t>(uint32_at(saved, "pid")),
                     saved.value("started", std::uint64_t{0})};
     if (result.owner.pid == 0 ? !result.is_for_other : !is_running(result.owner)) {
@@ -207,7 +192,7 @@ std::optional<RegisteredService> RegisteredService::from_saved(const Moment& now
     instance->state = ServiceState::Ready;
     instance->reason.clear();
     result.offered = *std::move(instance);
-    // Versions up to 0.10.0 didn't save `only_copy`, so only the program's next `serve` can tell.
+    // Files up to 0.10.0 lack `recoverable` and `only_copy`, so only the next `serve` can tell.
     result.is_recoverable = saved.contains("recoverable") && is_recoverable_in(saved, result);
     if (const Document* const hang = value_of(saved, "hang")) {
         restore_hang(now.at, *hang, result);
@@ -220,7 +205,7 @@ bool can_restore_services(std::string_view saved) {
     const std::string state =
         R"({"?draining": )" + condition + R"(, "?unhealthy": )" + condition + "}";
     const JsonShape of_operator(R"({"operator_on": "", "word": )" + state + "}");
-    // Earlier releases lack the optional fields.
+    // The optional fields are those that the files of some releases lack.
     const std::string fields = R"("service": "", "number": 0, "port": 0, "state": "", "weight": 0.5,
         "hold_s": 0.5, "tags": {"*": ""}, "pid": 0, "started": 0, "?state_ends": -1, "?host": "",
         "?reason": "", "?problem": "", "?request_weight": 0.5, "?keys": {}, "?for_other": true,

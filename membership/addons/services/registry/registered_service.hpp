@@ -48,12 +48,10 @@ struct RegisteredService {
     bool is_for_other = false;
     // The helper process has registered the instance from a service file.
     bool is_from_file = false;
-    // The agent never presumes this instance ready; see LocalServices::presume_readiness().
-    bool has_strict_readiness = false;
     // The instance keeps its keys in a partial partition: new owners could fetch them nowhere else.
     bool has_only_copy = false;
     // New owners need nothing from the program's memory, so the keys may move while it hangs. An
-    // instance that takes part in handoffs must say so, which those of older libraries can't.
+    // instance that takes part in handoffs must say so, because it may have unsaved state.
     bool is_recoverable = false;
     int served_on = -1;   // the connection of the latest `serve`, until that closes
     int connection = -1;  // of the registering process, if `is_for_other` or no owner is known
@@ -93,9 +91,7 @@ struct RegisteredService {
         const Endpoint& member, const std::optional<std::string>& maintenance = std::nullopt) const;
 
     // For the file that survives a restart of the agent.
-    [[nodiscard]] Document saved(const Moment& now,
-                                 const std::string& member_name,
-                                 const Endpoint& member) const;
+    [[nodiscard]] Document saved(const Moment& now, const std::string& member_name) const;
     // Nothing if the saved entry is invalid, or if the instance's process has exited and it has no
     // hold time. With one, the hold begins now.
     static std::optional<RegisteredService> from_saved(const Moment& now, const Document& saved);

@@ -94,11 +94,15 @@ bool is_applied(const Document& request, std::string_view key, const Document& v
     if (is_among({"for", "reason"})) {
         return is_given(request, "state");
     }
+    // Readiness is always strict. Clients still ask for that, because an agent of 0.13.0 needs it.
+    if (key == "strict_readiness") {
+        return op == "serve" && value == true;
+    }
     return is_among({"state", "weight", "hold", "tags"}) ||
-           (op == "serve" && (is_among({"port", "hold_s", "process", "check", "keys",
-                                        "strict_readiness", "only_if_known"}) ||
-                              (key == "hangs" && value.is_string()) ||
-                              (is_among({"only_copy", "recoverable"}) && value.is_boolean())));
+           (op == "serve" &&
+            (is_among({"port", "hold_s", "process", "check", "keys", "only_if_known"}) ||
+             (key == "hangs" && value.is_string()) ||
+             (is_among({"only_copy", "recoverable"}) && value.is_boolean())));
 }
 
 }  // namespace
