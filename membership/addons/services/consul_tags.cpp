@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <set>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
@@ -151,23 +152,21 @@ void add_more(const ServiceInstance& instance, const std::string& prefix, Docume
 
 Result<std::vector<std::pair<std::string, std::string>>> tags_of(const Document& registration,
                                                                  const Document& more) {
-    std::map<std::string, std::string> hidden = hidden_tags(registration, more);
-    std::map<std::string, std::string> tags = hidden;
+    std::map<std::string, std::string> tags = hidden_tags(registration, more);
     tags[std::string(kIdTag)] = registration["ID"].get<std::string>();
     if (registration.contains("IsOfNode")) {
         tags[std::string(kCheckTag)] = registration["Name"].get<std::string>();
     }
+    std::set<std::string> meta;
     for (const auto& [key, value] : registration["Meta"].items()) {
         if (key.empty() || is_ours(key) || key.find(',') != std::string::npos) {
             return Error{ErrorCode::BadInput, fmt::format("memberd can't use \"{}\" in Meta", key)};
         }
         tags[key] = value.get<std::string>();
-        hidden[key];
+        meta.insert(key);
     }
-    // Agents up to 0.2.0 would show memberd's internal tags to clients of Consul's API. Marking
-    // those tags as Consul metadata disturbs the clients least.
     std::string meta_keys;
-    for (const auto& [key, value] : hidden) {
+    for (const std::string& key : meta) {
         meta_keys += (meta_keys.empty() ? "" : ",") + key;
     }
     if (!meta_keys.empty()) {

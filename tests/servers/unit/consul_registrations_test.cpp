@@ -51,7 +51,7 @@ TEST(ConsulRegistrations, BecomeServiceFiles) {
     EXPECT_EQ(file->offer.port, 8080);
     const std::vector<std::pair<std::string, std::string>> tags{
         {"consul-id", "app-1"},
-        {"consul-meta", "consul-more,secure"},
+        {"consul-meta", "secure"},
         {"consul-more", R"({"Checks":[{"Type":"http"}]})"},
         {"rule", "Host(`a`)"},
         {"secure", "false"},
