@@ -73,7 +73,6 @@ std::string unknown_argument_text(const CLI::App& app, const std::string& argume
     for (const CLI::Option* option : app.get_options()) {
         known.push_back(option->get_name());
     }
-    std::erase(known, "--detection");
     const std::string meant = nearest(flag, known);
     return fmt::format("unknown option or argument '{}'{}", argument,
                        meant.empty() ? "" : ", perhaps '" + meant + "'");
@@ -105,7 +104,6 @@ Flags parse_flags(int count, char** arguments) {
     Flags flags;
     AgentOptions& options = flags.options;
     std::vector<std::string> tags;
-    std::string unused;
 
     CLI::App app;
     app.set_version_flag("--version", kProgramVersion);
@@ -115,8 +113,6 @@ Flags parse_flags(int count, char** arguments) {
             add(app, setting, options, tags);
         }
     }
-    // --detection is accepted for compatibility, but has no effect, so --help hides it.
-    add_literal_option(app, "--detection", unused);
     add_literal_option(app, "--lifeline", flags.lifeline);
     add_literal_option(app, "--generate-key", flags.new_key_folder);
     CLI::Option* const check_config = app.add_flag("--check-config", flags.only_check);

@@ -81,7 +81,6 @@ Document Agent::info_document() const {
          {"epoch", view.epoch()},
          {"seq", view.seq()},
          {"profile", to_string(config.profile)},
-         {"detection", "memberd"},  // for older programs; there is no other
          {"versions", version_document()},
          {"runtime_dir", machine_.runtime_dir.path()},
          {"data_dir", std::move(data_dir)},

@@ -39,7 +39,8 @@ class OptionsReader {
             }
         }
         if (name == "detection") {
-            toml_.text(key, value);  // Older versions had a choice. The setting has no effect now.
+            // A configuration from before 0.1.0 may have this setting. It has no effect.
+            toml_.text(key, value);
         } else {
             toml_.fail(key.source(), fmt::format("unknown setting \"{}\"", key.str()));
         }

@@ -70,7 +70,6 @@ Document to_document(const TransportCounters& c) {
                     {"protocol_violations", c.protocol_violations},
                     {"link_events_dropped", c.link_events_dropped},
                     {"turned_away", c.turned_away},
-                    {"fd_guard_trips", c.turned_away},  // its earlier name
                     {"closed_for_others", c.closed_for_others},
                     {"zap_admitted", c.zap_admitted},
                     {"zap_rejected", c.zap_rejected},

@@ -37,6 +37,7 @@ class CommandLine(unittest.TestCase):
             (["--jion", "ash:7747"], "'--jion', perhaps '--join'"),
             (["--data_dir=/var/lib/memberd"], "perhaps '--data-dir'"),
             (["--restart-grace", "5"], "set restart_grace in the file of --config"),
+            (["--detection", "swim"], "unknown option or argument '--detection'"),
             (["[members]"], "unknown option or argument '[members]'; see memberd --help"),
         ):
             code, said = run(MEMBERD, "--check-config", *words)
