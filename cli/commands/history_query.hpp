@@ -15,7 +15,7 @@ class Session;
 // clang-tidy wrongly believes that moving a Document can throw.
 struct HistoryAnswer {  // NOLINT(bugprone-exception-escape)
     Document events;    // oldest first
-    // The time of the oldest event that the agent has. Agents before 0.12.0 don't tell it.
+    // The time of the oldest event that the agent has. Nothing if it has none.
     std::optional<WallTime> begins;
 };
 

@@ -175,28 +175,6 @@ void add_health(const Document& info, Facts& facts) {
     facts.add("view digest", text_at(info, "view_digest"));
 }
 
-// Older agents report only the numbers, so memberctl words the warning.
-std::string majority_warning(const Document& info) {
-    const Document& majority = at(info, "majority");
-    const Document& lost = at(info, "lost");
-    const std::string state = text_at(majority, "state");
-    if (state == "minority") {
-        return fmt::format(
-            "This agent sees a minority: {} of {} members. The others may go on without it.",
-            count_or_dash(majority, "alive"), count_or_dash(majority, "expected"));
-    }
-    if (state == "unknown") {
-        return "This agent can't tell at present whether it sees the majority of the members.";
-    }
-    if (state.empty() && lost.is_object()) {
-        return fmt::format(
-            "{} of {} members were lost within a minute. This may be the smaller part "
-            "of a split cluster.",
-            count_or_dash(lost, "members"), count_or_dash(lost, "of"));
-    }
-    return "";
-}
-
 // A failing data directory is only a warning: the agent's answers are still right, but an operator
 // must act.
 std::string disk_warning(const Document& info) {
@@ -209,11 +187,8 @@ std::string disk_warning(const Document& info) {
                                text_at(info, "name"), error);
 }
 
-// Agents before 0.5.0 don't say `ready`. They report the problem "alone" while no seed answers.
 int tell_readiness(Session& session, const Document& info) {
-    const bool is_ready = info.contains("ready")
-                              ? true_at(info, "ready")
-                              : true_at(info, "joined") || text_at(info, "problem_kind") != "alone";
+    const bool is_ready = true_at(info, "ready");
     session.print(Document{{"ready", is_ready}}, is_ready ? "ready\n" : "");
     if (is_ready) {
         return kExitDone;
@@ -230,9 +205,7 @@ std::string missing_servers(const Document& info) {
 }
 
 std::string problem_of(const Document& info) {
-    const std::string problem = text_at(info, "problem");
-    const bool is_old = problem.empty() && !info.contains("problem_kind");
-    return joined_text({is_old ? majority_warning(info) : problem, disk_warning(info)}, " ");
+    return joined_text({text_at(info, "problem"), disk_warning(info)}, " ");
 }
 
 std::string info_text(const Document& info, const Look& look) {

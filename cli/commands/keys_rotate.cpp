@@ -309,8 +309,8 @@ std::string rotation_text(const Document& answer, const std::string& id) {
     }
     add(progress.behind, "must first retire an earlier key: run `memberctl keys retire` there",
         "must first retire an earlier key: run `memberctl keys retire` there");
-    add(progress.unable, "can't take it: upgrade it, or copy its file there",
-        "can't take it: upgrade them, or copy its file there");
+    add(progress.unable, "can't take it: copy its file there",
+        "can't take it: copy its file there");
     add(progress.missing, "is off, and gets it when it comes back within 7 days",
         "are off, and get it when they come back within 7 days");
     if (users == all) {

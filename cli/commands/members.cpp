@@ -250,16 +250,17 @@ std::string members_text(const MemberList& members,
                                                                             : look.columns}));
 }
 
-Versions ask_for_versions(Session& session) {
+Result<Versions> ask_for_versions(Session& session) {
     Versions versions;
     if (!session.options().members.wide) {
         return versions;
     }
-    // Agents before 0.9.0 refuse the request.
-    if (const auto known = session.ask_quietly("versions", Document::value_t::array)) {
-        for (const Document& member : *known) {
-            versions[text_at(member, "name")] = at(member, "version");
-        }
+    const Result<Document> known = session.ask_quietly("versions", Document::value_t::array);
+    if (!known) {
+        return known.error();
+    }
+    for (const Document& member : *known) {
+        versions[text_at(member, "name")] = at(member, "version");
     }
     return versions;
 }
@@ -297,14 +298,17 @@ int run_members(Session& session) {
         }
         return session.print({}, names);
     }
-    const Versions versions = ask_for_versions(session);
+    const Result<Versions> versions = ask_for_versions(session);
+    if (!versions) {
+        return session.fail(versions.error());
+    }
     if (session.is_json()) {
-        session.console().print(members_json(*members, session.options(), versions));
+        session.console().print(members_json(*members, session.options(), *versions));
         return kExitDone;
     }
-    const Document status = status_in(members->rest());
+    const Document status = at(members->rest(), "status");
     const int code = session.print({}, members_text(*members, session.options(), os_wall_time(),
-                                                    session.console().look(), status, versions));
+                                                    session.console().look(), status, *versions));
     if (session.options().members.is_called_status && !array_at(status, "faults").empty()) {
         session.console().print_error(
             "memberctl: `status` exits with 0 despite faults; a monitor should run `memberctl` "

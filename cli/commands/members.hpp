@@ -27,7 +27,7 @@ std::string members_json(const MemberList& members,
                          const Versions& versions);
 
 // The cluster's faults, and the table of the members that pass the filters: suspect, dead,
-// unhealthy, draining, ready, left; each group by name. `status` is null for an older agent.
+// unhealthy, draining, ready, left; each group by name.
 std::string members_text(const MemberList& members,
                          const Options& options,
                          WallTime now,
@@ -36,7 +36,7 @@ std::string members_text(const MemberList& members,
                          const Versions& versions = {});
 
 // Empty without --wide.
-Versions ask_for_versions(Session& session);
+Result<Versions> ask_for_versions(Session& session);
 
 // The parts of the overview that `members` prints.
 Result<MemberList> ask_for_members(Session& session);

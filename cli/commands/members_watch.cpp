@@ -8,7 +8,6 @@
 #include "cli/commands/follower.hpp"
 #include "cli/commands/info.hpp"
 #include "cli/commands/members.hpp"
-#include "cli/commands/status.hpp"
 #include "cli/terminal/format.hpp"
 #include "cli/terminal/session.hpp"
 #include "membership/member_info.hpp"
@@ -44,17 +43,18 @@ Status show(const Batch& batch, const Progress& progress, Session& session) {
         return Status();
     }
     const Result<MemberList> overview = ask_for_members(session);
-    if (!overview) {
+    const Result<Versions> versions = overview ? ask_for_versions(session) : overview.error();
+    if (!versions) {
         // The agent may be restarting; the follower waits for it.
-        return overview.error().code == ErrorCode::Unavailable ? Status() : overview.error();
+        return versions.error().code == ErrorCode::Unavailable ? Status() : versions.error();
     }
-    const Versions versions = ask_for_versions(session);
     if (session.is_json()) {
-        console.print(members_json(*overview, session.options(), versions));
+        console.print(members_json(*overview, session.options(), *versions));
         return Status();
     }
-    const std::string text = members_text(*overview, session.options(), os_wall_time(),
-                                          console.look(), status_in(overview->rest()), versions);
+    const std::string text =
+        members_text(*overview, session.options(), os_wall_time(), console.look(),
+                     at(overview->rest(), "status"), *versions);
     if (redraws) {
         console.redraw(text);
     } else {

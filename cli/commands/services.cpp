@@ -9,7 +9,6 @@
 
 #include "cli/commands/history_query.hpp"
 #include "cli/commands/info.hpp"
-#include "cli/commands/status.hpp"
 #include "cli/commands/store_admin/settings.hpp"
 #include "cli/commands/typed_event.hpp"
 #include "cli/terminal/session.hpp"
@@ -291,7 +290,10 @@ int run_services(Session& session) {
     Document history;
     if (service.empty() && !session.is_json()) {
         auto past = ask_for_history(session, {{"since_s", kHistorySeconds}});
-        history = past ? std::move(past->events) : Document();  // An older agent has no history.
+        if (!past) {
+            return session.fail(past.error());
+        }
+        history = std::move(past->events);
     }
     const Result<MemberList> members = session.listed_overview(parts_for_services(session));
     if (!members) {
@@ -323,7 +325,7 @@ int run_services(Session& session) {
         return session.refuse(is_share_empty
                                   ? "this machine's share has no instance of " + service
                                   : fmt::format("no member runs an instance of {}{}", service,
-                                                cause_of_absence(service, status_in(overview))));
+                                                cause_of_absence(service, at(overview, "status"))));
     }
     session.print(instances, instances_text(shown, look));
     const bool runs = std::any_of(instances.begin(), instances.end(), [](const Document& instance) {

@@ -145,14 +145,6 @@ Document without_agent(const Error& error, const std::string& directory) {
 
 }  // namespace
 
-Document status_in(const Document& overview) {
-    return overview.contains("status") ? overview.at("status")
-                                       : unknown(
-                                             "The agent of this machine is older than memberctl, "
-                                             "and can't say what is wrong.",
-                                             "systemctl restart memberd");
-}
-
 std::string headline_text(const Document& status, const Look& look) {
     const Document& faults = array_at(status, "faults");
     std::string notes = faults.empty() ? text_at(status, "title") : "";
@@ -192,7 +184,7 @@ int run_status(Session& session) {
         return kExitUsage;
     }
     const Document status =
-        overview ? status_in(*overview) : without_agent(overview.error(), *directory);
+        overview ? at(*overview, "status") : without_agent(overview.error(), *directory);
     session.print(status, status_text(status, session.console().look()));
     return static_cast<int>(count_at(status, "exit").value_or(kCannotTell));
 }

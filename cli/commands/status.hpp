@@ -11,9 +11,6 @@ namespace memberd::ctl {
 
 class Session;
 
-// The status in the answer to `overview`. For an older agent, a status that advises a restart.
-Document status_in(const Document& overview);
-
 // `status` is the document of LOCAL_API.md.
 std::string status_text(const Document& status, const Look& look);
 

@@ -27,11 +27,6 @@ constexpr std::chrono::seconds kRetryMax{60};
 // With this exit code, a program asks for another run after kAskedPause (EX_TEMPFAIL).
 constexpr int kRunAgain = 75;
 constexpr std::chrono::seconds kAskedPause{2};
-// For agents up to 0.6.0, which don't report their initial sync: how long one may take to find its
-// peers, and to get their member list.
-constexpr double kFindingSeconds = 10;
-constexpr double kFindingSecondsIfEmpty = 60;
-constexpr double kLearningSeconds = 1;
 
 // False while the agent is still finding the other members. Without this, a restart of the agent
 // would look as if all others had gone. An empty list would make the user's program remove every
@@ -41,15 +36,8 @@ bool knows_the_cluster(Session& session, bool is_empty) {
     if (!info) {
         return false;
     }
-    if (const std::string sync = text_at(*info, "initial_sync"); !sync.empty()) {
-        return sync == "done" || (sync == "overdue" && !is_empty);
-    }
-    const double timeout = is_empty ? kFindingSecondsIfEmpty : kFindingSeconds;
-    const double age = number_at(*info, "uptime_s").value_or(timeout);
-    const bool has_others = at(*info, "expects_others").is_boolean()
-                                ? true_at(*info, "expects_others")
-                                : !array_at(*info, "seeds").empty();  // an older agent
-    return age >= timeout || !has_others || (true_at(*info, "joined") && age >= kLearningSeconds);
+    const std::string sync = text_at(*info, "initial_sync");
+    return sync == "done" || (sync == "overdue" && !is_empty);
 }
 
 class ProgramRunner {

@@ -67,13 +67,11 @@ int run_why(Session& session) {
         warn_of_problem(session, at(about.overview, "info"));
     }
     if (!session.is_json() || !is_listed) {
-        auto history = session.unless_absent(ask_for_history(session));  // Old agents have none.
+        auto history = ask_for_history(session);
         if (!history) {
             return session.fail(history.error());
         }
-        if (history->has_value()) {
-            about.history = std::move((*history)->events);
-        }
+        about.history = std::move(history->events);
     }
     if (const Document former =
             is_listed ? Document() : former_member(options.why.member, read_events(about.history));

@@ -38,8 +38,7 @@ std::string lower_observers_text(const Document& why, const Timing& timing) {
     const double wanted = 1000 * seconds(at_threshold(timing, timing.silence_min));
     NameSet names;
     for (const Document& observer : array_at(why, "observers")) {
-        // An agent that reports no silence predates the setting, and acts as with the default.
-        const double steady = number_at(observer, "steady_silence_ms").value_or(base);
+        const double steady = number_at(observer, "steady_silence_ms").value_or(0);
         if (steady > base - kRoundingMs && steady < wanted - kRoundingMs) {
             names.insert(printable(text_at(observer, "source")));
         }

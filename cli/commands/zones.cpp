@@ -47,14 +47,11 @@ struct RoundTrip {
     double end_ms = std::numeric_limits<double>::infinity();
 };
 
-// An Error means that the agent can't or won't measure.
+// An Error means that the agent doesn't answer.
 Status ping(Client& client, const Document& question, RoundTrip& shortest) {
     const Result<Answer> answer = client.request("ping", question, kAnswerLimit);
     if (!answer) {
         return Error{ErrorCode::Unavailable, answer.error().text};
-    }
-    if (!answer->ok && answer->code == "bad_request") {
-        return Error{ErrorCode::Unavailable, "this agent is too old: " + answer->message};
     }
     if (const auto ms = number_at(answer->document, "rtt_ms"); answer->ok && ms) {
         const double way_ms = number_at(answer->document, "from_rtt_ms").value_or(0.0);

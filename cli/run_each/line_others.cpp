@@ -18,7 +18,6 @@ constexpr std::chrono::seconds kInfoTimeout{2};
 
 LineOthers::LineOthers() : inbox_(*Inbox::create()), worker_(1) {}
 
-// An agent before 0.12 names no threshold, and has no extra time.
 void LineOthers::fetch_extra_time(const std::string& runtime_dir) {
     worker_.post([runtime_dir, inbox = inbox_, this] {
         Result<Client> client = Client::open(runtime_dir);

@@ -28,7 +28,7 @@ std::optional<WallTime> time_at(const Document& document, std::string_view key) 
 
 std::string weight_of(const Document& entry) {
     const auto announced = number_at(entry, "weight");
-    // Members have `set_weight`, instances `request_weight`. Older agents send neither.
+    // Members have `set_weight`, instances `request_weight`. Stored events may have neither.
     const auto set =
         number_at(entry, entry.contains("set_weight") ? "set_weight" : "request_weight");
     return announced ? weight_text(*announced == 0 ? 0 : set.value_or(*announced)) : "-";

@@ -24,7 +24,7 @@ Columns
   RESTARTS     how often this agent saw the member restart
   CAUSE        why it failed. "process ended": its connections closed or were refused. "no answer":
                none closed, so it is frozen, overloaded or partitioned. Empty if unknown
-  VERSION      of its memberd; unknown for 0.8.0 and older
+  VERSION      of its memberd; unknown if the member's metadata has no room for it
   PHI          phi-accrual suspicion level; below 1 is normal. At phi_threshold, by default 8,
                a silence suffices for a death
   RTT          average round trip

@@ -194,10 +194,10 @@ Result<MemberList> Session::members_quietly() {
 
 Result<Document> Session::members_with(std::string_view service) {
     auto members = ask_quietly("members", Document::value_t::array, {{"service", service}});
-    if (members || members.error().code == ErrorCode::Unavailable) {
+    if (members || members.error().code != ErrorCode::TooLarge) {
         return members;
     }
-    // Agents before 0.8.0 refuse the argument.
+    // A busy agent refuses the argument, but makes one whole list for all who ask.
     return ask_quietly("members", Document::value_t::array);
 }
 
@@ -211,32 +211,11 @@ Result<MemberList> Session::listed_overview(const Document& parts) {
 
 Session::Encoded Session::encoded_overview(const Document& parts) {
     auto overview = send_with_progress("overview", Document::value_t::object, parts);
-    // Agents before 0.9.0 refuse the arguments. So does a busy one, which makes one whole overview
-    // for all who ask.
-    if (!overview && !parts.empty() &&
-        (overview.error().code == ErrorCode::BadInput ||
-         overview.error().code == ErrorCode::TooLarge)) {
-        overview = send_with_progress("overview", Document::value_t::object);
-    }
-    if (overview || overview.error().code != ErrorCode::Unsupported) {
+    if (overview || parts.empty() || overview.error().code != ErrorCode::TooLarge) {
         return overview;
     }
-    auto members = ask("members", Document::value_t::array);
-    if (!members) {
-        return members.error();
-    }
-    const auto snapshot = unless_absent(ask("snapshot", Document::value_t::object));
-    if (!snapshot) {
-        return snapshot.error();
-    }
-    auto info = ask("info", Document::value_t::object);
-    if (!info) {
-        return info.error();
-    }
-    Document whole = snapshot->value_or(Document::object());
-    whole["members"] = *std::move(members);
-    whole["info"] = *std::move(info);
-    return Document::to_msgpack(whole);
+    // A busy agent refuses the arguments, but makes one whole overview for all who ask.
+    return send_with_progress("overview", Document::value_t::object);
 }
 
 int Session::print(const Document& document, const std::string& text) {

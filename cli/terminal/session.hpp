@@ -70,8 +70,8 @@ class Session {
                                  const Document& arguments = Document::object(),
                                  Duration longer = Duration::zero());
 
-    // For the result of the latest request. Has no value if this user has no agent to ask, or if an
-    // older agent lacks the request. Keeps the error if an agent runs, but has not answered.
+    // For the result of the latest request. Has no value if this user has no agent to ask, or if
+    // the agent has refused. Keeps the error if an agent runs, but has not answered.
     template <typename T>
     [[nodiscard]] Result<std::optional<T>> unless_absent(Result<T> answer) const {
         if (!answer && is_agent_silent_) {
@@ -87,9 +87,8 @@ class Session {
     // The members that have an instance of the service, and perhaps others.
     Result<Document> members_with(std::string_view service);
 
-    // The agent's state at one moment, so that the parts of one screen agree. Older agents return
-    // the parts one after the other. See LOCAL_API.md for its keys, and for the arguments in
-    // `parts`. The result may have more than those parts.
+    // The agent's state at one moment, so that the parts of one screen agree. See LOCAL_API.md for
+    // its keys, and for the arguments in `parts`. The result may have more than those parts.
     Result<Document> overview(const Document& parts = Document::object());
     // The same with the members as typed records.
     Result<MemberList> listed_overview(const Document& parts);

@@ -34,14 +34,14 @@ struct Case {
 };
 
 std::vector<Case> every_command() {
-    return {{{"members"}, "elm   dead   ", "members"},
+    return {{{"members"}, "elm   dead   ", "overview"},
             {{"info"}, "agreement     100.0%", "info"},
             {{"ring"}, "ash      160       1  100.0%", "ring"},
             {{"ring", "lookup", "k"}, "k    00000000000000ff  ash    ash", "ring_lookup"},
             {{"ring", "plan", "--add", "new"}, "50.0% of the keys would move", "ring_plan"},
             {{"why", "elm"}, "declared dead by", "why"},
-            {{"services"}, "web      1      0         0           ash:80", "members"},
-            {{"services", "web"}, "ash/web/1  ready  127.0.0.1:80", "members"},
+            {{"services"}, "web      1      0         0           ash:80", "overview"},
+            {{"services", "web"}, "ash/web/1  ready  127.0.0.1:80", "overview"},
             {{"drain", "web", "--for", "10m"},
              "1 instance of web now draining for 10 min.",
              "service_set"},
@@ -53,7 +53,7 @@ std::vector<Case> every_command() {
             {{"forget", "elm"}, "Forgot elm.", "forget"},
             {{"tags", "set", "a=b"}, "tags: a=b", "tags_set"},
             {{"tags", "unset", "a"}, "no tags", "tags_unset"},
-            {{"version"}, "agent: memberd 0.1.0, protocol 1, local api 1, ring 1", "version"}};
+            {{"version"}, "agent: memberd 0.13.0, protocol 1, local api 1, ring 1", "version"}};
 }
 
 TEST_F(Memberctl, AnswersEveryCommandAsATableAndAsJson) {
@@ -78,7 +78,7 @@ TEST_F(Memberctl, AnswersEveryCommandAsATableAndAsJson) {
 
 TEST_F(Memberctl, WarnsThatTheAgentMayBeWrongAboutServicesAndKeys) {
     const std::string problem = "ash may be cut off.";
-    agent_.answer("info", {{"problem", problem}, {"problem_kind", "doubt"}});
+    agent_.answer_info({{"problem", problem}, {"problem_kind", "doubt"}});
     for (const Words& words :
          {Words{"services"}, Words{"ring"}, Words{"ring", "lookup", "k"}, Words{"why", "elm"}}) {
         const Finished table = run(words);
@@ -249,6 +249,31 @@ TEST_F(Memberctl, PrintsOneSentenceAndExitsWithOneIfTheAgentRefuses) {
               "memberctl: the agent is an older version that doesn't support this command.\n");
 }
 
+TEST_F(Memberctl, AsksForTheWholeOverviewOnlyIfTheAgentIsBusy) {
+    agent_.refuse("overview", "bad_request", "an overview has no such key");
+    EXPECT_EQ(run({"members"}).exit_code, 2);
+    EXPECT_EQ(agent_.requests().size(), 1U);
+
+    agent_.refuse("overview", "limit", "too many long questions wait");
+    EXPECT_EQ(run({"members"}).exit_code, 1);
+    const auto requests = agent_.requests();
+    ASSERT_EQ(requests.size(), 3U);
+    EXPECT_FALSE(requests[1].arguments.empty());
+    EXPECT_TRUE(requests[2].arguments.empty());
+}
+
+TEST_F(Memberctl, PrintsNoTableWithoutTheVersionsOrTheHistoryThatItShows) {
+    agent_.refuse("versions", "unavailable", "this agent is leaving");
+    agent_.refuse("history", "unavailable", "this agent is leaving");
+    for (const Words& words :
+         {Words{"members", "--wide"}, Words{"services"}, Words{"why", "elm"}}) {
+        const Finished refused = run(words);
+        EXPECT_EQ(refused.exit_code, 1) << words.front();
+        EXPECT_EQ(refused.out, "") << words.front();
+        EXPECT_EQ(refused.err, "memberctl: this agent is leaving.\n") << words.front();
+    }
+}
+
 TEST_F(Memberctl, ExitsWithTwoOnAWrongCommandLineWithoutContactingTheAgent) {
     const Finished wrong = run({"members", "--bogus"});
     EXPECT_EQ(wrong.exit_code, 2);
@@ -349,7 +374,7 @@ TEST_F(Memberctl, IgnoresMessagesThatAreNotReplies) {
     for (const local::MessageBytes& bytes :
          {local::MessageBytes{}, local::MessageBytes{0xC1}, local::MessageBytes(1000, 0x91),
           local::MessageBytes{0xDD, 0xFF, 0xFF, 0xFF, 0xFF}, local::MessageBytes(300'000, 0x00)}) {
-        agent_.reply_bytes("members", bytes);
+        agent_.reply_bytes("overview", bytes);
         EXPECT_EQ(run({"members", "--timeout", "0.3"}).exit_code, 3);
     }
 }
@@ -410,8 +435,8 @@ TEST_F(Memberctl, FitsTheTerminalAndNeverCutsWhatGoesToAProgram) {
         {{"name", name},
          {"state", "dead"},
          {"evidence", Document::array({{{"text", name + ' ' + name}, {"kind", "suspected"}}})}});
-    agent_.answer("info",
-                  {{"name", name}, {"tags", {{name, name}}}, {"doubt", name}, {"local_health", 1}});
+    agent_.answer_info(
+        {{"name", name}, {"tags", {{name, name}}}, {"doubt", name}, {"local_health", 1}});
     agent_.answer("ping", {{"name", name}, {"address", name}, {"answered", true}, {"rtt_ms", 1.0}});
     agent_.answer("tags_set", {{"tags", {{name, name}}}});
     agent_.answer("join", {{"joined", true}, {"members", 4}, {"refused", Document::array({name})}});

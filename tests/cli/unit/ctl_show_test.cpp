@@ -342,7 +342,7 @@ TEST_F(CtlShow, TablesHaveTheWeightThatPeopleHaveSet) {
     EXPECT_EQ(weight_of({{"weight", 1.043}, {"set_weight", 1.0}}), "1");
     EXPECT_EQ(weight_of({{"weight", 0.46}, {"request_weight", 0.5}}), "0.5");
     EXPECT_EQ(weight_of({{"weight", 0.0}, {"request_weight", 0.5}}), "0") << "it owns no keys";
-    EXPECT_EQ(weight_of({{"weight", 2.0}}), "2") << "as an older agent says it";
+    EXPECT_EQ(weight_of({{"weight", 2.0}}), "2") << "as in a stored event of an early release";
     EXPECT_EQ(weight_of({}), "-");
 }
 

@@ -27,11 +27,11 @@ TEST(RotationText, SaysWhoHasTheKeyWhoIsOffAndWhatToDo) {
     answer["next"]["missing"] = Document::array();
     answer["members"][2] = user("fir", "alive", "old");
     answer["members"].push_back(user("elm", "alive", "old"));
-    answer["members"][3]["takes_keys"] = nullptr;
+    answer["members"][3]["takes_keys"] = false;
     EXPECT_EQ(
         rotation_text(answer, "new"),
-        "2 of 4 members use the new key new. fir will have it soon. elm can't take it: upgrade "
-        "it, or copy its file there.\n"
+        "2 of 4 members use the new key new. fir will have it soon. elm can't take it: copy "
+        "its file there.\n"
         "The rotation began at noon, and goes on by itself. `memberctl keys list` shows it.\n");
 }
 

@@ -14,8 +14,6 @@ from tests.compat.system.release_build import build_release
 from tests.status.system.small_site import run_checks
 
 ANNOUNCED_WITHIN_S = 16
-# The last release whose supervisors report only their role.
-RELEASE_WITHOUT_OBSTACLES = "0.11.0"
 
 
 def supervise(machine, *options, script="exec sleep 900"):
@@ -229,7 +227,7 @@ def check_two_stores(site):
 
 
 def upgrade_reboots_and_moves_raise_no_warning(site):
-    ash, birch, cedar = machines = with_holder(site, programs=build_release(RELEASE_WITHOUT_OBSTACLES) / "bin")
+    ash, birch, cedar = machines = with_holder(site, programs=build_release() / "bin")
     supervise(birch)
     for machine in (birch, cedar, ash):
         others = [one for one in machines if one is not machine]

@@ -230,7 +230,7 @@ TEST_F(CtlWhy, NamesTheObserversThatWereLeftAtALowerThreshold) {
         all.erase(std::unique(all.begin(), all.end(), are_blanks), all.end());
         return all.find(words) != std::string::npos;
     };
-    EXPECT_FALSE(says(32, "lower threshold")) << "an older agent lists no observers";
+    EXPECT_FALSE(says(32, "lower threshold")) << "no observer has answered";
 
     Document& observers = about.why["observers"];
     observers.push_back({{"source", "ash"}, {"steady_silence_ms", 11'199}});
@@ -241,7 +241,7 @@ TEST_F(CtlWhy, NamesTheObserversThatWereLeftAtALowerThreshold) {
     observers.push_back({{"source", "elm"}, {"steady_silence_ms", 2800}});
     EXPECT_TRUE(says(32, "Its observer elm has a lower threshold than this agent's"));
 
-    observers.push_back({{"source", "yew"}, {"steady_silence_ms", nullptr}});  // 0.11.0
+    observers.push_back({{"source", "yew"}, {"steady_silence_ms", 2800}});
     EXPECT_TRUE(says(8, "this silence; observers elm and yew have a lower threshold"));
     EXPECT_FALSE(says(8, "than this agent's"));
 }

@@ -287,7 +287,7 @@ TEST_F(StatusKeeperTest, AMissingCandidateIsAFindingSoonerIfItHasADriver) {
     }
 }
 
-TEST_F(StatusKeeperTest, AMemberThatReturnsWithAnOlderVersionDeclaresNothing) {
+TEST_F(StatusKeeperTest, AMemberWithoutTheTagDeclaresNothing) {
     add_declaring("birch", {7, {"db"}});
     announced();
     members["birch"].tags.clear();

@@ -47,9 +47,13 @@ class AnsweringAgent : public FakeAgent, public SampleMembers {
   public:
     AnsweringAgent() {
         answer_members({member("ash", MemberState::Alive), member("elm", MemberState::Dead)});
-        answer("version", {{"memberd", "0.1.0"}, {"protocol", 1}, {"local_api", 1}, {"ring", 1}});
-        answer("info",
-               {{"name", "ash"}, {"members", {{"alive", 3}, {"dead", 1}}}, {"agreement", 1.0}});
+        answer("version", {{"memberd", "0.13.0"}, {"protocol", 1}, {"local_api", 1}, {"ring", 1}});
+        answer("versions", Document::array({{{"name", "ash"}, {"version", "0.13.0"}}}));
+        answer_info({{"name", "ash"},
+                     {"members", {{"alive", 3}, {"dead", 1}}},
+                     {"agreement", 1.0},
+                     {"ready", true},
+                     {"initial_sync", "done"}});
         answer("ring", {{"digest", "0123456789abcdef"},
                         {"agreement", 1.0},
                         {"balance", 1.0},
@@ -92,11 +96,31 @@ class AnsweringAgent : public FakeAgent, public SampleMembers {
             array.push_back(to_document(info));
         }
         answer("members", array);
-        answer("snapshot", {{"epoch", epoch()},
-                            {"seq", seq()},
-                            {"ring_digest", "0123456789abcdef"},
-                            {"members", array}});
+        const Document snapshot{{"epoch", epoch()},
+                                {"seq", seq()},
+                                {"ring_digest", "0123456789abcdef"},
+                                {"members", array}};
+        answer("snapshot", snapshot);
+        overview_.update(snapshot);
+        answer("overview", overview_);
     }
+
+    void answer_info(const Document& info) {
+        answer("info", info);
+        overview_["info"] = info;
+        answer("overview", overview_);
+    }
+
+  private:
+    static Document sample_status() {
+        const Document fault{{"level", 1},
+                             {"title", "elm is dead"},
+                             {"text", "elm is dead."},
+                             {"next", "memberctl why elm"}};
+        return {{"exit", 1}, {"title", "elm is dead."}, {"faults", Document::array({fault})}};
+    }
+
+    Document overview_{{"status", sample_status()}};
 };
 
 class Memberctl : public testing::Test, public SampleMembers {

@@ -23,7 +23,6 @@ std::string new_directory() {
 }  // namespace
 
 FakeAgent::FakeAgent() : directory_(new_directory()), thread_([this] { serve(); }) {
-    refuse("overview", "unknown_op", "this agent has no op \"overview\"");
     // Wait until the sockets exist.
     while (!std::filesystem::exists(local::events_path(directory_))) {
         std::this_thread::sleep_for(std::chrono::milliseconds{1});

@@ -26,8 +26,7 @@ class FakeAgent {
 
     [[nodiscard]] const std::string& directory() const { return directory_; }
 
-    // Sets the answer to an operation. Operations without one get no reply, except that this agent
-    // is one of 0.2.0, which has no `overview`.
+    // Sets the answer to an operation. Operations without one get no reply.
     void answer(const std::string& op, Document document);
     void refuse(const std::string& op, const std::string& code, const std::string& message);
     // Sets any reply, even one that no real agent would send.
