@@ -1,8 +1,9 @@
 // The messages that code acts on, each with a code. Sockets and files carry only the text, so a
 // producer builds its message with wording_of(), and a reader calls reason_code().
 //
-// Released programs recognise these words too: never change a row. docs/reference/LOCAL_API.md says
-// what each means, and `unit:reason-codes` compares that page with the table of each language.
+// Users' programs and the last release act on these words too, and stored events contain them:
+// never change a row. docs/reference/LOCAL_API.md says what each means, and `unit:reason-codes`
+// compares that page with the table of each language.
 #pragma once
 
 #include <array>

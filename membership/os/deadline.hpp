@@ -18,7 +18,7 @@ class Deadline {
 
     explicit Deadline(Instant at) : at_(at) {}
 
-    // From the times in a file. Files of old versions have only one of the two.
+    // From the times in a file. The files of early releases have only one of the two.
     Deadline(const Moment& now, std::optional<Instant> at, std::optional<WallTime> utc);
 
     [[nodiscard]] Instant at() const { return at_; }

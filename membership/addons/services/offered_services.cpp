@@ -16,8 +16,7 @@ namespace {
 constexpr std::uint64_t kDrainSecondsMax = std::uint64_t{30} * 86'400;
 constexpr Duration kHelperCheckInterval = std::chrono::seconds(1);
 
-// Appends the machine's boot to the saved list of instances, as an entry that agents up to 0.6.0
-// skip.
+// Appends the machine's boot to the saved list of instances, as an entry of its own.
 std::string with_boot(const std::string& saved, std::uint64_t machine_boot) {
     Document list = parse_json(saved);
     list.push_back({{"boot", machine_boot}});

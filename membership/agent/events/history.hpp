@@ -3,8 +3,8 @@
 // A thread of its own converts the events and writes them to the disk, so add() never waits. With a
 // data directory, the history survives a restart. Routine churn (churn_filter.hpp) goes into the
 // file churn.jsonl there, in a short form (churn_lines.hpp). All other events go whole into
-// events.jsonl, which released agents read too. There, the event that ends a deploy's gap
-// (deploy_gaps.hpp) has the further field `drain_seq`.
+// events.jsonl. There, the event that ends a deploy's gap (deploy_gaps.hpp) has the further field
+// `drain_seq`.
 //
 // Ring events are shortened: instead of `moved`, they have `moved_share` and the largest
 // `transfers`.

@@ -15,7 +15,7 @@ namespace memberd {
 namespace {
 
 constexpr std::string_view kFirstLine = "memberd-state 1";
-// The file `seeds` is never empty, because its absence shows that the last run was older than 0.12.
+// The file `seeds` is never empty, because its absence marks a data directory from before 0.12.0.
 constexpr std::string_view kFirstLineOfSeeds = "memberd-seeds 1";
 // A time beyond this many seconds would overflow in nanoseconds.
 constexpr std::int64_t kSavedSecondsMax = 9'000'000'000;
@@ -83,7 +83,7 @@ bool read_overrides(std::string_view line, Overrides& overrides) {
 }
 
 // The file of maintenance mode has its end in Unix time and its reason: "1797530762 kernel update".
-// A second line, which older agents neither write nor read, has the end in seconds since the boot.
+// A second line, which the files of early releases lack, has the end in seconds since the boot.
 // Each further line names a service that was moved away. An empty file means no maintenance.
 std::string encode_maintenance(const std::optional<Maintenance>& maintenance) {
     if (!maintenance) {

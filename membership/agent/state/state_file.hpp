@@ -5,8 +5,10 @@
 // starts without it, and finds the cluster through its seeds.
 //
 // The maintenance, the directory's id, weight corrections, cordons, the member's own addresses,
-// lost members and excused seeds are in files of their own, because older agents refuse a state
-// file with unknown lines. Use from one thread at a time. load() and save() block on the disk.
+// lost members and excused seeds are in files of their own, because 0.13.0 reads them there after a
+// downgrade, and refuses a state file with unknown lines.
+//
+// Use from one thread at a time. load() and save() block on the disk.
 #pragma once
 
 #include <array>
@@ -28,7 +30,7 @@ std::string encode_state(const SavedState& state);
 // Returns nothing if the text is not what encode_state() writes.
 std::optional<SavedState> decode_state(std::string_view text);
 
-// The file with the declarations of all members. Older agents ignore it.
+// The file with the declarations of all members.
 SavedFile declarations_file(const std::string& data_dir);
 
 class StateFile {

@@ -161,7 +161,8 @@ Document description_of(const Document& registration) {
 }
 
 std::string report_in(const std::string& reason) {
-    // Strip the agent's prefixes from a TTL check's output; the second is from 0.3.0 or older.
+    // Strip the agent's prefixes from a TTL check's output. The second appears with the service
+    // files of 0.3.0, whose checks poll answer_older_file() over HTTP.
     const std::string_view report =
         without_wording(ReasonCode::LegacyReport, without_wording(ReasonCode::CheckFails, reason));
     return reason_code(ReasonField::Check, report) == ReasonCode::NoReport ? ""

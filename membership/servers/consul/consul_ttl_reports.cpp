@@ -110,14 +110,14 @@ void TtlReports::restore(const Document& saved) {
     saved_at_ = now;
     for (const auto& [check, report] : saved.items()) {
         const WallTime at = from_unix_time(Duration(report.value("at", std::int64_t{0})));
-        // Skip a result from before a reboot, which has ended its program. Agents up to 0.6.0
-        // didn't save the boot, so their result's time decides.
+        // Skip a result from before a reboot, which has ended its program. Files up to 0.6.0
+        // lack the boot, so their result's time decides.
         if (report.contains("boot") ? report["boot"] != machine_boot_
                                     : instant_of(at, now) < Instant()) {
             continue;
         }
         // Cap the time of a saved TTL check result at now, because the clock may have been
-        // set. Agents up to 0.2.0 saved only `problem`, not `status` and `output`.
+        // set. Files up to 0.2.0 have only `problem`, not `status` and `output`.
         const std::string problem = report.value("problem", "");
         reports_[check] = {std::min(instant_of(at, now), now.at),
                            report.value("status", problem.empty() ? "passing" : "critical"),

@@ -141,7 +141,7 @@ void OfferedChecks::send_next() {
     for (auto& [id, checked] : all_) {
         const checks::CheckSchedule& schedule = checked.schedule;
         if (std::exchange(checked.told_refusal, checked.refusal) != checked.refusal) {
-            // An older agent would take a `checked` without a problem for a passed check.
+            // A refusal is no result, and a `checked` without a problem is a passed check.
             send(Document{{"op", "rate_limited"},
                           {"service", checked.entry["service"]},
                           {"number", checked.entry["number"]},

@@ -136,7 +136,7 @@ void AgentLink::send_next() {
 }
 
 void AgentLink::take_reply(Instant now, const std::string& line) {
-    if (is_reporting_) {  // An agent of 0.1.0 refuses reports, which does no harm.
+    if (is_reporting_) {  // The reply to a report says nothing about the instance.
         return;
     }
     const Result<Document> reply = offered_.take(line);
