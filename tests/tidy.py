@@ -19,8 +19,8 @@ import sys
 
 from clangd_commands import PRECOMPILED_HEADER, sources_of
 
-# The programs of released versions must stay as they are.
-FROZEN = re.compile(r"/released/|^tests/compat/unit/shapes/")
+# The examples of the last release must stay as they are.
+FROZEN = re.compile(r"/released/")
 
 
 def git(*words: str) -> str:

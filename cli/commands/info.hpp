@@ -3,7 +3,6 @@
 
 #include <string>
 
-#include "cli/commands/version.hpp"  // tests/compat gets version_text() through this header.
 #include "cli/terminal/document.hpp"
 #include "cli/terminal/table.hpp"
 

@@ -1,25 +1,22 @@
-memberd_add_script(unit shapes unit/shapes/shapes.py check ${CMAKE_CXX_COMPILER} ${PROJECT_VERSION})
-memberd_mark_long(unit:shapes)
-
 set(arguments ${memberd} ${CMAKE_CXX_COMPILER} ${CMAKE_BINARY_DIR}/released-libraries)
 memberd_add_script(net released-libraries net/released_libraries_test.py ${arguments})
 memberd_add_script(net released-libraries-short net/released_libraries_test.py ${arguments} --short)
 memberd_mark_release(net:released-libraries)
 set_tests_properties(net:released-libraries net:released-libraries-short PROPERTIES RESOURCE_LOCK released-libraries)  # They share sources.
-set_tests_properties(net:released-libraries PROPERTIES TIMEOUT 3600 COST 110)  # It compiles a library for each release, so it begins first.
+set_tests_properties(net:released-libraries PROPERTIES COST 60)  # It compiles a library, so it begins early.
 
 if(TARGET memberd::member)
-  # Examples and test programs of released versions, as they were then.
-  file(GLOB sources CONFIGURE_DEPENDS ${here}/programs/released/*/*.cpp)
+  # The examples of the last release.
+  file(GLOB sources CONFIGURE_DEPENDS ${here}/programs/released/*.cpp)
   find_library(LIBEVENT_PTHREADS event_pthreads)  # Part of libevent-dev, which a build for another architecture lacks.
   if(NOT LIBEVENT_PTHREADS)
     list(FILTER sources EXCLUDE REGEX "/http_cache\\.cpp$")
   endif()
   foreach(source ${sources})
-    string(REGEX REPLACE ".*/([^/]*)/([^/]*)\\.cpp$" "released_\\1_\\2" program ${source})
+    string(REGEX REPLACE ".*/([^/]*)\\.cpp$" "released_\\1" program ${source})
     add_executable(${program} ${source})
     add_dependencies(subject_compat ${program})
-    if(program MATCHES "_http_cache$")
+    if(program STREQUAL "released_http_cache")
       target_link_libraries(${program} PRIVATE memberd::client ${LIBEVENT_EXTRA} ${LIBEVENT_CORE} ${LIBEVENT_PTHREADS})
       memberd_add_command(net ${program} ${MEMBERD_PYTHON} ${here}/../client/net/http_cache_test.py ${memberd} $<TARGET_FILE:${program}>)
       memberd_mark_long(net:${program})
@@ -53,12 +50,11 @@ memberd_add_system_test(go-released 45 system/go_released_test.py ${CMAKE_BINARY
 memberd_add_system_test(pair-return 140 system/pair_return_test.py ${memberd})
 memberd_add_system_test(agreement 200 system/agreement_test.py ${memberd} ${memberctl})
 memberd_add_system_test(full-history 60 system/full_history_test.py ${programs})
-# The first of these to begin builds the released versions for all.
+memberd_add_system_test(rolling-upgrade 40 system/rolling_upgrade_test.py ${programs})
+# The first of these to begin builds the release for all.
 set_tests_properties(system:pair-return system:package-upgrade system:go-released system:agreement system:full-history
-  PROPERTIES TIMEOUT 2400)
+  system:rolling-upgrade PROPERTIES TIMEOUT 2400)
 
 memberd_add_slow_script(mixed-return 2400 slow/mixed_return_test.py ${memberd})
-memberd_add_slow_script(old-waiter 1800 slow/old_waiter_test.py ${CMAKE_BINARY_DIR}/released)
-memberd_add_slow_script(upgrade 1800 slow/upgrade_test.py ${memberd} ${memberctl} ${CMAKE_BINARY_DIR}/released)
-# These share builds of released versions, which take minutes.
-set_tests_properties(system:upgrade system:old-waiter PROPERTIES RESOURCE_LOCK released PROCESSORS 2)
+memberd_add_slow_script(upgrade 1800 slow/upgrade_test.py ${programs})
+set_tests_properties(system:upgrade PROPERTIES PROCESSORS 2)

@@ -1,8 +1,5 @@
 // Uses the templates of other libraries that most of our sources use. No code calls these
 // functions: they only make the compiler instantiate the templates.
-//
-// compat/net/released_libraries_test.py compiles earlier releases with this, so it includes no
-// header of ours.
 #pragma once
 
 #include <algorithm>

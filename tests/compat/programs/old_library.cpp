@@ -1,5 +1,5 @@
-// A server that released_libraries_test.py builds with the client library of each release. So it
-// uses only what 0.1.0 had. old_library.py does the same in Python.
+// A server that released_libraries_test.py builds with the client library of the last release.
+// old_library.py does the same in Python.
 //
 // Registers at the port that is its argument, and prints where a request would go. Then it reads
 // commands, and after each prints the addresses that pick() chooses.

@@ -1,4 +1,4 @@
-"""As old_library.cpp, for the Python module of each release."""
+"""As old_library.cpp, for the Python module of the last release."""
 
 import itertools
 import sys

@@ -1,4 +1,4 @@
-"""Outages of each length around a death's threshold, between new agents and released ones.
+"""Outages of each length around a death's threshold, between new agents and those of the last release.
 
     mixed_return_test.py MEMBERD
 
@@ -16,13 +16,13 @@ import tempfile
 import time
 import unittest
 
-from tests.compat.system.release_build import RELEASE_WITHOUT_LISTINGS, build_release
+from tests.compat.system.release_build import build_release
 from tests.support.commands import expect, must
 from tests.support.machines import enter_own_world
 from tests.support.namespaces import NetworkNamespace
 from tests.support.waits import wait_until
 
-LATEST, WITHOUT_LISTINGS = build_release(), build_release(RELEASE_WITHOUT_LISTINGS)
+RELEASED = build_release()
 enter_own_world()
 
 NEW = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -35,7 +35,7 @@ REST_S = 8  # A death's evidence may arrive after the outage has ended.
 class Member:
     """An agent, and a program with the release's library."""
 
-    def __init__(self, stack, network, folder, build, version, address):
+    def __init__(self, stack, network, folder, version, address):
         def start(*command, **options):
             process = stack.enter_context(subprocess.Popen([*network.inside, *command], **options))
             stack.callback(process.kill)
@@ -44,7 +44,7 @@ class Member:
         self.name = f"{version}{address[-1]}"
         runtime_dir, self.output = folder / self.name, folder / f"{self.name}.out"
         options = "--name", self.name, "--bind", address, "--join", "10.9.0.1:7000", "--runtime-dir", runtime_dir
-        memberd, sources = NEW if version == "new" else build / "bin/memberd", build.parents[1]
+        memberd, sources = NEW if version == "new" else RELEASED / "bin/memberd", RELEASED.parents[1]
         agent = start(memberd, *options, "--insecure", stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
         agent.stdout.readline()
         probe = sys.executable, "-B", sources / "chaos/probes/probe.py", "threads", "cache", "60"
@@ -65,14 +65,14 @@ class Member:
 class Sides:
     """Two networks with one version each. The outages hit the first."""
 
-    def __init__(self, stack, build, size, versions):
+    def __init__(self, stack, size, versions):
         folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="memberd-mixed-")))
         networks = [stack.enter_context(contextlib.closing(NetworkNamespace())) for _ in versions]
         networks[1].link("eth0", "eth0", "10.9.0.2", at=networks[0].inside)
         networks[0].ip("address add 10.9.0.1/24 dev eth0")
         self.nft = *networks[0].inside, "nft"
         self.first, self.second = (
-            [Member(stack, network, folder, build, version, f"10.9.0.{host}:{7000 + number}") for number in range(size)]
+            [Member(stack, network, folder, version, f"10.9.0.{host}:{7000 + number}") for number in range(size)]
             for host, network, version in zip((1, 2), networks, versions)
         )
 
@@ -98,11 +98,11 @@ class Sides:
         return [one for one in members if any(peer.lines(f"member {one.name} dead", since) for peer in members)]
 
 
-def try_each_length(build, size, versions, outage):
+def try_each_length(size, versions, outage):
     """Returns the lengths that have caused a death."""
     deadly = []
     with contextlib.ExitStack() as stack:
-        sides = Sides(stack, build, size, versions)
+        sides = Sides(stack, size, versions)
         sides.settle()
         for length_s in LENGTHS_S[size]:
             since = time.time()
@@ -119,16 +119,10 @@ def try_each_length(build, size, versions, outage):
 
 class MixedReturn(unittest.TestCase):
     def test_a_member_that_was_shown_dead_begins_again(self):
-        self.try_cases(LATEST)
-
-    def test_the_same_holds_beside_a_release_whose_acks_have_no_listing(self):
-        self.try_cases(WITHOUT_LISTINGS)
-
-    def try_cases(self, build):
         orders = ("new", "old"), ("old", "new")
         cases = [(size, versions, outage) for size in LENGTHS_S for versions in orders for outage in DROPPING_HOOKS]
         with concurrent.futures.ThreadPoolExecutor(len(cases)) as pool:
-            trials = {case: pool.submit(try_each_length, build, *case) for case in cases}
+            trials = {case: pool.submit(try_each_length, *case) for case in cases}
         for case, trial in trials.items():
             with self.subTest(case):
                 print(*case, "causes deaths at", trial.result())

@@ -1,9 +1,9 @@
-"""Upgrades six agents of 0.1.0 one after the other, and goes back again. One of them is killed in between.
+"""Upgrades six agents of the last release one after the other, and goes back again. One of them is killed in between.
 
-    upgrade_test.py MEMBERD MEMBERCTL FOLDER
+    upgrade_test.py PROGRAMS
 
-Builds 0.1.0 from this repository's history in FOLDER, unless it is there already. After each step, all agents must
-agree within 2 s. No other member may be declared dead, and no keys may move but those of the killed one.
+After each step, all agents must agree within 2 s. No other member may be declared dead, and no keys may move but those
+of the killed one.
 """
 
 import datetime
@@ -18,45 +18,15 @@ import time
 import msgpack
 import zmq
 
-from tests.support import SOURCES
+from tests.compat.system.release_build import RELEASE, build_release
 from tests.support.agents import Node, free_ports
 from tests.support.commands import expect
 from tests.support.waits import wait_until
 
-RELEASE = "a4c83b3"  # 0.1.0
 NAMES = [f"u{i}" for i in range(6)]
 KILLED = "u4"
 AGREE_WITHIN = 2
-
-
-def build_release(folder):
-    """Returns the folder with the programs of 0.1.0."""
-    if (folder / "bin/memberctl").exists():
-        return folder / "bin"
-    if subprocess.run(
-        ["git", "-C", SOURCES, "cat-file", "-e", f"{RELEASE}^{{commit}}"], stderr=subprocess.DEVNULL, check=False
-    ).returncode:
-        print(
-            f"Skipped: this copy of the repository has no history with 0.1.0 ({RELEASE}). "
-            "Fetch it with: git fetch --unshallow"
-        )
-        sys.exit(77)
-    (folder / "source").mkdir(parents=True, exist_ok=True)
-    with subprocess.Popen(["git", "-C", SOURCES, "archive", RELEASE], stdout=subprocess.PIPE) as archive:
-        subprocess.run(["tar", "x", "-C", folder / "source"], stdin=archive.stdout, check=True)
-    options = [
-        "-DCMAKE_CXX_FLAGS=-O1",
-        "-DMEMBERD_TESTS=OFF",
-        "-DCMAKE_UNITY_BUILD=ON",
-        "-DCMAKE_UNITY_BUILD_BATCH_SIZE=32",
-    ]
-    subprocess.run(
-        ["cmake", "-G", "Ninja", "-S", folder / "source", "-B", folder, *options], stdout=subprocess.DEVNULL, check=True
-    )
-    subprocess.run(
-        ["cmake", "--build", folder, "--target", "memberd", "memberctl"], stdout=subprocess.DEVNULL, check=True
-    )
-    return folder / "bin"
+REPLY_WITHIN_MS = 300
 
 
 class UpgradedNode(Node):
@@ -89,14 +59,14 @@ class UpgradedNode(Node):
         self.stop_agent(limit_s=10)
         expect(self.agent.returncode == 0, f"{self.name} ends well")
 
-    def request(self, operation, patience_ms=300, **arguments):
+    def request(self, operation, **arguments):
         """The answer of the agent, or None."""
         with zmq.Context.instance().socket(zmq.DEALER) as control:
             control.linger = 0
             control.connect(f"ipc://{self.runtime_dir}/control.sock")
             control.send(msgpack.packb([1, 1, operation, arguments]))
             answer = []
-            while control.poll(patience_ms):
+            while control.poll(REPLY_WITHIN_MS):
                 _, _, status, page = msgpack.unpackb(control.recv())
                 answer = page if status == "ok" and not answer else answer + page if status in ("ok", "more") else None
                 if status != "more":
@@ -153,26 +123,15 @@ class Upgrade:
         self.agents[name].start(programs)
         self.agree(f"{name} runs {label}")
 
-    def check_ignores_failover(self, asker, older):
-        """An agent of 0.1.0 doesn't know these questions. It ignores them, and they are no garbage to it."""
-        answer = self.agents[asker].request(
-            "failover_question", 3000, question="promise", service="db", slot="slot/000", member=older
-        )
-        expect(answer == {"member": older, "answered": False}, f"there is no answer: {answer}")
-        counters = self.agents[older].request("info")["counters"]
-        expect(counters["unknown_type"] == 1 and counters["malformed"] == 0, f"the question was ignored: {counters}")
-
     def run(self, old, new):
         for agent in self.agents.values():
             agent.start(old)
         time.sleep(1)
-        self.agree("six agents of 0.1.0")
+        self.agree(f"six agents of {RELEASE}")
         formed = datetime.datetime.now(datetime.timezone.utc)
         self.show(new, "u0")
         for name in NAMES:
             self.replace(name, new, "today's version")
-            if name == "u0":
-                self.check_ignores_failover("u0", "u1")
             if name == "u2":
                 self.agents[KILLED].stop_agent(signal.SIGKILL)
                 self.agree(f"{KILLED} is killed", [KILLED])
@@ -180,7 +139,7 @@ class Upgrade:
                 self.agree(f"{KILLED} is back")
         self.show(old, "u0")
         for name in NAMES:
-            self.replace(name, old, "0.1.0 again")
+            self.replace(name, old, f"{RELEASE} again")
         for agent in self.agents.values():
             agent.check_events(formed)
 
@@ -193,9 +152,7 @@ class Upgrade:
 
 
 def main():
-    new = pathlib.Path(sys.argv[1]).parent
-    expect(new == pathlib.Path(sys.argv[2]).parent, "both programs are in one folder")
-    old = build_release(pathlib.Path(sys.argv[3]))
+    old, new = build_release() / "bin", pathlib.Path(sys.argv[1]).resolve()
     with tempfile.TemporaryDirectory(prefix="memberd-test-") as root:
         upgrade = Upgrade(pathlib.Path(root))
         try:

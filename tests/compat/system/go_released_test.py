@@ -1,5 +1,5 @@
 """The Go module works with the agent and the memberctl of the latest release, and that release's module with today's.
-The examples of all releases compile with today's module.
+Its examples compile with today's module.
 
     go_released_test.py BUILD_DIR GO_FOLDER
 
@@ -24,7 +24,7 @@ programs = build_release() / "bin"
 assert RELEASE in must(programs / "memberd", "--version")
 go.test(programs, "-test.run=RealAgent|^Example")
 
-for example in SOURCES.glob("tests/compat/programs/released/*/*.go"):
+for example in SOURCES.glob("tests/compat/programs/released/*.go"):
     go.run("go", "build", "-o", "/dev/null", example)
 with tempfile.TemporaryDirectory(prefix="memberd-go-") as folder:
     extract(RELEASE, folder, "membership/go")

@@ -163,16 +163,15 @@ class PackageUpgrade(unittest.TestCase):
         self.assertTrue(runs_installed_program(self.ash, "memberd-unit@db"))
 
     def step_the_release_runs_again_after_a_downgrade(self):
-        supervisors = "memberd-unit@db", "worker", "job"
-        for machine in self.ash, self.elm:
-            machine.must("systemctl", "stop", *supervisors)
         for machine in *self.members, self.fir:
             self.install_and_keep_table(machine, "old")
             self.assertIn(RELEASE, machine.must("memberd", "--version"))
             self.assertTrue(runs_installed_program(machine, "memberd"))
-        for machine in self.ash, self.elm:
-            machine.must("systemctl", "start", *supervisors)
-        self.expect_no_fault()
+        for name in LEASED:
+            self.expect_starts(name, ash=1, elm=1)
+        for machine in self.ash, self.elm:  # the standby first
+            machine.must("systemctl", "restart", "memberd-unit@db", "worker", "job")
+            self.expect_no_fault()
         until(lambda: all(sum(self.starts(name).values()) == 3 for name in LEASED), "each has started a third time", 60)
 
 

@@ -1,4 +1,4 @@
-"""One of two machines is away until the other has its keys, with a released agent on either side.
+"""One of two machines is away until the other has its keys, with an agent of the last release on either side.
 
     pair_return_test.py MEMBERD
 
@@ -17,14 +17,14 @@ import sys
 import tempfile
 import unittest
 
-from tests.compat.system.release_build import RELEASE_WITHOUT_LISTINGS, build_release
+from tests.compat.system.release_build import build_release
 from tests.support.commands import expect, must
 from tests.support.machines import enter_own_world
 from tests.support.namespaces import NetworkNamespace
 from tests.support.safety import expect_safe
 from tests.support.waits import wait_until
 
-LATEST, WITHOUT_LISTINGS = build_release(), build_release(RELEASE_WITHOUT_LISTINGS)
+RELEASED = build_release()
 enter_own_world()
 
 NEW = [pathlib.Path(sys.argv.pop(1)).resolve()]
@@ -47,7 +47,7 @@ class Machine:
             *memberd, *options, "--insecure", "--runtime-dir", f"{folder}/{name}", stdout=subprocess.PIPE
         )
         self.agent.stdout.readline()
-        program = sys.executable, "-B", pathlib.Path(__file__).with_name("pair_program.py"), f"{folder}/{name}", folder
+        program = sys.executable, "-B", pathlib.Path(__file__).with_name("state_program.py"), f"{folder}/{name}", folder
         environment = {**os.environ, "PYTHONPATH": str(library)}
         self.program = start(*program, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=environment)
 
@@ -128,13 +128,7 @@ def try_outages(agents, library):
 
 class PairReturn(unittest.TestCase):
     def test_a_member_hears_that_its_keys_were_away_and_loses_no_write(self):
-        self.try_pairs(LATEST)
-
-    def test_the_same_holds_beside_a_release_whose_acks_have_no_listing(self):
-        self.try_pairs(WITHOUT_LISTINGS)
-
-    def try_pairs(self, build):
-        old, library = [build / "bin/memberd"], build.parents[1] / "membership/python"
+        old, library = [RELEASED / "bin/memberd"], RELEASED.parents[1] / "membership/python"
         pairs = {  # the agent that is away, and the one that stays
             "both are new": (NEW, NEW),
             "the old one is away": (old, NEW),

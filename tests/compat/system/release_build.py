@@ -10,8 +10,6 @@ from tests.support.commands import must
 from tests.support.releases import RELEASES, extract
 
 RELEASE = list(RELEASES)[-1]
-# The last release whose acks have no `listed_ms`. Beside it, an agent confirms its membership by other rules.
-RELEASE_WITHOUT_LISTINGS = "0.10.0"
 
 
 def build_release(release: str = RELEASE) -> pathlib.Path:

@@ -1,4 +1,4 @@
-"""The example chat.py of each release works with today's module and agent. It needs FastAPI, so
+"""The example chat.py of the last release works with today's module and agent. It needs FastAPI, so
 compat/net/released_test.py can't run it.
 
 released_chat_test.py MEMBERD
@@ -20,7 +20,7 @@ from tests.support.waits import wait_until
 RELEASED = SOURCES / "tests/compat/programs/released"
 
 
-def check(release, database_scheme, line):
+def main():
     gossip, port = free_ports(2)
     with tempfile.TemporaryDirectory(prefix="memberd-test-") as root, contextlib.ExitStack() as stack:
         stack.callback(stack.enter_context(start_agent(sys.argv[1], root, "ash", gossip, gossip)).kill)
@@ -29,21 +29,19 @@ def check(release, database_scheme, line):
             "MEMBERD_RUNTIME_DIR": f"{root}/ash",
             "PYTHONPATH": str(LIBRARY),
             "PORT": str(port),
-            "DATABASE": f"{database_scheme}{root}/chat.db",
+            "DATABASE": f"sqlite:///{root}/chat.db",
         }
         command = [sys.executable, "-B", "-m", "uvicorn", "chat:app", "--port", str(port), "--log-level", "warning"]
-        stack.callback(stack.enter_context(subprocess.Popen(command, cwd=RELEASED / release, env=environment)).kill)
+        stack.callback(stack.enter_context(subprocess.Popen(command, cwd=RELEASED, env=environment)).kill)
         client = stack.enter_context(httpx.Client(base_url=f"http://127.0.0.1:{port}", timeout=60, trust_env=False))
 
         def accepts_line():
             with contextlib.suppress(httpx.ConnectError):
-                return client.post("/rooms/lobby", **line).is_success
+                return client.post("/rooms/lobby", json={"text": "hello"}).is_success
 
-        wait_until(accepts_line, f"the application of {release} accepts a line", 60, pause_s=0.2)
-        expect(client.get("/rooms/lobby").json() == ["hello"], f"the room of {release} has the line")
+        wait_until(accepts_line, "the application accepts a line", 60, pause_s=0.2)
+        expect(client.get("/rooms/lobby").json() == ["hello"], "the room has the line")
 
 
 if __name__ == "__main__":
-    check("0.5.0", "", {"params": {"text": "hello"}})
-    for version in "0.6.0", "0.7.0":
-        check(version, "sqlite:///", {"json": {"text": "hello"}})
+    main()

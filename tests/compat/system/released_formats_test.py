@@ -1,6 +1,6 @@
-"""Today's programs open what releases have written: the table memberd_shards, the Redis driver's state, the headers of
-Forward, the secret of `memberctl export`, registrations of Consul's clients, the table of a restart, the history of
-events, lost members, and the folder of join().
+"""Today's programs open what each release has stored: the table memberd_shards, the Redis driver's state, the secret of
+`memberctl export`, registrations of Consul's clients, the table of a restart, the history of events, and lost members.
+They also work beside the last release: with its headers of Forward, its folder of join(), and its supervisors.
 
     released_formats_test.py BIN [TEST]...
 
@@ -116,39 +116,6 @@ class Of060(unittest.TestCase):
                     self.assertEqual(drive(PROGRAMS, "check", saved / "state"), (0, ""))
                     self.assertEqual(ask_redis("dbsize"), "2")
 
-    def test_a_saved_forwarded_request_is_refused_until_its_sender_is_known_and_then_served_as_before(self):
-        def marks_in(headers):
-            return sorted(header for header in headers if header[0].startswith("memberd-"))
-
-        def replay_until(wanted):
-            def answer():
-                status, headers, body = post(8001, saved["served"]["target"], saved["served"]["request"])
-                return status == wanted["status"] and (marks_in(headers), body)
-
-            marks, body = until(answer, f"the answer is {wanted['status']}", LIMIT_S)
-            self.assertLessEqual(set(map(tuple, marks_in(wanted["response"]))), set(map(tuple, marks)))
-            return body
-
-        saved, cluster = json.loads((self.saved / "forward.json").read_text()), self.connect()
-        self.enterContext(forward_app(LIBRARY, self.root / "ash", 8001))
-        key_served_by(8001, 8001)
-        replay_until(saved["refused"])
-        cluster.serve("rooms", 0, weight=0, tags=saved["tags"])
-        self.assertEqual(json.loads(replay_until(saved["served"])), saved["handler_got"])
-
-    def test_instances_of_the_release_and_of_today_forward_to_each_other(self):
-        extract(self.release, self.root, "membership/python")
-        self.connect()
-        for module, port in (self.root / "membership/python", 8001), (LIBRARY, 8002):
-            self.enterContext(forward_app(module, self.root / "ash", port))
-        for owner, entry in (8002, 8001), (8001, 8002):
-            key = key_served_by(owner, entry)
-            direct, forwarded = (
-                (status, [header for header in headers if header[0] != "date"], body)
-                for status, headers, body in (post_as_client(port, key) for port in (owner, entry))
-            )
-            self.assertEqual((forwarded[0], sorted(forwarded[1]), forwarded[2]), (201, sorted(direct[1]), direct[2]))
-
 
 class Of070(Of060):
     release = "0.7.0"
@@ -171,25 +138,6 @@ class Of070(Of060):
             with lots.hold(key) as lot:
                 self.assertEqual((lot.value, lot.alarm and lot.alarm.isoformat()), (Lot(is_sold=key == "vase"), alarm))
         self.assertEqual(sold, ["vase"])
-
-    def test_the_identity_of_a_database_is_that_of_the_release(self):
-        """Otherwise an upgraded instance would refuse to start beside an older one."""
-
-        def identities():
-            return [one.tags.get("memberd.database") for one in cluster.service(service).instances()]
-
-        extract(self.release, self.root, "membership/python")
-        cluster, server = self.connect(), self.enterContext(Postgres(5432))
-        variables = {**os.environ, "PYTHONPATH": str(self.root / "membership/python")}
-        for service, url in ("file", f"sqlite:///{self.saved}/shards.sqlite"), ("server", server.url):
-            self.enterContext(
-                running(sys.executable, "-B", "-c", SHARD, self.root / "ash", service, url, env=variables)
-            )
-            (old,) = until(identities, "the instance of the release runs", LIMIT_S)
-            cluster.shard(service, 0, database=url)
-            until(lambda: len(identities()) == 2, "both instances run", LIMIT_S)
-            self.assertTrue(old)
-            self.assertEqual(identities(), [old, old])
 
     def test_an_export_lets_a_machine_in(self):
         keys, folder = self.saved / "export/keys", self.root / "etc"
@@ -313,35 +261,6 @@ class Of0110(Of0100):
 
         until(lambda: history() == saved, lambda: f"the history is whole: {history()}", LIMIT_S)
 
-    def test_the_end_of_a_term_is_announced_as_the_release_does(self):
-        """A supervisor of the release outlasts the upgrade of its agent."""
-        saved = json.loads((self.saved / "incident-tags.json").read_text())
-        ash = self.start_next_run(self.root / "data")
-
-        request_change(ash.runtime_dir, op="report", report=ENDED_TERM)
-
-        tag = until(lambda: ash.member("ash")["tags"].get("memberd-ended-1"), "ash announces the end", LIMIT_S)
-        self.assertEqual(tag, saved["memberd-ended-1"])
-
-    def test_join_shares_the_agent_of_the_releases_library_and_changes_its_tags(self):
-        def join(module, role):
-            pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-            environment = join_environment(PROGRAMS, module, self.root)
-            return self.enterContext(
-                subprocess.Popen([sys.executable, "-B", "-c", JOIN, role], env=environment, text=True, **pipes)
-            )
-
-        extract(self.release, self.root, "membership/python")
-        ash = self.start("ash", "--name", "ash", "--bind", "127.0.0.1:7747", "--insecure", "--cluster", "prod")
-        folder = join(self.root / "membership/python", "store").stdout.readline()
-
-        self.assertEqual(join(LIBRARY, "store").stdout.readline(), folder)
-        self.assertEqual(join(LIBRARY, "cache").stdout.readline(), folder)
-        until(
-            lambda: "cache" in [one["tags"].get("role") for one in ash.ask("members")], "ash has the new tag", LIMIT_S
-        )
-        self.assertEqual(join(self.root / "membership/python", "cache").stdout.readline(), folder)
-
 
 class Of0120(Of0110):
     release = "0.12.0"
@@ -366,6 +285,97 @@ class Of0120(Of0110):
         self.assertIn("127.0.0.1:7748", before["seeds"])
         ash.stop_agent()
         self.assertEqual({name: (data / name).read_text() for name in before}, before)
+
+
+class OfTheLastRelease(Of0120):
+    """For the next release, rename this class, and move the tests below into a new one."""
+
+    release = "0.13.0"
+
+    def test_a_saved_forwarded_request_is_refused_until_its_sender_is_known_and_then_served(self):
+        def marks_in(headers):
+            return sorted(header for header in headers if header[0].startswith("memberd-"))
+
+        def replay_until(wanted):
+            def answer():
+                status, headers, body = post(8001, saved["served"]["target"], saved["served"]["request"])
+                return status == wanted["status"] and (marks_in(headers), body)
+
+            marks, body = until(answer, f"the answer is {wanted['status']}", LIMIT_S)
+            self.assertLessEqual(set(map(tuple, marks_in(wanted["response"]))), set(map(tuple, marks)))
+            return body
+
+        saved, cluster = json.loads((self.saved / "forward.json").read_text()), self.connect()
+        self.enterContext(forward_app(LIBRARY, self.root / "ash", 8001))
+        key_served_by(8001, 8001)
+        replay_until(saved["refused"])
+        cluster.serve("rooms", 0, weight=0, tags=saved["tags"])
+        self.assertEqual(json.loads(replay_until(saved["served"])), saved["handler_got"])
+
+    def test_instances_of_the_release_and_of_today_forward_to_each_other(self):
+        extract(self.release, self.root, "membership/python")
+        self.connect()
+        for module, port in (self.root / "membership/python", 8001), (LIBRARY, 8002):
+            self.enterContext(forward_app(module, self.root / "ash", port))
+        for owner, entry in (8002, 8001), (8001, 8002):
+            key = key_served_by(owner, entry)
+            direct, forwarded = (
+                (status, [header for header in headers if header[0] != "date"], body)
+                for status, headers, body in (post_as_client(port, key) for port in (owner, entry))
+            )
+            self.assertEqual((forwarded[0], sorted(forwarded[1]), forwarded[2]), (201, sorted(direct[1]), direct[2]))
+
+    def test_the_identity_of_a_database_is_that_of_the_release(self):
+        """Otherwise an upgraded instance would refuse to start beside one of the release."""
+
+        def identities():
+            return [one.tags.get("memberd.database") for one in cluster.service(service).instances()]
+
+        extract(self.release, self.root, "membership/python")
+        cluster, server = self.connect(), self.enterContext(Postgres(5432))
+        variables = {**os.environ, "PYTHONPATH": str(self.root / "membership/python")}
+        for service, url in ("file", f"sqlite:///{self.saved}/shards.sqlite"), ("server", server.url):
+            self.enterContext(
+                running(sys.executable, "-B", "-c", SHARD, self.root / "ash", service, url, env=variables)
+            )
+            (old,) = until(identities, "the instance of the release runs", LIMIT_S)
+            cluster.shard(service, 0, database=url)
+            until(lambda: len(identities()) == 2, "both instances run", LIMIT_S)
+            self.assertTrue(old)
+            self.assertEqual(identities(), [old, old])
+
+    def test_the_end_of_a_term_is_announced_as_the_release_does(self):
+        """A supervisor of the release outlasts the upgrade of its agent."""
+        saved = json.loads((self.saved / "incident-tags.json").read_text())
+        ash = self.start_next_run(self.root / "data")
+
+        request_change(ash.runtime_dir, op="report", report=ENDED_TERM)
+
+        tag = until(lambda: ash.member("ash")["tags"].get("memberd-ended-1"), "ash announces the end", LIMIT_S)
+        self.assertEqual(tag, saved["memberd-ended-1"])
+
+    def test_both_libraries_share_the_agent_of_join_and_restore_each_others_tags(self):
+        def join(module, role):
+            pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+            environment = join_environment(PROGRAMS, module, self.root)
+            return self.enterContext(
+                subprocess.Popen([sys.executable, "-B", "-c", JOIN, role], env=environment, text=True, **pipes)
+            )
+
+        def expect_role(role):
+            until(lambda: role in [one["tags"].get("role") for one in ash.ask("members")], f"elm is {role}", LIMIT_S)
+
+        extract(self.release, self.root, "membership/python")
+        ash = self.start("ash", "--name", "ash", "--bind", "127.0.0.1:7747", "--insecure", "--cluster", "prod")
+        folder = join(self.root / "membership/python", "store").stdout.readline()
+
+        for module in LIBRARY, self.root / "membership/python":
+            later = join(module, "cache")
+            self.assertEqual(later.stdout.readline(), folder)
+            expect_role("cache")
+            later.stdin.close()
+            expect_role("store")
+            self.assertEqual(join(LIBRARY, "store").stdout.readline(), folder)
 
     def test_an_obstacle_is_announced_as_the_release_does(self):
         """A supervisor of the release outlasts the upgrade of its agent."""

@@ -1,4 +1,4 @@
-// Programs that were compiled with an older version must not link with this one.
+// Object files that were compiled with another version must not link with this one.
 #include "membership/base/abi.hpp"
 
 #include <algorithm>

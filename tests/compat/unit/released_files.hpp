@@ -1,11 +1,15 @@
 // Reads the files in data/released/, which the programs of released versions have written.
 #pragma once
 
+#include <algorithm>
+#include <array>
 #include <cstdint>
 #include <fstream>
 #include <map>
+#include <span>
 #include <sstream>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include <gtest/gtest.h>
@@ -13,6 +17,18 @@
 #include "tests/support/paths.hpp"
 
 namespace memberd::released {
+
+// The releases that have a folder there, oldest first. Only the last has samples of what it sends.
+inline constexpr std::array kReleases{"0.1.0", "0.3.0", "0.4.0",  "0.5.0",  "0.6.0",  "0.7.0",
+                                      "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0", "0.13.0"};
+inline constexpr const char* kLastRelease = kReleases.back();
+
+// `first` and all later releases.
+inline std::span<const char* const> releases_since(std::string_view first) {
+    const auto* const found = std::ranges::find(kReleases, first);
+    EXPECT_NE(found, kReleases.end()) << first;
+    return {found, kReleases.end()};
+}
 
 inline std::string file_of(const std::string& release, const std::string& name) {
     return tests::source_path("tests/compat/data/released/") + release + '/' + name;

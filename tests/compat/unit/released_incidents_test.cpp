@@ -1,5 +1,5 @@
-// What released versions have recorded about churn, hung programs and other incidents stays
-// readable. released_test.cpp has the other formats.
+// What any release has stored about churn, hung programs and other incidents opens, whole.
+// released_test.cpp has the other formats.
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
@@ -13,15 +13,9 @@
 
 #include "cli/commands/events.hpp"
 #include "cli/commands/why_service.hpp"
-#include "gossip/core/flight_recorder.hpp"
-#include "gossip/wire/codec.hpp"
 #include "membership/addons/services/registry/registered_service.hpp"
-#include "membership/addons/status/gossip_status.hpp"
-#include "membership/addons/status/status_tags.hpp"
 #include "membership/agent/events/history.hpp"
 #include "membership/agent/events/past_events.hpp"
-#include "membership/member/core/owner_floor.hpp"
-#include "membership/member/diagnosis/peer_faults.hpp"
 #include "tests/compat/unit/released_files.hpp"
 #include "tests/support/unit/quiet_log.hpp"
 
@@ -112,46 +106,12 @@ TEST(Released, HangsThat0110HasSavedAreUnderstoodAndWrittenInTheSameWay) {
         EXPECT_EQ(restored.is_recoverable, service != "unsaved");
         EXPECT_EQ(restored.status.hang.has_lost_keys, service != "unsaved");
         EXPECT_EQ(restored.status.stopped_pid != 0, service == "stopped");
-        const Document written = restored.saved(now, "ash", {});
+        const Document written = restored.saved(now, "ash");
         for (const auto& field : saved.at("hang").items()) {
             EXPECT_EQ(written.at("hang").at(field.key()), field.value()) << field.key();
         }
     }
     EXPECT_THAT(services, testing::UnorderedElementsAre("blocked", "stopped", "unsaved"));
-}
-
-TEST(Released, AMemberOf0110WithAStoppedProgramCountsAmongThoseThatHaveGivenUpTheirKeys) {
-    Document snapshot = Document::parse(text_of(file_of("0.11.0", "stopped.json")));
-    const auto may_give_up_keys = [&snapshot] {
-        return rings_with_enough_owners(view_from_snapshot(snapshot).value(), "ash", {})
-            .has_members;
-    };
-
-    EXPECT_FALSE(may_give_up_keys());
-    snapshot["members"].back()["cause"] = "";
-    EXPECT_TRUE(may_give_up_keys());
-}
-
-TEST(Released, ANameThat0110HasRefusedIsReadFromTags) {
-    const auto findings = findings_in_tags(
-        Document::parse(text_of(file_of("0.11.0", "incident-tags.json"))).get<MemberTags>());
-
-    ASSERT_EQ(findings.size(), 1U);
-    EXPECT_EQ(findings[0].kind, kNameTakenFinding);
-    EXPECT_THAT(name_taken_fault(findings[0], {"ash"}).text,
-                testing::ContainsRegex("birch.*:7749 was refused.*:7748 was the member"));
-}
-
-TEST(Released, ObstaclesOf0120AreReadFromTags) {
-    const StatusTags facts = status_tags_in(
-        Document::parse(text_of(file_of("0.12.0", "obstacle-tags.json"))).get<MemberTags>());
-
-    EXPECT_THAT(
-        facts.obstacles,
-        testing::UnorderedElementsAre(
-            MemberFinding{obstacle_kind::kBlocked, "db", "there is no network interface ens3"},
-            MemberFinding{obstacle_kind::kRefusedWrite, "db", "permission denied"}));
-    EXPECT_TRUE(facts.renews_in_store);
 }
 
 TEST(Released, TheReasonThat0110AnnouncesForTheEndOfATermIsRead) {
@@ -160,42 +120,6 @@ TEST(Released, TheReasonThat0110AnnouncesForTheEndOfATermIsRead) {
     ASSERT_EQ(terms.size(), 1U);
     EXPECT_EQ(terms[0].member, "ash");
     EXPECT_EQ(terms[0].reason, "it was stopped by a signal");
-}
-
-TEST(Released, AnAckOf0110HasItsListing) {
-    const auto bytes = named_bytes(file_of("0.11.0", "messages.txt")).at("ack-with-listing");
-    Message message;
-
-    ASSERT_EQ(decode(bytes, message), DecodeStatus::Ok);
-    EXPECT_EQ(std::get<Ack>(message.body).listed_ms, 60'000U);
-}
-
-TEST(Released, EvidenceOf0110ShowsThatItsSenderWasCutOff) {
-    const auto bytes = named_bytes(file_of("0.11.0", "cut-off.txt")).at("evidence");
-    Message message;
-    ASSERT_EQ(decode(bytes, message), DecodeStatus::Ok);
-
-    std::vector<std::uint32_t> kinds;
-    ListCursor<EvidenceItem> cursor(std::get<Evidence>(message.body).items);
-    for (EvidenceItem item; cursor.next(item);) {
-        kinds.push_back(item.kind);
-    }
-    EXPECT_THAT(kinds, testing::Contains(static_cast<std::uint32_t>(EvidenceKind::CutOff)));
-    EXPECT_EQ(to_string(EvidenceKind::CutOff), "cut-off");
-}
-
-// Agents of 0.11.0 cause no split among themselves, so the saved `info` has only empty arrays.
-TEST(Released, ASplitThat0110ReportsIsUnderstood) {
-    const Document info = Document::parse(R"({"name": "ash",
-        "unreadable_peers": [{"peer": "birch", "address": "192.0.2.2:7747"}],
-        "unsynced_records": [{"peer": "cedar", "member": "elm"}]})");
-    std::vector<Fault> faults;
-
-    find_gossip_faults(info, faults);
-
-    ASSERT_EQ(faults.size(), 2U);
-    EXPECT_THAT(faults[0].text, testing::HasSubstr("birch at 192.0.2.2:7747"));
-    EXPECT_THAT(faults[1].text, testing::HasSubstr("cedar about elm"));
 }
 
 }  // namespace

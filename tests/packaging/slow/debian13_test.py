@@ -94,7 +94,7 @@ def main():
         for command in (
             "cmake -G Ninja -S example -B built "
             """-DMEMBERD_EXAMPLES=$(dirname $(find /usr/share/doc -path '*examples/join')) &&
-                               cmake --build built && built/example && built/released && built/world""",
+                               cmake --build built && built/example && built/world""",
             r"""sed -n '/^```cpp/,/^```$/{/^```$/q;/^```/!p}' memberd/docs/LIBRARIES.md >main.cpp &&
                             g++ -std=c++20 main.cpp $(pkg-config --cflags --libs memberd)""",
         ):

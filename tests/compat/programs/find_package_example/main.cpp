@@ -1,4 +1,4 @@
-// Uses every public header of the installed client library. Needs no running agent.
+// Uses the installed client library. Needs no running agent.
 #include <chrono>
 #include <cstdio>
 #include <string>

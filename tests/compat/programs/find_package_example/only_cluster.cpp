@@ -1,4 +1,8 @@
 // What applications use after including nothing but this header.
+namespace memberd {
+class Cluster;  // A program's own headers may declare what they only refer to.
+}
+
 #include <membership/cluster.hpp>
 
 #ifdef INCLUDE_NLOHMANN_JSON_HPP_
@@ -13,7 +17,7 @@ std::string use_cluster(const std::string& runtime_dir) {
     std::atomic<int> moves = 0;
     memberd::Cluster cluster = memberd::connect(runtime_dir, 0ms);
     const memberd::Service cache = cluster.service("cache");
-    cache.on_moved([&](const memberd::Move& move) {
+    const auto subscription = cache.subscribe_moves([&](const memberd::Move& move) {
         const std::lock_guard lock(mutex);
         moves += move.is_mine ? 1 : 0;
         changed.notify_all();
