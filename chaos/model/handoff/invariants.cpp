@@ -23,7 +23,7 @@ void Model::forgive_losses() {
 // A known loss: without a database, an old owner evicts although a new owner is late. But in a join
 // with one fault, it must wait for a newcomer that is still fetching in the same round.
 void Model::check_eviction(std::size_t i) {
-    const bool is_plain_join = setup_.released == 0 && setup_.events - w_.events_left <= 2;
+    const bool is_plain_join = setup_.events - w_.events_left <= 2;
     for (std::size_t other = 0; other < kMachines; ++other) {
         if (other == i || !w_.machines[other].is_absent) {
             continue;
@@ -44,8 +44,8 @@ void Model::check_stuck_loss(std::size_t i) {
     const Machine& m = w_.machines[i];
     const bool is_any_absent = std::any_of(w_.machines.begin(), w_.machines.end(),
                                            [](const Machine& each) { return each.is_absent; });
-    const bool is_excused = is_any_absent || m.phase == Phase::Stopping || setup_.released != 0 ||
-                            w_.has_split_brain || setup_.events - w_.events_left > 2 ||
+    const bool is_excused = is_any_absent || m.phase == Phase::Stopping || w_.has_split_brain ||
+                            setup_.events - w_.events_left > 2 ||
                             (has_database() && m.callback_ticks >= kAwaitedMax);
     forgive_losses();
     const Values owed = w_.owed;
@@ -129,7 +129,7 @@ void Model::check_at_rest(Mask served) {
                      !(process(i).outputs.is_off_ring && has_open_fault());
         is_only_stuck &= m.pause < Pause::Process && m.agent == Agent::Up;
     }
-    if (has_owner && (!has_open_fault() || (is_only_stuck && setup_.released == 0))) {
+    if (has_owner && (!has_open_fault() || is_only_stuck)) {
         require(served == kAllKeys, "invariant 3: a key is never served");
     }
     if (!has_open_fault()) {

@@ -7,7 +7,6 @@
 #include <functional>
 #include <iostream>
 #include <iterator>
-#include <map>
 #include <optional>
 #include <sstream>
 #include <string>
@@ -27,7 +26,7 @@ constexpr std::string_view kUsage =
     "handoff_model [--quick]    check the invariants; the exit code is 1 if one fails\n"
     "handoff_model --traces     print calls and their results, for the replay in Python\n"
     "handoff_model PROGRAM RUNNING EVENTS [ordered | delayed] [coarse] [odd] [unreduced]\n"
-    "              [sample | mixed | released]\n"
+    "              [sample]\n"
     "  PROGRAM   write-behind, write-through, transfer, replicas or replicas-give\n"
     "  RUNNING   how many instances run at first: 1 to 3\n"
     "  EVENTS    how many, or which: 'kill-agent(a)' 'stop(b)' 'start(b)'. The others are crash,\n"
@@ -38,9 +37,7 @@ constexpr std::string_view kUsage =
     "  coarse    events and repairs come only while all processes wait\n"
     "  odd       the instance on c has other `copies` and another `limit`\n"
     "  unreduced tell states apart that have the same future\n"
-    "  sample    5000 random schedules\n"
-    "  mixed     with 0.4.0 on some machines, nothing may fail that works with it on all\n"
-    "  released  print what fails with 0.4.0 on all machines\n";
+    "  sample    5000 random schedules\n";
 
 // Nearly each rule of the protocol is needed in one of these. Add each schedule that has broken it.
 constexpr std::array kQuickSearches{
@@ -85,9 +82,8 @@ constexpr std::array kQuickSearches{
     "write-behind 3 unreach(a) ordered",
     "replicas 3 freeze(a) stall(a) ordered",
     "replicas 2 start(c) odd",
-    "replicas 2 start(c) stall(a) ordered mixed",
-    "replicas 2 stall(a) stop-agent(b) ordered mixed",
-    "write-behind 2 stall(b) kill-agent(a) ordered mixed",
+    "replicas 2 stall(a) stop-agent(b) ordered",
+    "write-behind 2 stall(b) kill-agent(a) ordered",
 };
 constexpr std::array kProgramNames{"write-behind", "write-through", "transfer", "replicas",
                                    "replicas-give"};
@@ -128,21 +124,18 @@ struct Explored {
 // What one setup reaches and breaks.
 class Findings {
   public:
-    explicit Findings(const Setup& setup) : model(setup), setup_(setup) {}
+    explicit Findings(const Setup& setup) : model(setup) {}
 
     void visit_all() {
         const World first = model.initial();
-        const auto keep = [&](std::string_view violation, const Explored::State& state,
+        const auto keep = [&](std::string_view violation, const Explored::State& /*state*/,
                               const memberd::model::Steps& steps) {
-            if (!violations.contains(state.last.world.event_log)) {
-                Path path;
-                for (const std::uint32_t step : steps) {
-                    path.push_back(
-                        model.successors(path.empty() ? first : path.back().world).at(step));
-                }
-                record(violation, path);
+            Path path;
+            for (const std::uint32_t step : steps) {
+                path.push_back(model.successors(path.empty() ? first : path.back().world).at(step));
             }
-            return !has_failed();
+            record(violation, path);
+            return false;
         };
         memberd::model::Search<Explored> search(explored_, memberd::model::SearchOrder::DepthFirst,
                                                 keep);
@@ -178,11 +171,11 @@ class Findings {
         state_count = visited.size();
     }
 
-    [[nodiscard]] bool has_failed() const { return !violations.empty() && !setup_.tracks_events; }
+    [[nodiscard]] bool has_failed() const { return !counterexample.empty(); }
 
     Model model;
     std::size_t state_count = 0;
-    std::map<std::uint32_t, std::string> violations;  // by World::event_log
+    std::string counterexample;  // The search ends at the first.
 
   private:
     using Path = std::vector<Model::Successor>;
@@ -193,15 +186,11 @@ class Findings {
         std::string steps;
         for (std::size_t i = 0; i < std::min<std::size_t>(path.size(), 150); ++i) {
             events += path[i].action.act < Act::Look ? ' ' + path[i].action.text() : "";
-            if (!setup_.tracks_events || !setup_.script.empty()) {
-                steps += "\n  " + path[i].action.text() + ": " + model.describe(path[i].world);
-            }
+            steps += "\n  " + path[i].action.text() + ": " + model.describe(path[i].world);
         }
-        violations.try_emplace(path.back().world.event_log,
-                               std::string(violation) + ':' + events + steps);
+        counterexample = std::string(violation) + ':' + events + steps;
     }
 
-    const Setup setup_;
     Explored explored_{model};
 };
 
@@ -213,31 +202,9 @@ class Checks {
         runs == 0 ? search.visit_all() : search.sample(runs);
         (runs == 0 ? exhaustive_count : sampled_count) += search.state_count;
         std::cout << search.state_count << " states\n" << std::flush;
-        for (const auto& [events, text] : search.violations) {
-            fail(text);
+        if (search.has_failed()) {
+            fail(search.counterexample);
         }
-    }
-
-    // A sequence of events may fail in a mixed service only if it fails among instances of 0.4.0.
-    void compare_mixed(Setup setup) {
-        setup.tracks_events = true;
-        setup.released = bit(kMachines) - 1;
-        Findings released(setup);
-        released.visit_all();
-        std::size_t count = 0;
-        for (setup.released = 1; setup.released < bit(kMachines) - 1; ++setup.released) {
-            Findings mixed(setup);
-            mixed.visit_all();
-            count += mixed.state_count;
-            for (const auto& [events, text] : mixed.violations) {
-                if (!released.violations.contains(events)) {
-                    fail("with 0.4.0 on the machines of mask " + std::to_string(setup.released) +
-                         ", " + text);
-                }
-            }
-        }
-        exhaustive_count += count;
-        std::cout << count << " states\n" << std::flush;
     }
 
     // Four writes of one key reach a replica in any order, and are applied in any order.
@@ -338,8 +305,7 @@ std::optional<Setup> setup_of(const Words& words) {
     for (std::size_t i = has_count ? 3 : 2; i < words.size(); ++i) {
         if (has_word(events, words[i].c_str())) {
             setup.script.push_back(words[i]);
-        } else if (!has_word({"ordered", "delayed", "coarse", "odd", "sample", "mixed", "released",
-                              "unreduced"},
+        } else if (!has_word({"ordered", "delayed", "coarse", "odd", "sample", "unreduced"},
                              words[i].c_str())) {
             return std::nullopt;
         }
@@ -347,17 +313,6 @@ std::optional<Setup> setup_of(const Words& words) {
     setup.events =
         static_cast<std::uint8_t>(has_count ? std::stoul(words[2]) : setup.script.size());
     return setup;
-}
-
-void print_released_faults(Setup setup) {
-    setup.released = bit(kMachines) - 1;
-    setup.tracks_events = true;
-    Findings search(setup);
-    search.visit_all();
-    std::cout << search.state_count << " states\n";
-    for (const auto& [events, text] : search.violations) {
-        std::cout << "0.4.0 breaks " << text << '\n';
-    }
 }
 
 // False if the words are no search.
@@ -370,13 +325,7 @@ bool run_search(const Words& words, Checks& checks) {
         std::cout << word << ' ';
     }
     std::cout << "-> ";
-    if (has_word(words, "released")) {
-        print_released_faults(*setup);
-    } else if (has_word(words, "mixed")) {
-        checks.compare_mixed(*setup);
-    } else {
-        checks.search(*setup, has_word(words, "sample") ? 5000 : 0);
-    }
+    checks.search(*setup, has_word(words, "sample") ? 5000 : 0);
     return true;
 }
 
@@ -391,8 +340,7 @@ Words full_searches() {
     }
     searches.insert(searches.end(),
                     {"write-behind 3 2 ordered", "transfer 3 2 ordered", "replicas 3 2 ordered",
-                     "write-behind 1 3 ordered", "replicas 2 start(c) crash(a) start(a) delayed",
-                     "write-behind 2 2 ordered mixed", "replicas 2 2 ordered mixed"});
+                     "write-behind 1 3 ordered", "replicas 2 start(c) crash(a) start(a) delayed"});
     // One search for each first event, because all together need more than 10 GB.
     for (const std::string program : {"write-behind", "transfer", "replicas"}) {
         for (const std::string& event : all_events()) {

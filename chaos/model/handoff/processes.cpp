@@ -84,13 +84,10 @@ ServiceView Processes::view_of(const Input& input) {
     return view;
 }
 
-std::uint32_t Processes::start(std::size_t machine,
-                               std::uint32_t life,
-                               const Config& config,
-                               bool is_released) {
+std::uint32_t Processes::start(std::size_t machine, std::uint32_t life, const Config& config) {
     ProcessState state;
     state.random = static_cast<std::uint32_t>(mix64(100 * (machine + 1) + life));
-    state.rules = (is_released ? released_rules : todays_rules)(config, state.random);
+    state.rules = std::make_unique<Rules>(config, state.random);
     state.config = config;
     state.machine = machine;
     state.now = kStart;
@@ -121,7 +118,7 @@ std::uint32_t Processes::step(const Input& input) {
 ProcessState Processes::state_after(const Input& input) {
     const ProcessState& before = states_[input.state];
     ProcessState state;
-    state.rules = before.rules->clone();
+    state.rules = std::make_unique<Rules>(*before.rules);
     state.config = before.config;
     state.random = before.random;
     state.machine = before.machine;

@@ -108,10 +108,7 @@ class Processes {
     Processes();
 
     // Each returns the number of a state, which is never 0.
-    std::uint32_t start(std::size_t machine,
-                        std::uint32_t life,
-                        const Config& config,
-                        bool is_released);
+    std::uint32_t start(std::size_t machine, std::uint32_t life, const Config& config);
     std::uint32_t step(const Input& input);
 
     Admissions admit(Input input);

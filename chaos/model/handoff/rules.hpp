@@ -1,8 +1,7 @@
-// The handoff rules of one process, today's or those of 0.4.0, behind one interface.
+// The handoff rules of one process, as the model calls and compares them.
 #pragma once
 
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -26,38 +25,31 @@ struct Outputs {
 
 class Rules {
   public:
-    Rules() = default;
-    Rules(const Rules&) = default;
-    Rules& operator=(const Rules&) = delete;
-    virtual ~Rules() = default;
-
-    [[nodiscard]] virtual std::unique_ptr<Rules> clone() const = 0;
+    Rules(const Config& config, std::uint32_t random) : handoff_(config, random) {}
 
     // As in Handoff.
-    virtual std::optional<Work> advance(Time now,
-                                        const ServiceView& view,
-                                        const std::vector<std::uint64_t>& held) = 0;
-    virtual void on_work_done() = 0;
-    virtual void on_work_overdue(Time now,
-                                 const ServiceView& view,
-                                 const std::vector<std::uint64_t>& held) = 0;
-    [[nodiscard]] virtual std::optional<ReplicaSet> admit(Time now,
-                                                          const ServiceView& view,
-                                                          std::uint64_t key_hash,
-                                                          std::uint32_t token) const = 0;
-    [[nodiscard]] virtual bool has(std::uint64_t key_hash) const = 0;
-    virtual Outputs take_outputs() = 0;
+    std::optional<Work> advance(Time now,
+                                const ServiceView& view,
+                                const std::vector<std::uint64_t>& held);
+    void on_work_done();
+    void on_work_overdue(Time now, const ServiceView& view, const std::vector<std::uint64_t>& held);
+    [[nodiscard]] std::optional<ReplicaSet> admit(Time now,
+                                                  const ServiceView& view,
+                                                  std::uint64_t key_hash,
+                                                  std::uint32_t token) const;
+    [[nodiscard]] bool has(std::uint64_t key_hash) const;
+    Outputs take_outputs();
 
     // Equal for two objects that behave alike from now on. Times count as ages, and only up to the
     // longest timeout that reads them.
-    [[nodiscard]] virtual std::uint64_t hash(Time now) const = 0;
+    [[nodiscard]] std::uint64_t hash(Time now) const;
 
     // The same, provided that they follow a view of the present before time passes. That overwrites
     // most of what they know of a peer whose timeout begins now anyway.
-    [[nodiscard]] virtual std::uint64_t hash_before_look(Time now) const = 0;
-};
+    [[nodiscard]] std::uint64_t hash_before_look(Time now) const;
 
-std::unique_ptr<Rules> todays_rules(const Config& config, std::uint32_t random);
-std::unique_ptr<Rules> released_rules(const Config& config, std::uint32_t random);
+  private:
+    Handoff handoff_;
+};
 
 }  // namespace memberd::handoff::model

@@ -22,8 +22,8 @@ World Model::initial() {
 
 // README.md says why these differences don't matter.
 World Model::canonical(World world) const {
-    if (!setup_.is_reduced || setup_.delays_each_report || setup_.released != 0 ||
-        world.events_left > 0 || world.isolated != 0) {
+    if (!setup_.is_reduced || setup_.delays_each_report || world.events_left > 0 ||
+        world.isolated != 0) {
         return world;
     }
     for (Machine& m : world.machines) {
@@ -133,7 +133,7 @@ std::vector<Action> Model::faults_and_repairs() {
                                     has_bit(processes.admit(input(i, Call::AdmitOwner)).keys, 0));
         offer(Act::Resume, m.pause != Pause::None && m.pause_ticks >= kDetected);
         offer(Act::ReturnAgent, m.agent == Agent::Down);
-        offer(Act::RenameAgent, m.agent == Agent::Down && !m.is_renamed && !setup_.tracks_events);
+        offer(Act::RenameAgent, m.agent == Agent::Down && !m.is_renamed);
         offer(Act::Heal, w_.isolated == i + 1 && w_.isolated_ticks >= kDetected);
         offer(Act::Reach, w_.unreached == i + 1);
         offer(Act::EndRequest, w_.requester == i + 1 && runs(i));

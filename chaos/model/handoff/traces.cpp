@@ -27,7 +27,7 @@ void Processes::write_trace(std::uint32_t number, std::ostream& out) {
     }
     const Config config = states_[number].config;
     ProcessState state;
-    state.rules = states_[number].rules->clone();
+    state.rules = std::make_unique<Rules>(*states_[number].rules);
     state.now = kStart;
     Document calls = Document::array();
     for (auto input = inputs.rbegin(); input != inputs.rend(); ++input) {

@@ -71,11 +71,9 @@ std::uint8_t Model::limit_of(std::size_t i) const {
     return static_cast<std::uint8_t>(process(i).config.limit / kTick);
 }
 
-// The driver of 0.4.0 doesn't notice that.
 bool Model::is_overdue(std::size_t i) const {
     const Machine& m = w_.machines[i];
-    return m.pause == Pause::Callback && m.callback_ticks >= limit_of(i) &&
-           !has_bit(setup_.released, i);
+    return m.pause == Pause::Callback && m.callback_ticks >= limit_of(i);
 }
 
 bool Model::has_open_fault() const {
@@ -177,10 +175,6 @@ void Model::cause(Action action) {
     Machine& m = w_.machines[i];
     --w_.events_left;
     w_.has_had_fault = w_.has_had_fault || (act > Act::Stop && act != Act::SlowRequest);
-    if (setup_.tracks_events) {
-        w_.event_log =
-            w_.event_log * 256 + 1 + 4 * static_cast<std::uint32_t>(act) + action.machine;
-    }
     if (act == Act::Start) {
         start(i);
     } else if (act == Act::Stop) {
@@ -222,7 +216,7 @@ void Model::start(std::size_t i) {
         config.limit *= 2;
     }
     Machine& m = w_.machines[i];
-    m.state = processes.start(i, m.lives++, config, has_bit(setup_.released, i));
+    m.state = processes.start(i, m.lives++, config);
     hear(i, kAllMachines);
 }
 
@@ -279,9 +273,9 @@ void Model::advance(std::size_t i) {
         if (has_bit(p.blamed, peer) && other.pause != Pause::None) {
             other.pause == Pause::Callback ? check_stuck_loss(peer) : mark_absent(peer);
         }
-        require(!has_bit(p.blamed, peer) || other.is_absent || other.state == 0 ||
-                    w_.has_split_brain || setup_.released != 0,
-                "a healthy instance is found late");
+        require(
+            !has_bit(p.blamed, peer) || other.is_absent || other.state == 0 || w_.has_split_brain,
+            "a healthy instance is found late");
     }
     if (!p.work) {
         m.callback_ticks = 0;
@@ -315,7 +309,7 @@ void Model::drive(std::size_t i) {
         mark_absent(i);
     } else if (m.phase == Phase::Stopping && (is_late || out.has_handed_off)) {
         const bool is_last = process(i).owners == 0;
-        if (setup_.program == Program::WriteBehind && !w_.has_had_fault && setup_.released == 0) {
+        if (setup_.program == Program::WriteBehind && !w_.has_had_fault) {
             require(std::equal(m.values.begin() + 1, m.values.end(), w_.database.begin() + 1,
                                std::less_equal()),
                     "invariant 2: an instance stops without flushing a key that no request holds");
@@ -378,8 +372,7 @@ void Model::wait() {
         return signs;
     };
     const Mask served = serve();
-    const bool is_only_slow =
-        w_.requester != 0 && !w_.has_had_fault && setup_.released == 0 && !setup_.has_odd_one;
+    const bool is_only_slow = w_.requester != 0 && !w_.has_had_fault && !setup_.has_odd_one;
     const bool has_owner =
         std::any_of(w_.machines.begin(), w_.machines.end(),
                     [](const Machine& m) { return m.state != 0 && m.phase == Phase::Serving; });
@@ -430,7 +423,7 @@ void Model::tick(std::size_t i) {
     if (m.phase != Phase::Serving || m.agent == Agent::Leaving) {
         count_up(m.phase_ticks, m.phase == Phase::Joining ? kJoinMax : kLimit);
     }
-    const bool is_watched = m.pause == Pause::Callback && !has_bit(setup_.released, i);
+    const bool is_watched = m.pause == Pause::Callback;
     if (process(i).work && runs(i)) {
         count_up(m.callback_ticks,
                  is_watched && !process(i).outputs.is_stuck_and_absent ? kAwaitedMax : limit_of(i));

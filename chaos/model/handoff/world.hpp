@@ -33,9 +33,7 @@ struct Setup {
     std::uint8_t events = 2;
     // False: a process that looks sees the present state of all peers. True: of any subset.
     bool delays_each_report = false;
-    Mask released = 0;         // the machines whose library is 0.4.0
     bool has_odd_one = false;  // The third machine has other `copies` and another `limit`.
-    bool tracks_events = false;
     // The processes take their steps in one fixed order. Events still come at any point.
     bool is_ordered = false;
     // Events and repairs come only while all processes wait, but a callback may still hang.
@@ -123,7 +121,6 @@ struct Machine {
 struct World {
     std::array<Machine, kMachines> machines = {};
     std::uint32_t request_fingerprint = 0;
-    std::uint32_t event_log = 0;  // only with Setup::tracks_events
     Values database = {};
     Values owed = {};  // No process may serve an older value.
     std::uint8_t events_left = 0;

@@ -184,8 +184,9 @@ bool Agreements::is_superseded_by(const SessionState& session,
 }
 
 void Agreements::restart() {
-    // Without replicas, a new session inherits the old one's support (the rank of its history): a
-    // peer of 0.4.0 that was out of contact discards its stale state only for a higher support.
+    // Without replicas, a new session inherits the old one's support (the rank of its history), so
+    // that a discard lowers no rank. Instances compare their supports, so all must count alike,
+    // and 0.13.0 counts this way.
     const std::uint32_t inherited = copies_ == 1 ? support_ : 0;
     *this = Agreements(copies_);
     inherited_support_ = inherited;

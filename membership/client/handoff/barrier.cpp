@@ -22,8 +22,7 @@ bool pass_barrier(Time now, SessionState& session, Step step, Notices& notices) 
 bool await_peer(
     Time now, SessionState& session, const std::string& name, Step step, Notices& notices) {
     SessionState::Peer& peer = session.peers.at(name);
-    const Step needed = step == Step::Confirmed && !peer.is_extended() ? Step::Fetched : step;
-    if (peer.is_late || (peer.version == session.version && peer.step >= needed)) {
+    if (peer.is_late || (peer.version == session.version && peer.step >= step)) {
         return true;
     }
     // A peer's timeout restarts when its state changes: it may be at work on the next ring already.

@@ -7,7 +7,7 @@ void CopiesConflict::update(const SessionState& session, const std::string& self
     is_with_owner_ = false;
     refused_by_.clear();
     for (const auto& [name, peer] : session.peers) {
-        if (!peer.is_extended() || peer.copies == published_copies(copies_)) {
+        if (peer.copies == published_copies(copies_)) {
             continue;
         }
         const bool is_peer_owner = session.has_weight(name);

@@ -9,18 +9,10 @@
 namespace memberd::handoff {
 namespace {
 
-// Checks that a replica write is meant for this replica set. A sender whose agent predates handoff
-// sees no session ids, so the set's fingerprint without them is accepted too.
-// NOLINTNEXTLINE(performance-unnecessary-value-param): the loop changes the copy
-bool is_token_of(ReplicaSet replicas, std::uint32_t token) {
-    if (replicas.size() > 1 ? sequence_in(token, fingerprint_of(replicas)).has_value()
-                            : token == fingerprint_of(replicas)) {
-        return true;
-    }
-    for (auto& [name, session] : replicas) {
-        session = 0;
-    }
-    return token == fingerprint_of(replicas);
+// Checks that a replica write is meant for this replica set.
+bool is_token_of(const ReplicaSet& replicas, std::uint32_t token) {
+    const std::uint32_t fingerprint = fingerprint_of(replicas);
+    return replicas.size() > 1 ? sequence_in(token, fingerprint).has_value() : token == fingerprint;
 }
 
 }  // namespace
@@ -56,7 +48,7 @@ std::optional<Work> Handoff::next_work(Time now,
     if (!accept_view(now, view)) {
         return std::nullopt;
     }
-    const bool was_unwatched = !is_coordinated() && detector_.has_returned(view.link);
+    const bool was_unwatched = !is_session_shown() && detector_.has_returned(view.link);
     detector_.accept_link(view.link);
     follow_view(now, view);
     if (was_unwatched || agreements_.lost_peer_while_absent(s_) ||
@@ -74,8 +66,7 @@ std::optional<Work> Handoff::next_work(Time now,
         if (!hashes.empty() && now < s_.ring_changed_at + kDrainGrace) {
             return std::nullopt;
         }
-        const bool may_pin = view.has_room_for_pins && is_coordinated() && s_.are_all_extended() &&
-                             s_.ring->has_owners();
+        const bool may_pin = view.has_room_for_pins && is_session_shown() && s_.ring->has_owners();
         if (!hashes.empty() && !may_pin) {
             return flush_unheld(held);  // The round waits, and the limit may expire meanwhile.
         }
@@ -246,7 +237,7 @@ std::optional<ReplicaSet> Handoff::admit(Time now,
     const auto self = std::find(names.begin(), names.end(), name_);
     ReplicaSet replicas = s_.ring->with_sessions(names);
     if (self == names.end() ||
-        (token == 0 ? self != names.begin() : is_coordinated() && !is_token_of(replicas, token))) {
+        (token == 0 ? self != names.begin() : !is_token_of(replicas, token))) {
         return ReplicaSet();
     }
     const bool is_here = s_.moving.find(key_hash) == nullptr && !conflict_.is_with_owner() &&
@@ -268,18 +259,16 @@ bool Handoff::has_only_copy() const {
 }
 
 bool Handoff::can_order_writes(const ReplicaSet& replicas) const {
-    return replicas.size() > 1 && is_coordinated() &&
+    return replicas.size() > 1 && is_session_shown() &&
            std::all_of(replicas.begin(), replicas.end(), [this](const auto& replica) {
-               const auto peer = s_.peers.find(replica.first);
-               return replica.first == name_ ||
-                      (peer != s_.peers.end() && peer->second.is_extended());
+               return replica.first == name_ || s_.peers.contains(replica.first);
            });
 }
 
 WireState Handoff::wire_state() const {
     State state{
         .session = s_.id, .limit = limit_.published(), .copies = published_copies(config_.copies)};
-    if (is_coordinated()) {
+    if (is_session_shown()) {
         state.version = s_.version;
         state.round = s_.round;
         state.step = is_stuck() && limit_.stage() != Stuck::Fetchable ? Step::Draining : s_.step;
@@ -315,10 +304,8 @@ void Handoff::detect_absence(Time now, const AgentLink& link) {
     const bool may_be_left_out = now >= s_.progress_at + own_limit() ||
                                  (s_.absence && detector_.has_returned(link)) ||
                                  limit_.stage() == Stuck::Absent;
-    // An instance that may have missed a handoff drops its outgoing keys, unless a replica runs
-    // 0.4.0: that replica may fetch from this instance alone, and would then have nothing.
-    const bool may_drop = config_.copies == 1 || s_.are_all_extended();
-    if (may_be_left_out && may_drop && s_.ring->has_owners() && !s_.peers.empty()) {
+    // An instance that may have missed a handoff drops its outgoing keys.
+    if (may_be_left_out && s_.ring->has_owners() && !s_.peers.empty()) {
         s_.progress_at = now;
         drop_outgoing(s_, notices_);
         // Its ring will change before it can see the peers' agreement.

@@ -87,8 +87,9 @@ class Handoff {
         return detector_.is_current(now, link, limit_, s_);
     }
 
-    // False on an agent that predates handoff. Then no peer waits for this instance.
-    [[nodiscard]] bool is_coordinated() const { return s_.published_session != 0; }
+    // False while the agent's view lists this instance without its session id. Then no peer waits
+    // for this instance.
+    [[nodiscard]] bool is_session_shown() const { return s_.published_session != 0; }
 
     [[nodiscard]] const RingEpoch& ring() const { return *s_.ring; }
 

@@ -17,9 +17,9 @@ constexpr std::uint32_t kWireSteps = 4;
 constexpr std::array<std::uint32_t, 5> kWireStepOf{0, 1, 2, 2, 3};
 constexpr std::array kStepOfWire{Step::Draining, Step::Flushed, Step::Fetched, Step::Evicted};
 
-// A library newer than 0.4.0 identifies itself by two marks: the lowest byte of its session id, and
-// the last decimal digit of its time limit. A library of 0.4.0 has both only by chance, and never
-// if its limit is a multiple of 10 ms.
+// A report has two marks: the lowest byte of its session id, and the last decimal digit of its time
+// limit. Without them, a peer of 0.13.0 silently stops using pins and ordered writes. To this
+// library, such a report has `copies` 0, which conflicts with any configuration.
 constexpr std::uint32_t kSessionMark = 0xa4;
 constexpr std::uint32_t kPlainDigit = 3;
 constexpr std::uint32_t kConfirmedDigit = 7;
@@ -55,7 +55,7 @@ void read_pins_tag(const std::string& tag, State& state) {
 }  // namespace
 
 // While requests hold (pin) outgoing keys, an instance publishes handoff step 0, and its real step
-// in a tag. So a peer or an agent of 0.4.0, which ignores the tag, waits for those keys too.
+// in a tag. So an agent, which ignores the tag, waits for those keys too before it leaves.
 WireState encode(const State& state) {
     const auto limit = static_cast<std::uint32_t>(std::min(state.limit, kLimitMax).count());
     const std::uint32_t step = kWireStepOf.at(static_cast<std::size_t>(state.step));

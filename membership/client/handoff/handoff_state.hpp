@@ -1,7 +1,8 @@
 // What an instance publishes to its peers, and how that is encoded: LOCAL_API.md section 9.
 //
-// The six numbers of KeyReport are a released format. So all later additions are placed where
-// libraries and agents of 0.4.0 carry them unchanged, and read them harmlessly.
+// Agents gossip the six numbers of KeyReport. These have no field for `copies`, Step::Confirmed or
+// pins, which travel in the last two digits of the time limit, and in a tag. Instances of 0.13.0
+// read this encoding too.
 #pragma once
 
 #include <cstddef>
@@ -51,11 +52,8 @@ struct State {
     std::uint32_t agreed = 0;   // the version of the latest ring that all instances had seen
     std::uint32_t support = 0;  // the number of owners, summed over all agreed rings
     Milliseconds limit{0};
-    std::size_t copies = 0;  // as published_copies(); 0 from a library of 0.4.0
+    std::size_t copies = 0;  // as published_copies(); 0 if the report lacks the marks
     Pins pins = {};
-
-    // False for 0.4.0, which knows neither pins, Step::Confirmed, nor ordered replica writes.
-    [[nodiscard]] bool is_extended() const { return copies != 0; }
 
     // True if the instance has nothing left to do in its round.
     [[nodiscard]] bool is_idle() const { return step == Step::Evicted && pins.empty(); }
@@ -66,7 +64,7 @@ struct State {
 WireState encode(const State& state);
 State decode(const WireState& wire);
 
-// A session id with the mark of the extended protocol, from any random number.
+// A session id with the mark that peers require, from any random number.
 std::uint32_t session_id(std::uint32_t random);
 
 // The number of replicas as an instance publishes it: a KeyReport has room for one decimal digit.

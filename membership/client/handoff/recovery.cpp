@@ -38,18 +38,12 @@ bool await_verification(Time now, SessionState& session, Agreements& agreements,
         const bool has_lost_peer = session.surviving_peers().size() < session.absence->known.size();
         const bool must_supersede = has_lost_peer || session.peers.empty();
         session.is_ring_agreed = session.is_ring_agreed && !must_supersede;
-        if (session.peers.empty()) {  // A peer of 0.4.0 may have counted a few more rings.
+        if (session.peers.empty()) {  // An unreachable peer may have counted a few more rings.
             agreements.raise_next_support(
                 static_cast<std::uint32_t>(session.absence->known.size()));
         }
-        // Repeat the round only if no peer runs 0.4.0. That version mistakes a repeated round for a
-        // new ring, and might finish it without a third instance.
-        if (session.are_all_extended()) {
-            session.round += must_supersede ? kRoundsSkipped : 0;
-            session.begin_extra_round(now);
-        } else {
-            session.absence.reset();
-        }
+        session.round += must_supersede ? kRoundsSkipped : 0;
+        session.begin_extra_round(now);
     }
     bool is_verified = true;
     for (const auto& [name, peer] : session.peers) {

@@ -111,16 +111,10 @@ bool SessionState::do_all_keys_await_fetch() const {
         return peer != peers.end() && peer->second.version == version &&
                peer->second.step < Step::Fetched;
     };
-    return are_all_extended() &&
-           std::all_of(moving.ranges.begin(), moving.ranges.end(), [&](const auto& range) {
-               const ReplicaSet replicas = ring->replicas(range.last);
-               return range.is_pinned || std::any_of(replicas.begin(), replicas.end(), is_fetching);
-           });
-}
-
-bool SessionState::are_all_extended() const {
-    return std::all_of(peers.begin(), peers.end(),
-                       [](const auto& peer) { return peer.second.is_extended(); });
+    return std::all_of(moving.ranges.begin(), moving.ranges.end(), [&](const auto& range) {
+        const ReplicaSet replicas = ring->replicas(range.last);
+        return range.is_pinned || std::any_of(replicas.begin(), replicas.end(), is_fetching);
+    });
 }
 
 // The peers that this instance knew before it lost contact, and that still have the same session.

@@ -72,7 +72,6 @@ struct SessionState {
     [[nodiscard]] Pins pins_of_all() const;
     void pin(const Pins& pins);
     [[nodiscard]] bool do_all_keys_await_fetch() const;
-    [[nodiscard]] bool are_all_extended() const;
     [[nodiscard]] std::vector<const State*> surviving_peers() const;
     [[nodiscard]] std::uint32_t support_of_ring() const;
     [[nodiscard]] bool has_weight(const std::string& name) const;

@@ -2,8 +2,8 @@
 //
 // A write that has timed out may still reach the replica after a later one. The program passes on
 // only the 32 bits of `held.token`, so the token carries both the replica-set fingerprint and a
-// sequence number of 16 bits for the key. Sequence number 0 is the bare fingerprint, as an owner of
-// 0.4.0 sends it, and has no order.
+// sequence number of 16 bits for the key. Sequence number 0 is the bare fingerprint, and has no
+// order. An owner sends it while it lacks the handoff state of a replica.
 //
 // The owner can't know which tokens the program sends. A replica would take a number that is half
 // the cycle ahead for an old one, so the owner limits how fast a key's number rises. Beyond that

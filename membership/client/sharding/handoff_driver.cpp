@@ -306,11 +306,8 @@ void HandoffDriver::report(const handoff::Notice& notice) {
 // if the service has no owner.
 void HandoffDriver::ask_for_keys(const RingEpoch& ring, bool is_alone, Clock::time_point now) {
     const std::lock_guard lock(mutex_);
-    // On an agent that predates handoff, the instance can't fetch from its peers. So a replicated
-    // instance takes no keys until the agent is upgraded.
-    const bool lacks_others = !handoff_.is_coordinated() && options_.copies > 1;
     const auto mine = ring.table().find(name());
-    if (!waits_for_keys_ || lacks_others || mine == nullptr || Clock::now() < suspended_until_) {
+    if (!waits_for_keys_ || mine == nullptr || Clock::now() < suspended_until_) {
         return;
     }
     const auto age = now - begun_at_;

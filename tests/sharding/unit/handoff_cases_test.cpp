@@ -39,8 +39,11 @@ class HandoffCases : public testing::Test {
             instance.service = "kv";
             instance.weight_milli = handoff.is_stuck() ? 0 : weight_milli_;
             members.emplace(member.name, member);
-            const bool is_hidden = old_agent_ != 0 && (name == old_agent_ || machine == old_agent_);
-            const WireState wire = is_hidden ? WireState() : handoff.wire_state();
+            const bool is_hidden = name == unshown_;
+            WireState wire = is_hidden ? WireState() : handoff.wire_state();
+            if (name == unmarked_ && machine != name) {
+                wire.report.limit_ms = 10'000;
+            }
             view.states[member.name + "/kv/1"] = wire;
             sessions[member.name + "/kv/1"] = wire.report.run;
         }
@@ -94,8 +97,9 @@ class HandoffCases : public testing::Test {
     Time now_{1h};
     std::uint32_t weight_milli_ = 50;
     Contact contact_ = Contact::Current;
-    char overdue_ = 0;    // Its callback is beyond the limit.
-    char old_agent_ = 0;  // It predates handoff.
+    char overdue_ = 0;   // Its callback is beyond the limit.
+    char unshown_ = 0;   // The agents list it without its handoff state.
+    char unmarked_ = 0;  // Its peers see a report without the marks.
 
   private:
     std::map<char, Handoff> all_;
@@ -299,16 +303,29 @@ TEST_F(HandoffCases, TheOnlyInstanceFlushesWhenItsAgentDiesButOnlyWithinItsLimit
     }
 }
 
-TEST_F(HandoffCases, AnUpgradedAgentCostsNoKeys) {
-    old_agent_ = 'a';
+TEST_F(HandoffCases, ASessionThatTheAgentsShowLateCostsNoKeys) {
+    unshown_ = 'a';
     add('a');
     add('b');
     run("ab");
-    ASSERT_FALSE(on('a').is_coordinated());
-    old_agent_ = 0;
+    ASSERT_FALSE(on('a').is_session_shown());
+    unshown_ = 0;
 
     EXPECT_TRUE(run("ab").empty());
     EXPECT_TRUE(on('a').is_settled() && on('b').is_settled());
+}
+
+// Such a peer may ignore pins, so it could serve a key that a request still holds here.
+TEST_F(HandoffCases, APeerWithoutTheMarksConflictsLikeOneWithOtherCopies) {
+    unmarked_ = 'a';
+    add('a');
+    add('b');
+    run("ab");
+    EXPECT_EQ(on('b').refused_by(), "a/kv/1");
+
+    unmarked_ = 0;
+    run("ab");
+    EXPECT_EQ(on('b').refused_by(), "");
 }
 
 // As while all agents are being replaced.
@@ -322,7 +339,7 @@ TEST_F(HandoffCases, KeysWithoutANewOwnerStay) {
     }
 }
 
-TEST(HandoffState, AnInstanceWithPinsLooksBusyToRelease040) {
+TEST(HandoffState, AnInstanceWithPinsLooksBusyToItsAgent) {
     const State state{session_id(1), 7, 5, Step::Evicted, 7, 9, 10s, 2, pins_for({1, kHashMax})};
     const WireState wire = encode(state);
 
@@ -336,9 +353,9 @@ TEST(HandoffState, AMalformedTagReleasesNoKey) {
     }
 }
 
-TEST(HandoffState, AReportOfRelease040IsNotTakenForAnExtendedOne) {
-    EXPECT_FALSE(decode({{0xa4, 7, 23, 7, 9, 0}}).is_extended());
-    EXPECT_FALSE(decode({{0xa5, 7, 23, 7, 9, 3333}}).is_extended());
+TEST(HandoffState, AReportWithoutTheMarksNamesNoCopies) {
+    EXPECT_EQ(decode({{0xa4, 7, 23, 7, 9, 0}}).copies, 0U);
+    EXPECT_EQ(decode({{0xa5, 7, 23, 7, 9, 3333}}).copies, 0U);
 }
 
 TEST(HandoffState, PinsCoverAnyNumberOfKeysAndFitIntoATag) {

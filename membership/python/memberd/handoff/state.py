@@ -78,7 +78,7 @@ class State(NamedTuple):
     agreed: int = 0  # the version of the latest ring that all instances had seen
     support: int = 0  # the number of owners, summed over all agreed rings
     limit: float = 0
-    copies: int = 0  # at most COPIES_DIGIT_MAX; 0 from a library of 0.4.0
+    copies: int = 0  # at most COPIES_DIGIT_MAX; 0 if the report lacks the marks
     pins: tuple[str, ...] = ()  # the leading hex digits of the hashes of keys that stay out of the round
 
     @property
@@ -89,7 +89,7 @@ class State(NamedTuple):
 def encode(state: State) -> WireState:
     """An instance with pins reports step 0, and has its real step in the tag.
 
-    So a peer or an agent of 0.4.0 waits for the pinned keys too.
+    So an agent, which ignores the tag, waits for the pinned keys too before it leaves.
     """
     limit_ms = -(-round(1000 * min(state.limit, LIMIT_MAX_S)) // LIMIT_UNIT_MS) * LIMIT_UNIT_MS
     limit_ms += 10 * state.copies + (CONFIRMED_DIGIT if state.step == Step.CONFIRMED else PLAIN_DIGIT)
@@ -119,7 +119,7 @@ def decode(wire: WireState) -> State:
 
 
 def session_id(random: int) -> int:
-    """A session id with the mark of the extended protocol, from any random 32-bit number."""
+    """A session id with the mark that peers require, from any random 32-bit number."""
     return random & ~0xFF | SESSION_MARK
 
 
