@@ -3,7 +3,7 @@ package memberd
 import "time"
 
 const (
-	defaultRestartGrace = 30 * time.Second // Agents before 0.9.0 don't say theirs.
+	defaultRestartGrace = 30 * time.Second // the agent's default, for a snapshot without the setting
 
 	// The follower runs at least once a second. After this gap, the process was paused.
 	pauseMin = 3 * time.Second

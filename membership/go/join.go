@@ -86,8 +86,7 @@ func JoinWithTags(ctx context.Context, cluster string, options JoinOptions, tags
 	return JoinWith(ctx, cluster, options, WithTags(tags))
 }
 
-// A JoinSetting is a setting of [JoinWith]. [JoinOptions] can gain no field without breaking
-// programs that list its fields by position.
+// A JoinSetting is a setting of [JoinWith].
 type JoinSetting func(*joinSettings)
 
 type joinSettings struct {
@@ -126,9 +125,7 @@ func JoinWith(ctx context.Context, cluster string, options JoinOptions, settings
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	if chosen.phiThreshold != defaultPhiThreshold { // An agent up to 0.11.0 lacks the flag.
-		arguments = append(arguments, fmt.Sprint("--phi-threshold=", chosen.phiThreshold))
-	}
+	arguments = append(arguments, fmt.Sprint("--phi-threshold=", chosen.phiThreshold))
 	dir, err := claimAgentDir(ctx, cluster, options.Listen)
 	if err != nil {
 		return nil, err

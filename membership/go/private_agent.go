@@ -133,9 +133,6 @@ func (a *privateAgent) explainStart(err error) string {
 
 // explain words an error of the agent for a user who has only the program memberd.
 func (a *privateAgent) explain(failure string) string {
-	if strings.Contains(failure, "--lifeline") && strings.Contains(failure, "--help") {
-		return a.program + " is too old for Join, which needs version 0.5.0"
-	}
 	if _, rest, _ := strings.Cut(failure, "error while loading shared libraries: "); strings.Contains(rest, "No such file") {
 		library, _, _ := strings.Cut(rest, ":")
 		return fmt.Sprintf("%s lacks the library %s: beside the libraries of its tar file or package, %s", a.program, library, imageAdvice)

@@ -3,8 +3,8 @@
 Each handoff between them would lose the values of the keys that move.
 
 Each instance publishes the identity of its table in a tag, and compares it with those of its peers. A peer without the
-tag, such as one of 0.6.0, passes. Equal identities prove nothing: a restored backup of PostgreSQL has that of its
-original.
+tag, such as one without `database=`, passes. Equal identities prove nothing: a restored backup of PostgreSQL
+has that of its original.
 """
 
 from __future__ import annotations

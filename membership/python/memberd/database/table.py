@@ -15,8 +15,8 @@ from typing import Any, NamedTuple, Protocol, TypeVar, Union
 
 T = TypeVar("T")
 TABLE = "memberd_shards"
-# The migration for alarms, in both databases. A shard without alarms, as one of 0.6.0, names its columns, and so leaves
-# this one as it is.
+# The migration for alarms, in both databases. A table of 0.6.0, or of shards without alarms, lacks the column. A shard
+# without alarms names its columns, and so leaves this one as it is.
 ALARM_INDEX = f"{TABLE}_alarm"
 ADD_ALARM = f"ALTER TABLE {TABLE} ADD COLUMN alarm bigint"
 INDEX_ALARM = f"CREATE INDEX IF NOT EXISTS {ALARM_INDEX} ON {TABLE} (service, alarm, key) WHERE alarm IS NOT NULL"

@@ -98,8 +98,7 @@ def agent_arguments(options: Options, folder: str) -> list[str]:
         f"{FLAGS[option]}={value}" for option, value in {**options, "name": name}.items() if option in FLAGS and value
     ]
     words += [word for seed in options["seeds"] for word in ("--join", seed)]
-    if options["phi_threshold"] != PHI_THRESHOLD_DEFAULT:  # An agent up to 0.11.0 lacks the flag.
-        words.append(f"--phi-threshold={options['phi_threshold']}")
+    words.append(f"--phi-threshold={options['phi_threshold']}")
     # The agent needs UTF-8, whatever this program's locale is.
     words += [os.fsdecode(f"--tag={tag}={value}".encode()) for tag, value in options["tags"].items()]
     words += ["--http-public"] * bool(options["http"]) + ["--insecure"] * (not options["keys"])

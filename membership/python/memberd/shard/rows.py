@@ -4,7 +4,7 @@ The invariants of deletion, and what keeps each:
 
 D1  An owner that has seen a row never overwrites its deletion or its successor. A deletion is a save: it succeeds only
     at the row version that the owner knows. A save inserts only at the version 0, which stands for no row, and each
-    new row draws a random version. Instances of 0.6.0 and 0.7.0 save by the same rule.
+    new row draws a random version.
 D2  An acknowledged deletion has removed the row, and so its alarm. Write-behind never defers it, and no later change
     joins its group: the save would then update the old row, and an instance without `on_alarm` would keep the alarm.
 D3  After its own deletion, an owner knows the version 0, and its next block starts from default().

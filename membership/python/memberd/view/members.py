@@ -178,7 +178,7 @@ class RingStep:
 def member_of(document: dict[str, Any]) -> Member:
     return Member(
         host=document["address"].rpartition(":")[0].strip("[]"),
-        cause=document.get("cause", ""),  # An older agent doesn't say it.
+        cause=document.get("cause", ""),
         tags=dict(document["tags"]),
         **{key: document[key] for key in ("name", "id", "address", "zone", "weight", "state", "health")},
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-RESTART_GRACE_S = 30.0  # Agents before 0.9.0 don't say theirs.
+RESTART_GRACE_S = 30.0  # the agent's default, until a snapshot gives its setting
 PAUSE_MIN_S = 3  # The library's thread runs twice a second. After this gap, the process was paused.
 MISSING_ALONE_S, MISSING_S = 10, 2  # while the agent has no peer; after it has found one
 CAUSE_MISSING = "not found after the agent's restart"

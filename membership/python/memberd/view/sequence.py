@@ -101,13 +101,13 @@ class EventSequence:
         members = self._connection.collect_page(request_id, status, payload)
         if members is None:
             return False
-        self.agent = payload.get("agent", "")  # An older agent doesn't say it.
+        self.agent = payload.get("agent", "")
         self._replace_view(payload["epoch"], payload["seq"], {member["name"]: member for member in members})
         self.restart_grace_s = payload.get("restart_grace_s", RESTART_GRACE_S)
         self.epoch, self.seq = payload["epoch"], payload["seq"]
         self._connection.on_snapshot_applied()
         self._staleness.note_snapshot()
-        self._apply_problem(payload.get("problem", {"kind": "", "text": ""}))  # An older agent says nothing about it.
+        self._apply_problem(payload.get("problem", {"kind": "", "text": ""}))
         self._kept = {seq: kept for seq, kept in self._kept.items() if seq > self.seq and kept[0] == self.epoch}
         self._apply_kept()
         if self._kept:
