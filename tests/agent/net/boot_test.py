@@ -20,7 +20,7 @@ import zmq
 from tests.support import SOURCES
 from tests.support.agents import NodeWithFiles, agent_folder, free_ports, remove_agent_folder
 from tests.support.queries import NO_ERROR, NXDOMAIN, SERVFAIL, ask_http, read_dns, send_dns
-from tests.support.releases import extract, needs_history
+from tests.support.releases import RELEASES, extract, needs_history
 from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv.pop(1), sys.argv.pop(1)
@@ -138,12 +138,12 @@ class Boot(unittest.TestCase):
         self.assertEqual([member["name"] for member in replies["snapshot"]["members"]], ["birch"])
         self.assertEqual(metrics.result(), (200, "overdue"))
 
-    @needs_history("0.7.0")
+    @needs_history(list(RELEASES)[-1])
     def test_libraries_keep_their_ring_while_a_restarting_agent_waits_for_its_peer(self):
         ash = self.enterContext(Machine(self.root, "ash").declare_web())
         birch = self.enterContext(Machine(self.root, "birch", ash))
         birch.wait_for("web", "web runs", state="ready")
-        extract("0.7.0", self.root, "membership/python")
+        extract(list(RELEASES)[-1], self.root, "membership/python")
         followers = []
         for sources in self.root, SOURCES:
             variables = {**os.environ, "PYTHONPATH": str(sources / "membership/python")}
@@ -154,7 +154,7 @@ class Boot(unittest.TestCase):
 
         birch.stop_agent(signal.SIGUSR1)
         birch.agent.stdout.close()
-        (birch.runtime_dir / "table").unlink()  # as after an upgrade from 0.8.0
+        (birch.runtime_dir / "table").unlink()  # So the agent knows no peer until its sync.
         ash.agent.send_signal(signal.SIGSTOP)
         birch.start_agent()
         wait_until(lambda: birch.ask("info")["uptime_s"] > 1.5, "the libraries have asked for a snapshot")

@@ -20,7 +20,6 @@ NUMBERS = itertools.count()
 OLD_SERVER = """
 import sys, memberd
 rooms = memberd.connect(sys.argv[1]).shard(sys.argv[2], 0, database=sys.argv[3], default=list)
-assert not hasattr(memberd.Entry, "delete")
 for line in sys.stdin:
     try:
         with rooms.hold(line.strip()) as room:
@@ -76,13 +75,17 @@ class OwnTable:
             lambda: f"{keys} have rung: {self.rows()}",
         )
 
-    def start_released(self, release):
-        """Returns the process, and a function that tells whether it could append to a key."""
+    def start_released(self):
+        """Starts an instance with the last release's library, and without `on_alarm`.
+
+        Returns the process, and a function that tells whether it could append to a key.
+        """
 
         def append(key):
             print(key, file=old.stdin, flush=True)
             return old.stdout.readline() == "ok\n"
 
+        release = list(releases.RELEASES)[-1]
         releases.extract(release, f"{ROOT}/{release}", "membership/python")
         old = self.enterContext(
             subprocess.Popen(

@@ -440,8 +440,8 @@ class AnyDatabase(OwnTable):
         self.service, key, text, _ = before[0]
         self.assertEqual(self.read(self.shard(), key), json.loads(text))
 
-    def test_an_instance_of_0_6_0_keeps_working_and_its_alarms_wait_for_a_newer_owner(self):
-        old, old_appends = self.start_released("0.6.0")
+    def test_alarms_outlast_an_owner_without_a_handler(self):
+        old, old_appends = self.start_released()
         wait(lambda: old_appends("before"), "the old instance saves")
         is_deployed = threading.Event()  # Until then, the handler fails, so the alarms stay due.
         rooms = self.shard(on_alarm=lambda key, room: 1 / is_deployed.is_set() and ring(key, room))

@@ -24,7 +24,7 @@ import unittest
 import aiohttp
 
 from tests.sharding.system.asgi_servers import HERE, LIMIT_S, Lab, Program, command
-from tests.support.releases import extract
+from tests.support.releases import RELEASES, extract
 from tests.support.safety import expect_safe
 
 from memberd.keep.ports import local_port
@@ -364,10 +364,10 @@ class Daphne(Conformance, Processes):
 class MixedVersions(Processes):
     @classmethod
     def variables_of(cls, number):
-        extract("0.6.0", LAB.root / "0.6.0", "membership/python")
-        return {"ONLY_FASTAPI": "1"} | ({"PYTHONPATH": f"{LAB.root}/0.6.0/membership/python:{HERE}"} if number else {})
+        extract(list(RELEASES)[-1], LAB.root / "last", "membership/python")
+        return {"ONLY_FASTAPI": "1"} | ({"PYTHONPATH": f"{LAB.root}/last/membership/python:{HERE}"} if number else {})
 
-    def test_this_version_and_0_6_0_forward_to_each_other(self):
+    def test_this_version_and_the_last_release_forward_to_each_other(self):
         for (first, owner), rest in itertools.product(
             itertools.permutations(self.servers), ["a%2Fb?x=|", "a" * 7000, "a?q=" + "b" * 7000]
         ):

@@ -15,8 +15,8 @@ from tests.client.system.probe_cluster import KEYS, LIMIT_S
 from tests.services.system.hangs_test import OUT, READY, expect, follow, run_scenarios, shown
 from tests.support import LIBRARY, SOURCES
 from tests.support.instances import start
-from tests.support.releases import extract
-from tests.support.waits import poll, wait_until
+from tests.support.releases import RELEASES, extract
+from tests.support.waits import wait_until
 
 OFF_RING_S = 25  # more than twice the default limit
 RAISED_LIMIT_S = 120
@@ -97,13 +97,9 @@ def test_a_request_that_blocks_before_its_hold_succeeds(cluster):
     expect_one_report(Pair(cluster, "threads"), "report-then-hold")
 
 
-def test_a_peer_of_an_older_release_waits_for_the_key(cluster):
-    extract("0.10.0", cluster.folder, "membership/python")
-    pair = Pair(cluster, "asyncio", peer_library=cluster.folder / "membership/python")
-    answer = pair.block("report")
-    assert not poll(lambda: pair.send(pair.busy, "visit")(), OFF_RING_S, 0.1), "the peer doesn't serve the key"
-    pair.resume()
-    assert answer() == ["report"]
+def test_a_peer_of_the_last_release_waits_for_the_key(cluster):
+    extract(list(RELEASES)[-1], cluster.folder, "membership/python")
+    expect_one_report(Pair(cluster, "asyncio", peer_library=cluster.folder / "membership/python"), "report")
 
 
 def seconds_until_the_held_key_moves(pair):

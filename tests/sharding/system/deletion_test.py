@@ -71,24 +71,22 @@ class AnyDatabase(OwnTable):
             self.assertRaises(memberd.Elsewhere, self.delete, rooms, key)
         expect_safe(set(self.rows()) == set(keys), "an owner deletes no row that it hasn't seen")
 
-    def test_an_owner_of_any_release_that_has_seen_a_row_overwrites_neither_its_deletion_nor_its_successor(self):
+    def test_an_owner_that_has_seen_a_row_overwrites_neither_its_deletion_nor_its_successor(self):
         """The deleting shard runs under another name, so that both own all keys, as in a partition."""
-        for release in "0.6.0", "0.7.0":
-            old, old_appends = self.start_released(release)
-            for key in "deleted", "replaced":
-                wait(lambda: old_appends(key), "the old instance saves")
-            rooms = self.open_beside()
-            for key in "deleted", "replaced":
-                self.delete(rooms, key)
-            self.say(rooms, "replaced", "successor")
+        old, old_appends = self.start_released()
+        for key in "deleted", "replaced":
+            wait(lambda: old_appends(key), "the old instance saves")
+        rooms = self.open_beside()
+        for key in "deleted", "replaced":
+            self.delete(rooms, key)
+        self.say(rooms, "replaced", "successor")
 
-            refused = [not old_appends(key) for key in ("deleted", "replaced")]
-            expect_safe(self.rows() == {"replaced": (["successor"], None)}, f"{release} has written: {self.rows()}")
-            self.assertEqual((refused, old_appends("deleted")), ([True, True], True))
-            self.assertEqual(self.rows()["deleted"], (["old"], None))
-            old.stdin.close()
-            self.assertEqual(old.wait(), 0)
-            self.sql("DELETE FROM memberd_shards")
+        refused = [not old_appends(key) for key in ("deleted", "replaced")]
+        expect_safe(self.rows() == {"replaced": (["successor"], None)}, f"the old owner has written: {self.rows()}")
+        self.assertEqual((refused, old_appends("deleted")), ([True, True], True))
+        self.assertEqual(self.rows()["deleted"], (["old"], None))
+        old.stdin.close()
+        self.assertEqual(old.wait(), 0)
 
     def open_beside(self):
         service, table_at = self.service, memberd.database.threaded.table_at
