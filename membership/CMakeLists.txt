@@ -18,8 +18,7 @@ add_library(memberd_client STATIC ${MEMBERD_CLIENT_SOURCES} ${MEMBERD_CLIENT_BEL
 add_library(memberd::client ALIAS memberd_client)
 set_target_properties(memberd_client PROPERTIES EXPORT_NAME client)
 target_compile_features(memberd_client PUBLIC cxx_std_20)
-# compat/ serves the include paths of earlier releases. It is installed into the same folder as the other headers.
-target_include_directories(memberd_client PUBLIC $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}> $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/compat>)
+target_include_directories(memberd_client PUBLIC $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}>)
 target_link_libraries(memberd_client PUBLIC nlohmann_json::nlohmann_json Threads::Threads PRIVATE PkgConfig::XXHASH)
 
 # Another project may turn on any warning or clang-tidy check, and treat it as an error. Our sources and headers are exempt.

@@ -115,7 +115,7 @@ class Client {
     // Until when the agent counts as starting: a moment after it has last said so.
     [[nodiscard]] std::chrono::steady_clock::time_point starting_until() const;
 
-    // The agent's setting `restart_grace`, as of the last snapshot. 30 s for agents before 0.9.0.
+    // The agent's setting `restart_grace`, as of the last snapshot. 30 s before the first.
     [[nodiscard]] Milliseconds restart_grace() const;
 
     // Why this user may not talk to the agent, and the command that fixes it. Empty if that isn't

@@ -31,20 +31,12 @@
 // client.hpp offers more control, and no threads or exceptions.
 #pragma once
 
-// Applications rely on these too: algorithm, any, cassert, cmath, cstring, iterator and numeric.
-#include <algorithm>
-#include <any>
-#include <cassert>
 #include <chrono>
-#include <cmath>
 #include <cstddef>
 #include <cstdint>
-#include <cstring>
 #include <functional>
-#include <iterator>
 #include <map>
 #include <memory>
-#include <numeric>
 #include <optional>
 #include <stdexcept>
 #include <string>
@@ -128,9 +120,9 @@ class Registration {
     void set_tags(const std::map<std::string, std::string>& tags);
     // Sets this instance's share of keys and requests, relative to other instances.
     void set_weight(double weight);
-    // Ends the instance, and waits at most 5 s until Service::subscribe_moves() or on_moved() has
-    // reported the outgoing keys. A program that hands off its keys there must call this before it
-    // cancels that subscription or exits.
+    // Ends the instance, and waits at most 5 s until Service::subscribe_moves() has reported the
+    // outgoing keys. A program that hands off its keys there must call this before it cancels that
+    // subscription or exits.
     void stop();
     // Like stop(), but the instance retains its keys for `hold`, whatever ServeOptions::hold says.
     // With 0, other instances get them at once.
@@ -265,14 +257,6 @@ class Service {
     MEMBERD_ABI Subscription
     subscribe_ring(std::function<void(const Service& before, const Service& after)> function) const;
 
-    // As subscribe_moves(), subscribe_instances() and subscribe_ring(), but the calls end only with
-    // the Cluster. So declare the variables that the function uses before the Cluster.
-    MEMBERD_ABI void on_moved(std::function<void(const Move&)> function,
-                              std::size_t copies = 1) const;
-    MEMBERD_ABI void on_changed(std::function<void(const InstanceChange&)> function) const;
-    MEMBERD_ABI void on_ring_changed(
-        std::function<void(const Service& before, const Service& after)> function) const;
-
     // Chooses an instance that is ready; the result is false if there is none. Ejects an instance
     // for a while when requests to it fail; see Picked.
     [[nodiscard]] MEMBERD_ABI Picked pick(By by = By::Requests) const;
@@ -290,14 +274,10 @@ class Service {
     Service(std::shared_ptr<ClusterCore> core, std::shared_ptr<FollowedService> followed);
 
     [[nodiscard]] FollowedService& followed() const;
-    [[nodiscard]] std::shared_ptr<ClusterCallback> callback_for_ring(
-        std::function<void(const Service& before, const Service& after)> function) const;
 
     std::shared_ptr<ClusterCore> core_;
     std::shared_ptr<FollowedService> followed_;
 };
-
-using ViewCopy = View;  // the earlier name of what Cluster::view() returns
 
 // The connection to the agent, or a member of the cluster in this process. When the Cluster is
 // destroyed, the instances of this process end and the answers no longer change. An embedded member
@@ -383,8 +363,6 @@ class Cluster {
     // behind, it gets one change for each member that differs. Its thread, its exceptions and its
     // end are as with Service::subscribe_moves().
     MEMBERD_ABI Subscription subscribe_members(std::function<void(const MemberChange&)> function);
-    // The same, but the calls end only with the Cluster.
-    MEMBERD_ABI void on_member_changed(std::function<void(const MemberChange&)> function);
 
     // The members and all that they offer. O(members): it copies them.
     [[nodiscard]] MEMBERD_ABI View view() const;
@@ -394,8 +372,6 @@ class Cluster {
     // Batch. A problem event that the library adds, as for a silent agent, repeats the latest
     // `seq`.
     MEMBERD_ABI Subscription subscribe_events(std::function<void(const Batch&)> function);
-    // The same, but the calls end only with the Cluster.
-    void on_events(std::function<void(const Batch&)> function);
     // False if the agent has been silent for 5 s. Queries then answer from the last view.
     [[nodiscard]] bool is_current() const;
     // Why the answers may be stale: `kind` for programs, `text` for logs and users. False if there
@@ -461,8 +437,7 @@ struct JoinOptions {
 // the member is `driven`.
 Cluster join(const JoinOptions& options = {});
 
-// As join(), with further settings. JoinOptions can gain no field without breaking programs that
-// destructure it, so each new setting is a function of this class.
+// As join(), with a timing profile, a threshold for phi, or tags.
 //
 //     auto cluster = memberd::JoinBuilder({.seeds = {"ash"}, .cluster = "prod"})
 //                        .profile("wan")
@@ -491,8 +466,5 @@ class JoinBuilder {
     double phi_threshold_ = 8;
     std::map<std::string, std::string> tags_;
 };
-
-// The earlier form of JoinBuilder(options).profile(profile).join().
-MEMBERD_ABI Cluster join_with_profile(const std::string& profile, const JoinOptions& options = {});
 
 }  // namespace memberd

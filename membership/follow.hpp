@@ -47,8 +47,6 @@ class Follow {
     // Makes needs_snapshot() true, because the view may be out of date.
     void require_snapshot() { needs_snapshot_ = true; }
 
-    void doubt() { require_snapshot(); }  // its earlier name
-
   private:
     void keep(std::uint64_t epoch, Event event);
     void apply_kept(Batch& batch);

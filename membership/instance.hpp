@@ -132,11 +132,8 @@ class InstanceLoad {
     std::atomic<std::uint64_t> failed_key_ = 0;  // of the latest bad answer
 };
 
-// The prefix of the reason of an instance that is unhealthy only because it doesn't listen yet.
-inline constexpr std::string_view kIsStarting = "it is starting";
-
 // What is known about an instance. Immutable: an update makes a new one.
-struct InstanceInfo {  // Older programs need this order of the fields.
+struct InstanceInfo {
     std::string name;  // "ash/web/1": member, service, number
     std::string member;
     std::string service;

@@ -34,7 +34,7 @@ inline constexpr std::string_view kCauseLosesPackets = "loses many packets";
 // The member reports that it reaches its peers but none reaches it, so they declare it dead.
 inline constexpr std::string_view kCauseUnreached = "isn't reached by others";
 
-struct MemberInfo {  // Older programs need this order of the fields.
+struct MemberInfo {
     std::string name;
     std::string id;       // 16 hex digits; changes when the member's agent restarts
     std::string address;  // "host:port"

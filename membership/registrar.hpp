@@ -38,9 +38,9 @@ struct ServeOptions {
     // How long the instance keeps its keys after its end. If it restarts within this time, no key
     // moves.
     std::chrono::milliseconds hold{0};
-    // Called if the agent refuses to register the instance again, is down for long, or is too old
-    // to run its health check. The text is a sentence. Runs on the library's thread, so it must be
-    // quick. By default, the sentence goes to stderr.
+    // Called if the agent refuses to register the instance again, or is down for long. The text is
+    // a sentence. Runs on the library's thread, so it must be quick. By default, the sentence goes
+    // to stderr.
     std::function<void(const std::string&)> on_problem = {};
     // The health check that the agent runs: "/health" asks for this path over HTTP, "grpc" for the
     // server's health, and "tcp" only connects. After three failures in a row, or 9 s without an
@@ -74,14 +74,11 @@ struct RegisteredInstance : OfferedInstance {
 
     bool has_ended = false;  // the agent has removed the instance, or never accepted it
     std::chrono::steady_clock::time_point retry_at{};
-    std::string problem;       // why it isn't registered, or why the last change was refused
-    bool lacks_order = false;  // the agent is too old for Cluster::keep()
+    std::string problem;  // why it isn't registered, or why the last change was refused
 
     decltype(tags) sent_tags;      // the program's tags at the latest request
     decltype(tags) accepted_tags;  // the latest that any agent has confirmed
 };
-
-using Place = RegisteredInstance;  // its earlier name
 
 class Registrar {
   public:

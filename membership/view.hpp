@@ -108,24 +108,6 @@ struct FoundInstance {
 
 using Members = std::map<std::string, MemberInfo, std::less<>>;
 
-// The type of View::members, which is called like a function. It is an object so that both of these
-// work: the first needs a copy of a temporary view, the second a member without overloads.
-//
-//     for (const auto& [name, member] : cluster.view().members()) {  // The view is gone by then.
-//     std::invoke(&View::members, view)
-class ViewMembers : public Members {
-  public:
-    ViewMembers() = default;
-
-    explicit ViewMembers(Members members) : Members(std::move(members)) {}
-
-    [[nodiscard]] const Members& operator()() const& { return *this; }
-
-    [[nodiscard]] Members operator()() && { return std::move(*this); }
-
-    [[nodiscard]] Members operator()() const&& { return *this; }
-};
-
 class View {
   public:
     View() = default;
@@ -136,9 +118,18 @@ class View {
     // one does with which the library reports a silent agent.
     MEMBERD_ABI void apply(const Event& event);
 
-    // By name. Includes members that are dead or have left, until they are forgotten. Only apply()
-    // changes them.
-    ViewMembers members;
+    // By name. Includes members that are dead or have left, until they are forgotten.
+    [[nodiscard]] const Members& members() const& { return members_; }
+
+    // A temporary view returns them by value, so that this loop is safe:
+    //
+    //     for (const auto& [name, member] : cluster.view().members()) {  // The view is gone here.
+    [[nodiscard]] Members members() && { return std::move(members_); }
+
+    [[nodiscard]] Members members() const&& { return members_; }
+
+    // For code that assembles a view. Changes neither seq() nor ring_digest().
+    [[nodiscard]] Members& mutable_members() MEMBERD_BORROWED { return members_; }
 
     // Nullptr if no member has this name. Valid as long as this view.
     [[nodiscard]] MEMBERD_ABI const MemberInfo* find(std::string_view name) const MEMBERD_BORROWED;
@@ -155,7 +146,7 @@ class View {
 
     [[nodiscard]] const std::string& ring_digest() const MEMBERD_BORROWED { return ring_digest_; }
 
-    // The name of the member whose agent this view comes from. Empty if an older agent gave it.
+    // The name of the member whose agent this view comes from. Empty before the first snapshot.
     [[nodiscard]] const std::string& agent() const MEMBERD_BORROWED { return agent_; }
 
     void set_agent(std::string name) { agent_ = std::move(name); }
@@ -176,6 +167,7 @@ class View {
     [[nodiscard]] MEMBERD_ABI Ring build_ring() const;
 
   private:
+    Members members_;
     std::uint64_t epoch_ = 0;
     std::uint64_t seq_ = 0;
     std::string ring_digest_;

@@ -27,7 +27,6 @@ FLAGS = [
     "-std=c++20",
     "-w",
     f"-I{SOURCES}",
-    f"-I{SOURCES}/membership/compat",
     "-DMEMBERD_DOCUMENT_DECLARED",
     "-DMSGPACK_NO_BOOST",
     "-DSPDLOG_COMPILED_LIB",

@@ -1,6 +1,7 @@
 // Prints what a subscriber in C++ receives. See README.md.
 #include <atomic>
 #include <chrono>
+#include <cmath>
 #include <cstdint>
 #include <cstdio>
 #include <iostream>
@@ -8,6 +9,7 @@
 #include <string>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include <nlohmann/json.hpp>
 
@@ -80,10 +82,10 @@ class Probe {
         : service_(service),
           cluster_(std::move(cluster)) {
         say("connected");
-        cluster_.on_events(on_events);
-        cluster_.on_member_changed(on_member);
-        cluster_.service(service).on_changed(on_instance);
-        cluster_.service(service).on_ring_changed(on_ring);
+        subscriptions_.push_back(cluster_.subscribe_events(on_events));
+        subscriptions_.push_back(cluster_.subscribe_members(on_member));
+        subscriptions_.push_back(cluster_.service(service).subscribe_instances(on_instance));
+        subscriptions_.push_back(cluster_.service(service).subscribe_ring(on_ring));
     }
 
     ~Probe() { is_blocked_ = false; }
@@ -132,7 +134,8 @@ class Probe {
         }
         say("served " + me_->name());
         if (is_first) {
-            cluster_.service(service_).on_moved([this](const auto& move) { on_move(move); });
+            subscriptions_.push_back(cluster_.service(service_).subscribe_moves(
+                [this](const auto& move) { on_move(move); }));
         }
     }
 
@@ -170,6 +173,7 @@ class Probe {
     std::atomic<bool> is_blocked_ = false;
     int name_count_ = 0;
     std::optional<memberd::Registration> me_;
+    std::vector<memberd::Subscription> subscriptions_;
     memberd::Cluster cluster_;  // last, because its callbacks use the other fields
 };
 

@@ -1,5 +1,4 @@
-// The five kinds of callback of cluster.hpp, and Subscription. Each on_...() function and its
-// subscribe_...() twin start the same ClusterCallback; only the twin returns a way to cancel it.
+// The five kinds of callback of cluster.hpp, and Subscription.
 #include <algorithm>
 #include <utility>
 
@@ -26,15 +25,6 @@ std::function<void(Arguments...)> until_cancelled(const ClusterCallback& callbac
             (*shared)(arguments...);
         }
     };
-}
-
-void start_callback(const std::shared_ptr<ClusterCore>& core, const SharedCallback& callback) {
-    if (core == nullptr) {
-        return;
-    }
-    if (const Status started = core->callbacks.start(callback); !started) {
-        throw ClusterError(started.error().text);
-    }
 }
 
 // After a gap, any key may have been away. So the keys that have left are followed by all that this
@@ -177,7 +167,13 @@ Subscription::Subscription(const std::shared_ptr<ClusterCore>& core,
                            std::shared_ptr<ClusterCallback> callback)
     : core_(core),
       callback_(std::move(callback)) {
-    start_callback(core, callback_);  // Last, because the first call may use this object.
+    if (core == nullptr) {
+        return;
+    }
+    // Last, because the first call may use this object.
+    if (const Status started = core->callbacks.start(callback_); !started) {
+        throw ClusterError(started.error().text);
+    }
 }
 
 // The former callback ends last, because its captures may own this object.
@@ -199,17 +195,9 @@ void Subscription::cancel() noexcept {
     }
 }
 
-void Service::on_moved(std::function<void(const Move&)> function, std::size_t copies) const {
-    start_callback(core_, callback_for_moves(core_.get(), followed_, std::move(function), copies));
-}
-
 Subscription Service::subscribe_moves(std::function<void(const Move&)> function,
                                       std::size_t copies) const {
     return {core_, callback_for_moves(core_.get(), followed_, std::move(function), copies)};
-}
-
-void Service::on_changed(std::function<void(const InstanceChange&)> function) const {
-    start_callback(core_, callback_for_instances(core_.get(), followed_, std::move(function)));
 }
 
 Subscription Service::subscribe_instances(
@@ -217,10 +205,10 @@ Subscription Service::subscribe_instances(
     return {core_, callback_for_instances(core_.get(), followed_, std::move(function))};
 }
 
-SharedCallback Service::callback_for_ring(
+Subscription Service::subscribe_ring(
     std::function<void(const Service& before, const Service& after)> function) const {
     if (core_ == nullptr) {
-        return nullptr;
+        return {};
     }
     const auto fixed_at = [name = followed_->name](const ServiceTable& table) {
         return Service(nullptr, std::make_shared<FollowedService>(name, table));
@@ -238,29 +226,11 @@ SharedCallback Service::callback_for_ring(
     };
     auto callback = std::make_shared<ClusterCallback>();
     feed_rings(*callback, *core_, followed_, std::move(on_ring), false);
-    return callback;
-}
-
-void Service::on_ring_changed(
-    std::function<void(const Service& before, const Service& after)> function) const {
-    start_callback(core_, callback_for_ring(std::move(function)));
-}
-
-Subscription Service::subscribe_ring(
-    std::function<void(const Service& before, const Service& after)> function) const {
-    return {core_, callback_for_ring(std::move(function))};
-}
-
-void Cluster::on_member_changed(std::function<void(const MemberChange&)> function) {
-    start_callback(core_, callback_for_members(*core_, std::move(function)));
+    return {core_, std::move(callback)};
 }
 
 Subscription Cluster::subscribe_members(std::function<void(const MemberChange&)> function) {
     return {core_, callback_for_members(*core_, std::move(function))};
-}
-
-void Cluster::on_events(std::function<void(const Batch&)> function) {
-    start_callback(core_, callback_for_events(*core_, std::move(function)));
 }
 
 Subscription Cluster::subscribe_events(std::function<void(const Batch&)> function) {

@@ -71,10 +71,6 @@ Cluster join(const JoinOptions& options) {
     return JoinBuilder(options).join();
 }
 
-Cluster join_with_profile(const std::string& profile, const JoinOptions& options) {
-    return JoinBuilder(options).profile(profile).join();
-}
-
 JoinBuilder& JoinBuilder::profile(std::string name) {
     profile_ = std::move(name);
     return *this;

@@ -13,7 +13,6 @@
 // Part of the client package, so it includes only standard headers and the client's own.
 #pragma once
 
-#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -59,23 +58,10 @@ struct RingPoint {
     bool operator==(const RingPoint&) const = default;
 };
 
-using RingLoadList = std::span<const std::uint64_t>;
-
-// The load of a member, by its index in Ring::members(). Made from a function, or from a list with
-// one load for each member.
-struct RingLoadOfMember : std::function<std::uint64_t(std::size_t)> {
-    using function::function;
-
-    template <std::convertible_to<RingLoadList> List>
-    RingLoadOfMember(const List& list)  // NOLINT(google-explicit-constructor)
-        : function([loads = RingLoadList(list)](std::size_t index) { return loads[index]; }) {}
-};
-
 // How many requests each member is serving now. The caller counts them, for Ring::pick().
 struct RingLoads {
-    RingLoadOfMember of_member;
-    std::uint64_t total = 0;          // the sum over all members
-    RingLoadOfMember by_member = {};  // the earlier name of `of_member`, used if that is empty
+    std::function<std::uint64_t(std::size_t)> of_member;  // by its index in Ring::members()
+    std::uint64_t total = 0;                              // the sum over all members
 };
 
 // The position of a key on the circle.

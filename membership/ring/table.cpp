@@ -105,11 +105,11 @@ std::uint32_t RingTable::pick(std::uint64_t key_hash, const RingLoads& loads, do
     }
     const double capacity_per_weight =
         bound * (static_cast<double>(loads.total) + 1) / static_cast<double>(weight_sum);
-    const RingLoadOfMember& load = loads.of_member ? loads.of_member : loads.by_member;
     // A whole number is below ceil(x) exactly if it is below x.
     const auto has_room = [&](std::uint32_t slot) {
         const double weight = std::min(members.in_slot(slot)->weight_milli, kRingWeightMilliMax);
-        return static_cast<double>(load(members.index_of(slot))) < capacity_per_weight * weight;
+        return static_cast<double>(loads.of_member(members.index_of(slot))) <
+               capacity_per_weight * weight;
     };
     const std::uint32_t first = circle.owner(key_hash);
     if (has_room(first)) {

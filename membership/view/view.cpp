@@ -247,7 +247,7 @@ Result<Event> event_from_document(const Document& document) {
 }
 
 View::View(std::uint64_t epoch, std::uint64_t seq, std::string ring_digest, Members list)
-    : members(std::move(list)),
+    : members_(std::move(list)),
       epoch_(epoch),
       seq_(seq),
       ring_digest_(std::move(ring_digest)) {}
@@ -265,10 +265,10 @@ void View::apply(const Event& event) {
         case EventType::Updated:
         case EventType::Service:
         case EventType::Link:
-            members.insert_or_assign(event.member->name, *event.member);
+            members_.insert_or_assign(event.member->name, *event.member);
             break;
         case EventType::Forgotten:
-            members.erase(event.member->name);
+            members_.erase(event.member->name);
             break;
         case EventType::Majority:
             majority_ = event.majority;
@@ -281,7 +281,7 @@ void View::apply(const Event& event) {
             break;
         case EventType::Keys:
             if (const auto [member, instance] = find_instance(event.keeper); instance != nullptr) {
-                auto& services = members.find(member->name)->second.services;
+                auto& services = members_.find(member->name)->second.services;
                 services[static_cast<std::size_t>(instance - services.data())].keys = event.keys;
             }
             break;
@@ -291,8 +291,8 @@ void View::apply(const Event& event) {
 }
 
 const MemberInfo* View::find(std::string_view name) const {
-    const auto found = members.find(name);
-    return found == members.end() ? nullptr : &found->second;
+    const auto found = members_.find(name);
+    return found == members_.end() ? nullptr : &found->second;
 }
 
 FoundInstance View::find_instance(std::string_view name) const {
@@ -301,7 +301,7 @@ FoundInstance View::find_instance(std::string_view name) const {
 
 Ring View::build_ring() const {
     std::vector<RingMember> on_ring;
-    for (const auto& [name, member] : members) {
+    for (const auto& [name, member] : members_) {
         if (member.is_on_ring()) {
             on_ring.push_back(ring_member(member));
         }

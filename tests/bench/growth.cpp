@@ -158,7 +158,7 @@ double client_ms(std::size_t n, const View& after, const std::string& member) {
 
 double member_change_ms(std::size_t n) {
     tests::ScriptedCluster rig(n);
-    rig.cluster.on_member_changed([](const MemberChange& change) {
+    const Subscription members = rig.cluster.subscribe_members([](const MemberChange& change) {
         if (change.before) {
             static_cast<void>(change.moves());
         }

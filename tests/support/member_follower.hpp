@@ -1,4 +1,4 @@
-// A program that knows the members and the owners of its keys only from on_member_changed().
+// A program that knows the members and the owners of its keys only from subscribe_members().
 #pragma once
 
 #include <algorithm>
@@ -14,7 +14,6 @@
 
 namespace memberd::tests {
 
-// It must outlive the callbacks of its Cluster.
 class MemberFollower {
   public:
     using Lines = std::vector<std::string>;
@@ -23,7 +22,8 @@ class MemberFollower {
         for (int i = 0; i < 50; ++i) {
             owners_["user:" + std::to_string(i)] = "";
         }
-        cluster.on_member_changed([this](const MemberChange& change) { apply(change); });
+        subscription_ =
+            cluster.subscribe_members([this](const MemberChange& change) { apply(change); });
     }
 
     // The changes since the last call, such as "ash is dead".
@@ -62,6 +62,7 @@ class MemberFollower {
     std::mutex mutex_;
     Lines lines_;
     std::map<std::string, std::string> owners_;  // by key
+    Subscription subscription_;                  // last, because its callback uses the other fields
 };
 
 }  // namespace memberd::tests

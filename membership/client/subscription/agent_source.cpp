@@ -63,7 +63,7 @@ void AgentSource::keep_missing(const View& before) {
         missing_->view = listed;
     }
     for (const std::string& name : missing_->names) {
-        missing_->view.members.emplace(name, before.members.at(name));
+        missing_->view.mutable_members().emplace(name, before.members().at(name));
     }
 }
 

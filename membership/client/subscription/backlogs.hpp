@@ -21,8 +21,8 @@ struct Ownership {
     std::uint64_t gap_count = 0;     // changes if rings are missing before this one
 };
 
-// For on_moved() and on_ring_changed(). It skips no ring silently, because keys may leave with one
-// ring and return with the next.
+// For subscribe_moves() and subscribe_ring(). It skips no ring silently, because keys may leave
+// with one ring and return with the next.
 class RingBacklog {
   public:
     static constexpr std::size_t kRingsMax = 64;
@@ -41,7 +41,7 @@ class RingBacklog {
     bool is_behind_ = false;
 };
 
-// For on_events(). If the callback is too slow, `resynced` replaces its events.
+// For subscribe_events(). If the callback is too slow, `resynced` replaces its events.
 class EventBacklog {
   public:
     void add(const Batch& news);

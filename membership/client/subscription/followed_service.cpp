@@ -44,7 +44,7 @@ void FollowedService::offer_each(Ownership ownership, const std::vector<Event>& 
         }
         View of_member;
         if (event.type != EventType::Forgotten) {
-            of_member.members.emplace(event.member->name, *event.member);
+            of_member.mutable_members().emplace(event.member->name, *event.member);
         }
         ownership.table = ownership.table.updated_for(of_member, name, {&event.member->name, 1});
         for (const auto& backlog : backlogs) {

@@ -28,8 +28,6 @@ constexpr auto kAbsenceMax = 10s;
 // Reasons are cut to this size, because the agent refuses a line that is too long.
 constexpr std::size_t kSentReasonBytesMax = 1000;
 constexpr int kEndTimeoutMs = 200;
-constexpr const char* kLacksHandoff =
-    "has no coordinated handoff of its keys: its agent is older than this library";
 
 InstanceId id_of(const RegisteredInstance& place) {
     return place.id.read([](const InstanceId& id) { return id; });
@@ -389,8 +387,7 @@ void Registrar::stop(RegisteredInstance& place, Milliseconds patience) {
 
 std::string Registrar::problem_of(const RegisteredInstance& place) const {
     const std::lock_guard lock(mutex_);
-    return place.problem.empty() && place.lacks_order ? id_of(place).name + ' ' + kLacksHandoff
-                                                      : place.problem;
+    return place.problem;
 }
 
 ServiceState Registrar::state_of(const RegisteredInstance& place) const {
@@ -522,13 +519,6 @@ void Registrar::take_names(RegisteredInstance& place, const Document& reply) {
         const InstanceId id{name->get<std::string>(), member->get<std::string>(), place.number};
         has_new_names_ = has_new_names_ || id.name != id_of(place).name;
         place.id.publish(std::make_unique<const InstanceId>(id));
-        if (!place.check.empty() && value_of(reply, "check") == nullptr) {
-            report(place, "has no health check: its agent is older than this library");
-        }
-        if (place.keys.run != 0 && value_of(reply, "keys") == nullptr && !place.lacks_order) {
-            place.lacks_order = true;
-            report(place, kLacksHandoff);
-        }
     }
 }
 

@@ -31,7 +31,7 @@ std::optional<View> SnapshotReader::take_view() {
     if (has_failed_ || !view) {
         return std::nullopt;
     }
-    view->members = ViewMembers(std::exchange(members_, {}));
+    view->mutable_members() = std::exchange(members_, {});
     return *std::move(view);
 }
 

@@ -42,7 +42,7 @@ void SharedMembers::share(const SharedMembers& whole, std::string_view name, boo
 }
 
 SharedView::SharedView(const View& view) : rest_(view), members_(view.members()) {
-    rest_.members.clear();
+    rest_.mutable_members().clear();
 }
 
 // View::apply() has the rules. It gets the one member that the event may change.
@@ -50,14 +50,14 @@ void SharedView::apply(const Event& event) {
     const MemberInfo* const keeper =
         event.type == EventType::Keys ? find_instance(event.keeper).member : nullptr;
     if (keeper != nullptr) {
-        rest_.members.emplace(keeper->name, *keeper);
+        rest_.mutable_members().emplace(keeper->name, *keeper);
     }
     rest_.apply(event);
     if (event.type == EventType::Forgotten) {
         members_.erase(event.member->name);
         joined_at_.erase(event.member->name);
     }
-    for (auto& [name, member] : rest_.members) {
+    for (auto& [name, member] : rest_.mutable_members()) {
         if (member.state == MemberState::Left) {
             joined_at_.erase(name);
         } else if (member.is_on_ring() && !joined_at_.contains(name)) {
@@ -65,7 +65,7 @@ void SharedView::apply(const Event& event) {
         }
         members_.set(name, std::move(member));
     }
-    rest_.members.clear();
+    rest_.mutable_members().clear();
 }
 
 void SharedView::shift_times(Duration change) {
@@ -86,7 +86,7 @@ FoundInstance SharedView::find_instance(std::string_view name) const {
 
 View SharedView::copy() const {
     View view = rest_;
-    view.members.insert(members_.begin(), members_.end());
+    view.mutable_members().insert(members_.begin(), members_.end());
     return view;
 }
 
@@ -95,7 +95,7 @@ View SharedView::copy_of_service(std::string_view service) const {
     View view = rest_;
     for (const auto& [name, member] : members_) {
         if (std::any_of(member.services.begin(), member.services.end(), is_its)) {
-            MemberInfo& copy = view.members[name] = member;
+            MemberInfo& copy = view.mutable_members()[name] = member;
             std::erase_if(copy.services, [&is_its](const auto& each) { return !is_its(each); });
         }
     }

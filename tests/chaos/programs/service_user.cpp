@@ -18,9 +18,10 @@ int main(int count, char** arguments) {  // NOLINT(bugprone-exception-escape)
     const auto me = cluster.serve("web", 0);
     const auto web = cluster.service("web");
     std::atomic<int> instance_count = 0;
-    web.on_changed([&instance_count](const memberd::InstanceChange& change) {
-        instance_count += (change.after ? 1 : 0) - (change.before ? 1 : 0);
-    });
+    const auto counting =
+        web.subscribe_instances([&instance_count](const memberd::InstanceChange& change) {
+            instance_count += (change.after ? 1 : 0) - (change.before ? 1 : 0);
+        });
     for (int printed = 0;; std::this_thread::sleep_for(std::chrono::seconds(1))) {
         static_cast<void>(web.pick());
         if (printed != instance_count) {

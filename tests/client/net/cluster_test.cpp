@@ -1,17 +1,12 @@
 // What the C++ library can do only with an agent. tests/embedded/net/cluster_test.cpp has the rest.
 #include "membership/cluster.hpp"
 
-#include <array>
 #include <atomic>
-#include <poll.h>
-#include <sys/socket.h>
-#include <sys/un.h>
 #include <thread>
 #include <unistd.h>
 
 #include <gtest/gtest.h>
 
-#include "membership/registrar.hpp"
 #include "tests/support/net/agent_process.hpp"
 
 namespace memberd::tests {
@@ -96,41 +91,6 @@ TEST(Cluster, WhatFailsForOneProgramIsAvoidedByAllOnItsMachine) {
 
     EXPECT_TRUE(is_picked(there)) << "this machine has seen no failure";
     EXPECT_TRUE(eventually(20s, [&] { return is_picked(other); })) << "after a rest";
-}
-
-TEST(Registrar, TheApplicationIsToldThatItsAgentIsTooOldToCheckIt) {
-    const TemporaryDirectory directory;
-    const int listener = socket(AF_UNIX, SOCK_STREAM, 0);
-    sockaddr_un address{};
-    address.sun_family = AF_UNIX;
-    (directory.path() + "/services.sock").copy(address.sun_path, sizeof address.sun_path - 1);
-    ASSERT_EQ(bind(listener, reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
-    ASSERT_EQ(listen(listener, 1), 0);
-    std::string told;
-    ServeOptions options;
-    options.check = "/health";
-    options.on_problem = [&told](const std::string& text) { told = text; };
-    Registrar registrar(directory.path(), [] {});
-    const auto place = std::make_shared<RegisteredInstance>("web", 80, options);
-    std::thread serving([&] { EXPECT_TRUE(registrar.serve(place, 20s)); });
-    int agent = -1;
-    EXPECT_TRUE(eventually(10s, [&] {
-        registrar.turn();
-        pollfd waiting{agent < 0 ? listener : agent, POLLIN, 0};
-        std::array<char, 1000> line{};
-        if (poll(&waiting, 1, 0) > 0 && agent < 0) {
-            agent = accept(listener, nullptr, nullptr);
-        } else if (waiting.revents != 0 && read(agent, line.data(), line.size()) > 0) {
-            const std::string reply = R"({"ok":true,"number":1,"member":"a","name":"a/web/1"})";
-            EXPECT_GT(write(agent, (reply + '\n').data(), reply.size() + 1), 0);
-        }
-        return !told.empty();
-    }));
-    serving.join();
-    EXPECT_EQ(told, "a/web/1 has no health check: its agent is older than this library");
-    registrar.end();
-    close(agent);
-    close(listener);
 }
 
 }  // namespace

@@ -295,7 +295,7 @@ def main():
                 check_signals(signals, runtime_dir)
                 check_stranger(stranger, root, runtime_dir)
             check_daemon(compiled, runtime_dir)
-            for callback in "on_member_changed", "subscription", "on_problem":
+            for callback in "outlives_cluster", "subscription", "on_problem":
                 Guest([compiled, "exit", callback], runtime_dir).ends()
             Guest(SILENT_FORK, runtime_dir).ends()
             Guest(GEVENT, runtime_dir).ends()

@@ -141,7 +141,8 @@ void use_up_descriptors() {
 void wait_for_signal() {
     auto cluster = memberd::connect();
     auto me = cluster.serve("polite", 7007);
-    cluster.service("polite").on_changed([](const memberd::InstanceChange&) {});
+    const auto instances =
+        cluster.service("polite").subscribe_instances([](const memberd::InstanceChange&) {});
     sigset_t wanted;
     sigemptyset(&wanted);
     sigaddset(&wanted, SIGTERM);
@@ -179,6 +180,7 @@ void become_daemon() {
 // A thread of the library calls exit(), and so destroys the static Cluster that owns the thread.
 void exit_in(const std::string& callback) {
     static std::atomic<bool> is_main_done = false;
+    static memberd::Subscription outlives_cluster;
     static memberd::Cluster cluster = memberd::connect();
     static memberd::Subscription subscription;
     const auto end = [](const auto&) {
@@ -190,7 +192,7 @@ void exit_in(const std::string& callback) {
     } else if (callback == "subscription") {
         subscription = cluster.subscribe_members(end);
     } else {
-        cluster.on_member_changed(end);
+        outlives_cluster = cluster.subscribe_members(end);
     }
     is_main_done = true;
     std::this_thread::sleep_for(30s);

@@ -12,6 +12,7 @@
 #include <nlohmann/json.hpp>
 
 #include "detector/base/random.hpp"
+#include "membership/local_api/reason_codes.hpp"
 #include "membership/service_table.hpp"
 
 namespace {
@@ -86,7 +87,7 @@ class PickerGame {
         if (random_.chance(trouble_)) {
             instance.state =
                 one_of({ServiceState::Draining, ServiceState::Unhealthy, ServiceState::Ended});
-            instance.reason = random_.chance(0.5) ? kIsStarting : "";
+            instance.reason = random_.chance(0.5) ? wording_of(ReasonCode::Starting) : "";
         }
         return instance;
     }

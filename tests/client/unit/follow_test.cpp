@@ -231,7 +231,7 @@ TEST(ViewDocuments, AMemberWithAMissingOrWrongFieldIsRefused) {
         broken[key] = Document::array({Document::array()});
         EXPECT_FALSE(member_from_document(broken)) << key;
         broken.erase(key);
-        // Older agents don't say these.
+        // Stored events may lack these.
         const bool may_be_missing = key == "services" || key == "cause" || key == "restarts" ||
                                     key == "link" || key == "set_weight";
         EXPECT_EQ(member_from_document(broken).has_value(), may_be_missing) << key;

@@ -1,6 +1,7 @@
 // How a C++ program follows the members and their ring: the rules of PYTHON.md.
 #include "membership/member_ring.hpp"
 
+#include <algorithm>
 #include <future>
 #include <sstream>
 #include <stdexcept>
@@ -110,7 +111,7 @@ TEST_F(FollowMembers, AfterLostEventsACallbackGetsTheDifferences) {
 
 TEST_F(FollowMembers, ACallbackThatThrowsGetsTheOtherChangesInTheNextTurn) {
     Lines names;
-    cluster.on_member_changed([&](const MemberChange& change) {
+    const auto members = cluster.subscribe_members([&](const MemberChange& change) {
         names.push_back(change.name);
         if (names.size() == 1) {
             throw std::runtime_error("mine");
@@ -193,7 +194,7 @@ TEST(MemberMoves, AddUpToTheOwnersUnderRandomChanges) {
         MemberFollower follower;
         ScriptedCluster rig(0);
         follower.follow(rig.cluster);
-        rig.cluster.on_member_changed(expect_one_answer_for_each_key);
+        const auto members = rig.cluster.subscribe_members(expect_one_answer_for_each_key);
         for (int round = 0; round < 100; ++round) {
             for (auto left = random.below(6); left > 0; --left) {
                 const auto state = static_cast<MemberState>(random.below(4));
@@ -225,7 +226,7 @@ TEST(MemberMoves, GoStraightToASurvivorWhenHalfOfALargeClusterFails) {
     follower.follow(rig.cluster);
     rig.cluster.turn();
     std::size_t move_count = 0;
-    rig.cluster.on_member_changed([&](const MemberChange& change) {
+    const auto members = rig.cluster.subscribe_members([&](const MemberChange& change) {
         if (change.name == "m500" && change.kind == MemberChange::Kind::Dead) {
             for (const MemberMove& move : change.moves()) {
                 EXPECT_LT(std::stoi(move.to.name().substr(1)), 500);
@@ -246,7 +247,7 @@ TEST(MemberMoves, GoStraightToASurvivorWhenHalfOfALargeClusterFails) {
 
 TEST(MemberLookups, OnlyTheFirstBuildsARing) {
     ScriptedCluster rig(3);
-    rig.cluster.on_member_changed([](const MemberChange& /*change*/) {});
+    const auto members = rig.cluster.subscribe_members([](const MemberChange& /*change*/) {});
     const auto allocations_of_lookup_after_join = [&](std::size_t number) {
         rig.source.announce(member(number));
         rig.cluster.turn();

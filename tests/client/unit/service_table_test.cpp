@@ -135,8 +135,7 @@ TEST(ServiceTable, RequestsStayNearIfTheOwnZoneHasEnoughInstances) {
     EXPECT_EQ(anywhere(table), 10U) << "without the option, nothing changes";
     EXPECT_EQ(anywhere(table_of_zones(1).near()), 9U) << "one would be overloaded";
     EXPECT_EQ(anywhere(table_of_zones(0).near()), 8U);
-    EXPECT_EQ(anywhere(table_of_zones(4, "").near()), 12U)
-        << "an older agent doesn't say who it is";
+    EXPECT_EQ(anywhere(table_of_zones(4, "").near()), 12U) << "the view names no agent";
 }
 
 TEST(ServiceTable, TwiceTheWeightGetsTwiceTheRequests) {

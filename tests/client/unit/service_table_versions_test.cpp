@@ -10,6 +10,7 @@
 #include <gtest/gtest.h>
 
 #include "detector/base/random.hpp"
+#include "membership/local_api/reason_codes.hpp"
 #include "membership/ring/table.hpp"
 #include "membership/service_document.hpp"
 #include "membership/service_ring.hpp"
@@ -62,7 +63,7 @@ class RandomViewChanges {
             if (random_.chance(trouble)) {
                 instance.state =
                     random_.chance(0.5) ? ServiceState::Unhealthy : ServiceState::Ended;
-                instance.reason = random_.chance(0.5) ? kIsStarting : "";
+                instance.reason = random_.chance(0.5) ? wording_of(ReasonCode::Starting) : "";
             }
             if (random_.chance(0.05)) {
                 made.resting.insert(instance_name(name, instance));

@@ -104,7 +104,8 @@ TEST_P(ClusterTest, KeysThatMoveAreReportedToBothSides) {
     Cluster& first = open(0);
     Cluster& second = open(1);
     const Registration old_owner = first.serve("kv", 7001);
-    first.service("kv").on_moved([&](const Move& move) { ++(move.is_mine ? came : left); });
+    const auto moves = first.service("kv").subscribe_moves(
+        [&](const Move& move) { ++(move.is_mine ? came : left); });
     ASSERT_TRUE(wait(10s, [&] { return came == 1; })) << "the whole circle, from nobody";
 
     Registration new_owner = second.serve("kv", 7002);
@@ -120,7 +121,7 @@ TEST_P(ClusterTest, AnInstanceThatStopsHandsOverItsKeysFirst) {
     const Registration heir = there.serve("kv", 7001);
     Registration mine = here.serve("kv", 7002);
     ASSERT_TRUE(wait(10s, [&] { return here.service("kv").instances().size() == 2; }));
-    here.service("kv").on_moved([&](const Move& move) {
+    const auto moves = here.service("kv").subscribe_moves([&](const Move& move) {
         std::this_thread::sleep_for(1ms);
         ++(move.is_mine ? came : left);
     });
@@ -179,7 +180,7 @@ TEST_P(ClusterTest, WhoKeepsStateByKeyHandsItOver) {
 
 TEST_P(ClusterTest, ChangesAndEventsAreReportedInOrder) {
     Cluster& here = open(0);
-    here.on_events([this](const Batch& batch) {
+    const auto events = here.subscribe_events([this](const Batch& batch) {
         for (const Event& event : batch.events) {
             if (event.member && event.member->name == "guest" &&
                 (event.type == EventType::Alive || event.type == EventType::Left)) {
@@ -188,7 +189,8 @@ TEST_P(ClusterTest, ChangesAndEventsAreReportedInOrder) {
             }
         }
     });
-    here.service("kv").on_changed([&](const InstanceChange& /*change*/) { ++changes; });
+    const auto instances = here.service("kv").subscribe_instances(
+        [&](const InstanceChange& /*change*/) { ++changes; });
     {
         Cluster guest = join({.name = "guest",
                               .seeds = {agents[1].address()},

@@ -70,9 +70,11 @@ TEST_F(DrivenTest, TheLoopOfTheApplicationIsEnough) {
         EXPECT_EQ(std::this_thread::get_id(), loop);
         ++calls;
     };
-    cluster.on_events([&](const Batch& /*batch*/) { check(); });
-    cluster.service("cache").on_moved([&](const Move& /*move*/) { check(); });
-    cluster.service("cache").on_changed([&](const InstanceChange& /*change*/) { check(); });
+    const auto events = cluster.subscribe_events([&](const Batch& /*batch*/) { check(); });
+    const auto moves =
+        cluster.service("cache").subscribe_moves([&](const Move& /*move*/) { check(); });
+    const auto instances = cluster.service("cache").subscribe_instances(
+        [&](const InstanceChange& /*change*/) { check(); });
 
     Registration mine = cluster.serve("cache", 7000);
     mine.set_tags({{"version", "2"}});
@@ -98,7 +100,7 @@ TEST_F(DrivenTest, AMemberWhoseLoopStandsStillIsDeadUntilItGoesOn) {
     Cluster cluster = join(options());
     ASSERT_TRUE(drive(cluster, 10s, [&] { return state() == "alive"; }));
     int failures = 0;
-    cluster.on_events([&](const Batch& batch) {
+    const auto events = cluster.subscribe_events([&](const Batch& batch) {
         for (const Event& event : batch.events) {
             failures += event.member && event.member->state == MemberState::Dead &&
                                 event.member->name != "program"
@@ -116,7 +118,7 @@ TEST_F(DrivenTest, AMemberWhoseLoopStandsStillIsDeadUntilItGoesOn) {
 TEST_F(DrivenTest, WhatAFunctionThrowsComesOutOfTurn) {
     Cluster cluster = join(options());
     int calls = 0;
-    cluster.on_events([&](const Batch& /*batch*/) {
+    const auto events = cluster.subscribe_events([&](const Batch& /*batch*/) {
         if (++calls == 1) {
             throw std::runtime_error("mine");
         }

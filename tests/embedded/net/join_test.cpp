@@ -372,11 +372,11 @@ TEST_F(JoinTest, WhatPeopleMustMendIsThrown) {
 }
 
 TEST_F(JoinTest, AProgramJoinsWithATimingProfileAndAnUnknownOneIsNamed) {
-    const Cluster joined = join_with_profile("wan", options("program"));
+    const Cluster joined = JoinBuilder(options("program")).profile("wan").join();
     EXPECT_TRUE(eventually(20s, [&] { return state("program") == "alive"; }));
 
     try {
-        static_cast<void>(join_with_profile("wide", options("other")));
+        static_cast<void>(JoinBuilder(options("other")).profile("wide").join());
         ADD_FAILURE() << "an unknown profile was accepted";
     } catch (const ClusterError& error) {
         EXPECT_STREQ(error.what(), "profile must be lan, wan, local or pair, not \"wide\"");
@@ -443,7 +443,7 @@ TEST_F(JoinTest, SlowFunctionsDelayNoPing) {
         std::this_thread::sleep_for(300ms);
     };
     Cluster joined = join(slow);
-    joined.on_events([&](const Batch& /*batch*/) {
+    const auto events = joined.subscribe_events([&](const Batch& /*batch*/) {
         ++batches;
         std::this_thread::sleep_for(5s);
     });
@@ -485,14 +485,16 @@ TEST(JoinDeathTest, AProgramMayExitInAFunction) {
         {
             Cluster alone = join({.name = "alone", .listen = local(free_port())});
             // NOLINTNEXTLINE(concurrency-mt-unsafe)
-            alone.on_events([](const Batch& /*batch*/) { std::exit(3); });
+            const auto events =
+                alone.subscribe_events([](const Batch& /*batch*/) { std::exit(3); });
             std::this_thread::sleep_for(20s);
         },
         ::testing::ExitedWithCode(3), "");
     EXPECT_DEATH(
         {
             Cluster alone = join({.name = "alone", .listen = local(free_port())});
-            alone.on_events([](const Batch& /*batch*/) { throw std::runtime_error("mine"); });
+            const auto events = alone.subscribe_events(
+                [](const Batch& /*batch*/) { throw std::runtime_error("mine"); });
             std::this_thread::sleep_for(20s);
         },
         "mine");

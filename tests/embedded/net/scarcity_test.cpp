@@ -194,7 +194,7 @@ TEST_F(ScarcityTest, FiftyMembersInOneProcess) {
         });
     };
     ASSERT_TRUE(eventually(20s, all_see_all));
-    members[7].on_events([&](const Batch& batch) {
+    const auto events = members[7].subscribe_events([&](const Batch& batch) {
         for (const Event& event : batch.events) {
             failures += event.type == EventType::Dead || event.type == EventType::Left ? 1 : 0;
         }

@@ -203,10 +203,12 @@ TEST_F(WorldTest, FunctionsMayCallEverything) {
     Cluster& cluster = clusters.at("m0");
     int changes = 0;
     std::optional<Registration> mine;
-    cluster.on_events([&](const Batch& /*batch*/) {
+    Subscription instances;
+    const auto events = cluster.subscribe_events([&](const Batch& /*batch*/) {
         if (!mine) {
             mine = cluster.serve("cache", 7000);
-            cluster.service("cache").on_changed([&](const InstanceChange&) { ++changes; });
+            instances = cluster.service("cache").subscribe_instances(
+                [&](const InstanceChange&) { ++changes; });
             mine->set_tags({{"version", "2"}});
             mine->drain("deploy");
             mine->ready();
@@ -232,7 +234,8 @@ TEST_F(WorldTest, KeysAreHandedOverBeforeAnInstanceStops) {
     ASSERT_TRUE(world.run_until([&] { return caches.instances().size() == 2; }, 5s));
     int came = 0;
     int left = 0;
-    caches.on_moved([&](const Move& move) { ++(move.is_mine ? came : left); });
+    const auto moves =
+        caches.subscribe_moves([&](const Move& move) { ++(move.is_mine ? came : left); });
     ASSERT_TRUE(world.run_until([&] { return came > 50; }, 5s));
 
     mine.stop();
@@ -243,7 +246,8 @@ TEST_F(WorldTest, KeysAreHandedOverBeforeAnInstanceStops) {
 // A function may remember something from call to call.
 TEST_F(WorldTest, EventsComeToTheSameFunction) {
     int calls = 0;
-    add("m0").on_events([&calls, own = 0](const Batch& /*batch*/) mutable { calls = ++own; });
+    const auto events = add("m0").subscribe_events(
+        [&calls, own = 0](const Batch& /*batch*/) mutable { calls = ++own; });
     add("m1");
 
     world.run_for(3s);
@@ -363,8 +367,9 @@ std::chrono::milliseconds detection_time_with(const std::string& profile) {
     World world;
     std::vector<Cluster> members;
     for (const char* name : {"m0", "m1", "m2", "m3"}) {
-        members.push_back(
-            join_with_profile(profile, {.name = name, .seeds = {"m0:7748"}, .world = &world}));
+        members.push_back(JoinBuilder({.name = name, .seeds = {"m0:7748"}, .world = &world})
+                              .profile(profile)
+                              .join());
     }
     world.run_for(20s);
     world.freeze("m3");
@@ -383,13 +388,15 @@ TEST_F(WorldTest, TheTimingProfileDecidesHowSoonAFrozenMemberIsDead) {
     EXPECT_LT(detection_time_with("local"), with_lan);
     EXPECT_GT(detection_time_with("wan"), with_lan);
     EXPECT_EQ(detection_time_with(""), with_lan);
-    EXPECT_THROW(join_with_profile("WAN", {.world = &world}), ClusterError);
+    EXPECT_THROW(static_cast<void>(JoinBuilder({.world = &world}).profile("WAN").join()),
+                 ClusterError);
 }
 
 TEST_F(WorldTest, TheProfilePairFindsTheDeathOfTheOnlyPeerWithinSeconds) {
-    const Cluster ash = join_with_profile("pair", {.name = "ash", .world = &world});
-    const Cluster birch =
-        join_with_profile("pair", {.name = "birch", .seeds = {"ash:7748"}, .world = &world});
+    const Cluster ash = JoinBuilder({.name = "ash", .world = &world}).profile("pair").join();
+    const Cluster birch = JoinBuilder({.name = "birch", .seeds = {"ash:7748"}, .world = &world})
+                              .profile("pair")
+                              .join();
     const auto is_dead = [&] { return ash.view().find("birch")->state == MemberState::Dead; };
     world.run_for(20s);
 
@@ -511,15 +518,16 @@ std::string run_with(std::uint64_t seed) {
     World world(seed);
     std::vector<Cluster> clusters;
     std::string seen;
+    std::vector<Subscription> subscriptions;
     for (int i = 0; i < 8; ++i) {
         clusters.push_back(
             join({.name = "m" + std::to_string(i), .seeds = {"m0:7748"}, .world = &world}));
         static_cast<void>(clusters.back().serve("web", 80));
-        clusters.back().on_events([&, i](const Batch& batch) {
+        subscriptions.push_back(clusters.back().subscribe_events([&, i](const Batch& batch) {
             for (const Event& event : batch.events) {
                 seen += std::to_string(i) + to_document(event).dump() + '\n';
             }
-        });
+        }));
     }
     world.run_for(3s);
     world.kill("m3");

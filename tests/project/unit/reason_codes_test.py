@@ -67,9 +67,6 @@ class Tables(unittest.TestCase):
         (codes,) = found_in(CPP_TABLE, r"enum class ReasonCode {([^}]*)}")
         self.assertEqual(re.findall(r"(?m)^ +(\w+),", codes), [code for code, _ in self.rows] + ["Other"])
 
-    def test_the_installed_header_has_the_words_of_the_page(self):
-        self.assert_are_prefixes_on_the_page(found_in("membership/instance.hpp", r'kIs(Starting) = "(.*)"'))
-
     def test_python_has_the_words_of_the_page(self):
         rows = found_in("membership/python/memberd/base/reason_codes.py", r'([A-Z_]+) = "(.*)"')
         self.assert_are_prefixes_on_the_page([(code.title().replace("_", ""), text) for code, text in rows])

@@ -1,4 +1,4 @@
-// Members that even out their shares of keys, together with older ones that don't.
+// Members that even out their shares of keys, together with members that don't.
 #include <utility>
 
 #include <gtest/gtest.h>
@@ -48,7 +48,7 @@ TEST(WeightBalancer, OldAndNewMembersAgreeOnEveryOwnerAllTheTime) {
         if (member < 8) {
             EXPECT_NEAR(share * 12, 1, 0.07) << cluster.name(member);
         } else {
-            EXPECT_EQ(entry.weight_milli, kRingWeightMilliOne) << "it is like an older version";
+            EXPECT_EQ(entry.weight_milli, kRingWeightMilliOne) << "it doesn't even out its share";
         }
     }
 

@@ -1,5 +1,6 @@
 // Programs that keep state by key, and hand it over: Cluster::keep() in a simulated cluster.
 #include <algorithm>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>

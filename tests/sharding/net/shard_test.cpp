@@ -2,6 +2,7 @@
 // tests/sharding/net/shard_test.py has the same in Python.
 #include "membership/shard.hpp"
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <optional>

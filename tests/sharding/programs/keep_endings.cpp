@@ -124,7 +124,7 @@ void try_arguments() {
     };
     attempt([&] { std::ignore = cluster.keep("wrong", 0, {.copies = 0}); });
     attempt([&] { std::ignore = cluster.keep("wrong", 0, {.limit = -1ms}); });
-    attempt([&] { cluster.service("wrong").on_moved([](const auto&) {}, 0); });
+    attempt([&] { std::ignore = cluster.service("wrong").subscribe_moves([](const auto&) {}, 0); });
     // Its keys wait: nothing listens on its port, and the service has an owner.
     const auto first = cluster.keep("right", 0, {});
     auto waiting = cluster.keep("right", 7, {});

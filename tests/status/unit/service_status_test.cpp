@@ -7,7 +7,7 @@
 
 #include "cli/commands/status.hpp"
 #include "membership/addons/status/status_tags.hpp"
-#include "membership/instance.hpp"
+#include "membership/local_api/reason_codes.hpp"
 #include "tests/status/unit/status_rig.hpp"
 
 namespace memberd::status_tests {
@@ -140,7 +140,8 @@ TEST_F(StatusTest, AMoveHidesNoUnfitOrMissingStandby) {
 TEST_F(StatusTest, AProgramThatStartsIsNoFaultUnlessItServedBefore) {
     serve("new", {"elm"});
     instance("new", "elm").state = ServiceState::Unhealthy;
-    instance("new", "elm").reason = std::string(kIsStarting) + ": nothing listens on port 80 yet";
+    instance("new", "elm").reason =
+        wording_of(ReasonCode::Starting) + ": nothing listens on port 80 yet";
     EXPECT_EQ(code(), 0);
     EXPECT_EQ(line("new"), "new   elm (starting)");
     unserved["new"] = now.at - seconds(1);

@@ -1,4 +1,0 @@
-// The earlier name of detector/base/result.hpp, for programs that include it.
-#pragma once
-
-#include "detector/base/result.hpp"

@@ -1,4 +1,0 @@
-// The earlier name of membership/ring/change.hpp, for programs that include it.
-#pragma once
-
-#include "membership/ring/change.hpp"
