@@ -28,8 +28,8 @@ class ServiceLoad {
   public:
     using Clock = std::chrono::steady_clock;
 
-    // True if a request took much longer than usual. Call this for each successful request.
-    bool is_slow(Clock::duration took);
+    // Call this for each successful request. Returns true if it took much longer than usual.
+    bool record_latency(Clock::duration took);
 
     // Reports request outcomes to the agent for a while from now on. Call it when a request fails.
     void tell_agent(Clock::time_point now);
@@ -46,10 +46,10 @@ class ServiceLoad {
         return now.time_since_epoch() < ejecting_until_.load();
     }
 
-    // True if it is time to read the requests that other programs have in flight. Then call
-    // has_looked().
-    bool must_look(Clock::time_point now);
-    void has_looked(Clock::time_point began);
+    // True for one thread if it is time to read the requests that other programs have in flight.
+    // That thread then calls end_look().
+    bool try_begin_look(Clock::time_point now);
+    void end_look(Clock::time_point began);
 
     std::atomic<std::uint64_t> in_flight = 0;
     std::atomic<std::uint64_t> of_others = 0;  // of other programs of this machine

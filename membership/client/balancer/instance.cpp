@@ -59,7 +59,7 @@ const InstanceInfo& Instance::nobody() {
 // Keeps an estimate of the usual latency, which threads may overwrite without harm. It falls twice
 // as fast as it rises, so it settles where a third of the answers are quicker. That way, one slow
 // instance of two doesn't become the norm.
-bool ServiceLoad::is_slow(Clock::duration took) {
+bool ServiceLoad::record_latency(Clock::duration took) {
     const Clock::duration usual = usual_.load(std::memory_order_relaxed);
     usual_.store(usual == Clock::duration::zero() ? took
                  : took > usual                   ? usual + usual / 16 + Clock::duration(1)
@@ -80,13 +80,13 @@ void ServiceLoad::note_ejection(Clock::time_point until) {
 }
 
 // The exchange lets only one of several threads read the counts.
-bool ServiceLoad::must_look(Clock::time_point now) {
+bool ServiceLoad::try_begin_look(Clock::time_point now) {
     Clock::duration at = look_at_.load(std::memory_order_relaxed);
     return now.time_since_epoch() >= at &&
            look_at_.compare_exchange_strong(at, Clock::duration::max());
 }
 
-void ServiceLoad::has_looked(Clock::time_point began) {
+void ServiceLoad::end_look(Clock::time_point began) {
     const auto now = Clock::now();
     look_at_ = (now + std::min(kLookShare * (now - began), kLookPauseMax)).time_since_epoch();
 }
@@ -131,7 +131,8 @@ void InstanceLoad::answered(bool is_good,
     if (service_ == nullptr) {
         return;
     }
-    if (is_good && !service_->is_slow(took)) {
+    const bool is_slow = is_good && service_->record_latency(took);
+    if (is_good && !is_slow) {
         if (service_->tells_agent(now)) {
             good_.fetch_add(1, std::memory_order_relaxed);
         }

@@ -244,7 +244,7 @@ ServiceTable::Entry ServiceTable::pick_by_weight(std::uint64_t random) const {
 
 void ServiceTable::look_at_others() const {
     const auto began = ServiceLoad::Clock::now();
-    if (machine_ == nullptr || !load_->must_look(began)) {
+    if (machine_ == nullptr || !load_->try_begin_look(began)) {
         return;
     }
     const MachineRequests::Counts counts = machine_->others();
@@ -253,7 +253,7 @@ void ServiceTable::look_at_others() const {
         sum += instances_->traits(slot).load->take_others(counts);
     }
     load_->of_others = sum;
-    load_->has_looked(began);
+    load_->end_look(began);
 }
 
 ServiceTable::Entry ServiceTable::pick_less_busy(std::uint64_t random) const {
