@@ -24,14 +24,12 @@ foreach(header ${headers} membership/base/abi.hpp membership/base/borrowed.hpp m
   cmake_path(GET header PARENT_PATH folder)
   install(FILES ${PROJECT_SOURCE_DIR}/${header} DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/memberd/${folder})
 endforeach()
-install(DIRECTORY ${here}/compat/ DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/memberd)
 
 # The sources, for memberdConfig.cmake. A CMake project that has them as a subdirectory gets just the client library.
 get_directory_property(own_sources DIRECTORY ${here} DEFINITION MEMBERD_CLIENT_SOURCES)
 get_directory_property(sources_below DIRECTORY ${here} DEFINITION MEMBERD_CLIENT_BELOW)
 list(TRANSFORM sources_below PREPEND ${here}/)
-file(GLOB_RECURSE compat_headers CONFIGURE_DEPENDS ${here}/compat/*.hpp)
-set(client_files CMakeLists.txt membership/CMakeLists.txt ${headers} ${compat_headers} ${own_sources} ${sources_below})
+set(client_files CMakeLists.txt membership/CMakeLists.txt ${headers} ${own_sources} ${sources_below})
 install(CODE "include([[${here}/install_with_includes.cmake]])
               memberd_install_with_includes([[${PROJECT_SOURCE_DIR}]] [[${client_files}]] [[${CMAKE_INSTALL_DATADIR}/memberd/source]])")
 
