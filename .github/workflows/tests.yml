@@ -26,7 +26,7 @@ jobs:
         run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0  # Tests build the libraries of earlier releases from the history.
+          fetch-depth: 0  # Tests build the last release's libraries from the history.
           persist-credentials: false
       - name: Build, check and test
         run: |
