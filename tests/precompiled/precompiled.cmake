@@ -23,7 +23,6 @@ endforeach()
 if(NOT MEMBERD_SANITIZE)
   get_directory_property(applications BUILDSYSTEM_TARGETS)
   list(FILTER applications INCLUDE REGEX "example|^released_|^guest$|^lease_holder$")
-  list(REMOVE_ITEM applications released_0.2.0_only_cluster)  # It checks what cluster.hpp doesn't include.
   list(APPEND users ${applications})
 endif()
 

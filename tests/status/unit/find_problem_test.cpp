@@ -163,7 +163,7 @@ TEST(Problem, IsReadAsItWasWritten) {
     Document document = to_snapshot(view);
     document["problem"]["kind"] = "a later kind";
     EXPECT_EQ(view_from_snapshot(document)->problem().kind, ProblemKind::Other);
-    document.erase("problem");  // An older agent says nothing about it.
+    document.erase("problem");  // The key is optional.
     EXPECT_FALSE(view_from_snapshot(document)->problem());
 }
 
