@@ -157,6 +157,7 @@ failover::StandbyRules standby_rules(const RunOptions& options) {
                                            : Takeover::InSync;
     rules.is_unfit_normal = policy.follows;
     rules.needs_force = policy.needs_force;
+    rules.lacks_check = rules.takeover == Takeover::InSync && policy.standby_checks.empty();
     rules.counts_downtime = !policy.driver.empty();
     Duration slowest = Duration::zero();
     for (const checks::Check& check : options.checks) {

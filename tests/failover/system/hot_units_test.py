@@ -332,7 +332,8 @@ class HotUnits(unittest.TestCase):
         self.assertNotEqual(standby.run("systemctl", "reload", "memberd")[0], 0)
         self.expect("it is a fault", lambda: f"redis.toml on {standby.name} is wrong" in primary.run("memberctl")[1])
         self.expect("the checks say why", lambda: "the standbys would stop" in standby.run("memberctl", "checks")[1])
-        for version in (bare + 'standby = "hot"\non_active = "false"\non_standby = "true"\n', text):
+        hooks = 'standby = "hot"\non_active = "false"\non_standby = "true"\nstandby_check = "true"\n'
+        for version in (bare + hooks, text):
             supervisor = self.process(standby, SUPERVISOR)
             file.write_text(version)
             standby.must("systemctl", "reload", "memberd")

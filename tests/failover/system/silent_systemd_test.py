@@ -17,6 +17,7 @@ from tests.support.machines import NETWORK, until
 SILENT = "its systemd or D-Bus doesn't answer"
 ADDRESS = f"{NETWORK}.97/24"
 HOT = """standby = "hot"
+stateless = true
 on_active = "touch /srv/hot.on"
 on_standby = "while test -e /srv/slow; do touch /srv/demoting; sleep 0.2; done; rm -f /srv/hot.on"
 """

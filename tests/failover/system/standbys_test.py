@@ -45,7 +45,9 @@ def recorded(name):
         f"systemctl show --value --property MainPID {name} >/srv/{name}.pid; note promotes; touch /srv/{name}.on"
     )
     on_standby = f"note starts; while test -e /srv/{name}.hold; do sleep 0.2; done; note ends; rm -f /srv/{name}.on"
-    return f'standby = "hot"\non_active = "{note}; {on_active}"\non_standby = "{note}; {on_standby}"\n'
+    return (
+        f'standby = "hot"\nstateless = true\non_active = "{note}; {on_active}"\non_standby = "{note}; {on_standby}"\n'
+    )
 
 
 SETTINGS = {
@@ -54,12 +56,12 @@ SETTINGS = {
     "shared": checked("shared", "shared.sick"),
     "hooked": recorded("hooked"),
     "moved": recorded("moved"),
-    "stale": hot("stale"),
+    "stale": hot("stale", 'standby_check = "true"'),
     "stateless": hot("stateless", "stateless = true"),
-    "hotoff": hot("hotoff"),
+    "hotoff": hot("hotoff", 'standby_check = "true"'),
     "coldoff": "",
     "bounced": (
-        'standby = "hot"\non_active = "true"\n'
+        'standby = "hot"\nstateless = true\non_active = "true"\n'
         'on_standby = "while test -e /srv/slow; do touch /srv/demoting; sleep 0.2; done"\n'
     ),
 }
@@ -197,6 +199,7 @@ class Standbys(UnitPair):
         )
 
     def miss_a_term(self, name):
+        self.expect_fit(self.elm, name)
         self.ash.must("systemctl", "stop", name)
         self.expect_on(self.elm, name)
         self.elm.must("systemctl", "stop", name)

@@ -30,7 +30,7 @@ class UnhealthyUnits(UnitPair):
         "alone": CHECK("healthy"),
         "hot": CHECK("healthy")
         + (
-            'standby = "hot"\non_active = "cat /proc/uptime >/srv/promoted.starts"\n'
+            'standby = "hot"\nstateless = true\non_active = "cat /proc/uptime >/srv/promoted.starts"\n'
             'on_standby = "rm -f /srv/promoted.*"\n'
         ),
     }

@@ -63,6 +63,68 @@ TEST(Standbys, AnUnfitOneTakesOverOnlyByForce) {
     EXPECT_TRUE(pair.elm.serves());
 }
 
+SupervisorOptions unchecked_options() {
+    SupervisorOptions result = replica_options();
+    result.lease.standbys.lacks_check = true;
+    return result;
+}
+
+bool asks_for_a_standby_check(const FakeMachine& machine) {
+    return std::ranges::any_of(machine.said, [](const std::string& sentence) {
+        return sentence.find("Add standby_check = ") != std::string::npos;
+    });
+}
+
+TEST(Standbys, OneWithoutAStandbyCheckSaysSoAndTakesOverOnlyByForce) {
+    ReplicaPair pair(unchecked_options());
+    EXPECT_TRUE(asks_for_a_standby_check(pair.elm));
+    pair.cluster.store.write("move", "asked elm slot/000");
+    pair.cluster.pass(seconds(10));
+    ASSERT_TRUE(pair.ash.serves());
+
+    pair.ash.power_off();
+    pair.cluster.pass(seconds(30));
+    EXPECT_FALSE(pair.elm.serves());
+
+    pair.cluster.store.write("move", "asked elm slot/000 force");
+    pair.cluster.pass(seconds(2));
+    EXPECT_TRUE(pair.elm.serves());
+}
+
+TEST(Standbys, TheLastHolderResumesWithoutAStandbyCheck) {
+    for (const StoreProperties& store : {kEtcdProperties, kS3Properties}) {
+        ReplicaPair pair(unchecked_options(), store);
+        pair.ash.power_off();
+        pair.cluster.pass(seconds(30));
+        pair.ash.boot_again();
+        pair.cluster.pass(seconds(30));
+        EXPECT_TRUE(pair.ash.serves()) << store.name;
+        EXPECT_FALSE(asks_for_a_standby_check(pair.ash)) << store.name;
+    }
+}
+
+TEST(Standbys, AFormerHolderWithoutAStandbyCheckDoesNotReplaceItsSickSuccessor) {
+    ReplicaPair pair(unchecked_options());
+    pair.elm.is_healthy = false;
+    pair.cluster.store.write("move", "asked elm slot/000 force");
+    pair.cluster.pass(seconds(5));
+    ASSERT_TRUE(pair.elm.serves());
+
+    pair.elm.power_off();
+    pair.cluster.pass(seconds(30));
+    EXPECT_FALSE(pair.ash.serves());
+}
+
+TEST(Standbys, OneThatNeedsForceNeedsNoStandbyCheck) {
+    ReplicaPair pair;
+    SupervisorOptions options = unchecked_options();
+    options.lease.standbys.needs_force = true;
+    const FakeMachine& oak = pair.cluster.add("oak", options);
+    pair.cluster.pass(seconds(15));
+    EXPECT_EQ(fitness_in(pair.cluster.store.entries, "oak"), Fitness::Barred);
+    EXPECT_FALSE(asks_for_a_standby_check(oak));
+}
+
 TEST(Standbys, FitnessCountsAsOfTheHoldersLastHealthyMoment) {
     for (const StoreProperties& store : {kEtcdProperties, kS3Properties}) {
         ReplicaPair pair(replica_options(), store);

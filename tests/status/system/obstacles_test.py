@@ -128,8 +128,20 @@ def check_a_start_that_never_became_ready(site):
     ash.expect("", "db ash, then birch exit 0")
 
 
+def check_a_hot_standby_without_a_standby_check(site):
+    hooks = "--standby", "hot", "--on-active", "true", "--on-standby", "true"
+    ash, birch = with_holder(site, *hooks, count=2)
+    supervise(birch, *hooks)
+    expect_obstacle(ash, "it has no standby check")
+    ash.expect("", "(--standby-check)", "if there is no data")
+    ash.expect("move db --to birch", "birch is unfit: it has no standby check", "exit 1")
+    birch.end_programs()
+    supervise(birch, *hooks, "--standby-check", "true")
+    ash.expect("", "db ash, then birch exit 0")
+
+
 def check_a_slow_demotion_is_no_obstacle(site):
-    hot = "--standby", "hot", "--on-active", "true", "--on-standby"
+    hot = "--standby", "hot", "--stateless", "--on-active", "true", "--on-standby"
     ash, birch = with_holder(site, *hot, "true", count=2)
     supervise(birch, *hot, "sleep 18")
     expect_no_warning([ash], 20)
@@ -137,7 +149,7 @@ def check_a_slow_demotion_is_no_obstacle(site):
 
 
 def check_a_hot_standby_in_a_crash_loop(site):
-    hot = "--standby", "hot", "--on-active", "true", "--on-standby", "true"
+    hot = "--standby", "hot", "--stateless", "--on-active", "true", "--on-standby", "true"
     ash, birch = with_holder(site, *hot, count=2)
     repaired = site.folder / "repaired"
     supervise(birch, *hot, script=f"sleep 4; test -e {repaired} && exec sleep 900")
@@ -147,7 +159,7 @@ def check_a_hot_standby_in_a_crash_loop(site):
 
 
 def check_a_service_that_was_switched_off_has_no_obstacle(site):
-    hot = "--standby", "hot", "--on-active", "true", "--on-standby"
+    hot = "--standby", "hot", "--stateless", "--on-active", "true", "--on-standby"
     ash, birch = with_holder(site, *hot, "true", count=2)
     supervise(birch, *hot, "sleep 4")
     ash.expect("", "then birch exit 0")

@@ -220,6 +220,9 @@ std::string unfit_text(const std::string& service, const Entries& entries, const
             "{} is unfit: its standby check fails, as `memberctl checks {}` shows there", to,
             service);
     }
+    if (fitness == Fitness::Unchecked) {
+        return to + " is unfit: it has no standby check (standby_check, or --standby-check)";
+    }
     if (fitness == Fitness::Barred) {
         return to + " has the setting needs_force";
     }

@@ -12,8 +12,8 @@ namespace {
 using Takeover = StandbyRules::Takeover;
 
 // By Fitness, and by HolderState.
-constexpr std::array<std::string_view, 6> kFitnessWords{"fit",    "unfit", "failing",
-                                                        "active", "ended", "barred"};
+constexpr std::array<std::string_view, 7> kFitnessWords{"fit",   "unfit",  "failing",  "active",
+                                                        "ended", "barred", "unchecked"};
 constexpr std::array<std::string_view, 3> kHolderWords{"changing", "healthy", "sick"};
 
 constexpr Duration kRepeatReport = std::chrono::seconds(1);
@@ -159,7 +159,9 @@ void Standbys::on_candidates(Instant now, const std::vector<std::string>& candid
 void Standbys::set_fitness(Instant now, std::optional<Fitness> fitness) {
     fitness_ = rules_.takeover == Takeover::Any ? std::nullopt : fitness;
     fitness_ = rules_.needs_force && is_fit() ? Fitness::Barred : fitness_;
-    const bool is_unfit = fitness_ == Fitness::Unfit || fitness_ == Fitness::Failing;
+    fitness_ = rules_.lacks_check && is_fit() ? Fitness::Unchecked : fitness_;
+    const bool is_unfit =
+        fitness_ == Fitness::Unfit || fitness_ == Fitness::Failing || is_unchecked();
     unfit_since_ = is_unfit ? std::min(unfit_since_, now) : kNever;
     well_at_ = is_fit() || fitness_ == Fitness::Barred ? now : well_at_;
     has_fallen_behind_ = has_fallen_behind_ && !is_fit();
@@ -336,10 +338,10 @@ std::optional<InSyncSet> Standbys::set_to_write(const Entries& entries,
     const bool knows_promotion = stored && stored->holder != HolderState::Changing;
     InSyncSet set{run_, holder_state_, {}};
     for (const auto& [member, report] : reports_) {
-        const bool is_gone = report.fitness == Fitness::Active ||
-                             report.fitness == Fitness::Ended ||
-                             report.fitness == Fitness::Barred ||
-                             is_silent(report, token, std::max(report.heard_at, observing_since_));
+        const bool is_gone =
+            report.fitness == Fitness::Active || report.fitness == Fitness::Ended ||
+            report.fitness == Fitness::Barred || report.fitness == Fitness::Unchecked ||
+            is_silent(report, token, std::max(report.heard_at, observing_since_));
         // The holder drops an unfit standby only after staying healthy itself for `health_lag`: the
         // standby's check may fail because of a fault that the holder has yet to notice in itself.
         const Instant unfit_since = std::max(report.unfit_since, healthy_since_);

@@ -25,12 +25,13 @@ namespace memberd::failover {
 
 // What a machine reports about itself.
 enum class Fitness : std::uint8_t {
-    Fit,      // Its standby checks pass, or it has none.
-    Unfit,    // A standby check fails, or has not passed yet.
-    Failing,  // The holder runs the failing check too, so a move would cure nothing.
-    Active,   // It has acquired a lease, and --on-standby hasn't demoted its program since.
-    Ended,    // Its program doesn't run.
-    Barred    // It would be fit, but only `move --force` may promote it.
+    Fit,       // Its standby checks pass, or it is stateless and has none.
+    Unfit,     // A standby check fails, or has not passed yet.
+    Failing,   // The holder runs the failing check too, so a move would cure nothing.
+    Active,    // It has acquired a lease, and --on-standby hasn't demoted its program since.
+    Ended,     // Its program doesn't run.
+    Barred,    // It would be fit, but only `move --force` may promote it.
+    Unchecked  // It has data, but no standby check that could show it to be fit.
 };
 
 // The member's last report. Nothing for a cold standby, which writes none.
@@ -79,6 +80,9 @@ struct StandbyRules {
     // unfit_since() goes back to when the machine was last well, and so includes the time in which
     // its program or its supervisor didn't run.
     bool counts_downtime = false;
+    // A hot standby that keeps state has no standby check. It may never have replicated, so it
+    // never joins the in-sync set. It still becomes the first holder, and resumes as the last one.
+    bool lacks_check = false;
 };
 
 // One machine's part, as a standby and as the holder. All `entries` are the latest known ones.
@@ -96,8 +100,13 @@ class Standbys {
 
     [[nodiscard]] bool is_fit() const { return fitness_ == Fitness::Fit; }
 
+    [[nodiscard]] bool is_unchecked() const { return fitness_ == Fitness::Unchecked; }
+
     // For the status screen. kNever unless a standby check fails now.
     [[nodiscard]] Instant unfit_since() const {
+        if (is_unchecked()) {
+            return kNever;
+        }
         return rules_.counts_downtime && unfit_since_ != kNever ? well_at_ : unfit_since_;
     }
 
