@@ -220,9 +220,11 @@ class Lab:
             finally:
                 etcd.kill()
 
-    def start_recipe(self, host: Host) -> subprocess.Popen[bytes]:
-        """memberctl must be in PATH."""
-        return host.start(blocks("Redis under memberctl run", {"10.0.0.9": self.vip})[0], **self.variables)
+    def start_recipe(self, host: Host, configuration: str | None = "protected-mode no") -> subprocess.Popen[bytes]:
+        """memberctl must be in PATH. `configuration` replaces the recipe's redis.conf; None keeps the present one."""
+        if configuration is not None:
+            (host.folder / "redis.conf").write_text(configuration + "\n")
+        return host.start(blocks("Redis under memberctl run", {"10.0.0.9": self.vip})[1], **self.variables)
 
     def memberctl(self, *words: str) -> tuple[int, str]:
         code, output = run("memberctl", *words, env={**os.environ, **self.variables})

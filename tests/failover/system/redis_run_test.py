@@ -27,6 +27,16 @@ class Commands(InLab):
         self.enterContext(LAB.store())
         super().setUp()
 
+    def test_the_recipe_replicates_and_admits_no_client_without_the_password(self):
+        replaced = {"/etc/memberd/redis.password": str(PASSWORD), "PASSWORD": "secret"}
+        for host in (self.ash, self.elm):
+            must("sh", "-ec", f"cd {host.folder}\n" + blocks("Redis under memberctl run", replaced)[0])
+        LAB.start_recipe(self.ash, None)
+        until(lambda: info(LAB.vip, "secret").get("role") == "master", LAB.logs, 60)
+        LAB.start_recipe(self.elm, None)
+        until(lambda: info(self.elm.address, "secret").get("master_link_status") == "up", LAB.logs, 60)
+        self.assertRaisesRegex(OSError, "NOAUTH", Client(LAB.vip), "GET", "color")
+
     def test_a_move_and_a_signal_lose_no_write(self):
         supervisors = {self.ash: LAB.start_recipe(self.ash)}
         until(lambda: info(LAB.vip).get("role") == "master", LAB.logs, 60)
@@ -87,10 +97,7 @@ class Commands(InLab):
         until((self.ash.folder / "saved").exists, LAB.logs, 60)
 
     def test_a_server_that_the_driver_can_not_demote_is_neither_promoted_nor_killed(self):
-        self.ash.start(
-            blocks("Redis under memberctl run", {"10.0.0.9": LAB.vip})[0].strip() + " --requirepass secret",
-            **LAB.variables,
-        )
+        LAB.start_recipe(self.ash, "requirepass secret")
         until(lambda: "can't demote it" in self.ash.log() and "NOAUTH" in self.ash.log(), LAB.logs, 60)
         server = info(self.ash.address, "secret")["run_id"]
         time.sleep(1)

@@ -261,14 +261,94 @@ class PlainServers(WithDriver):
             self.client(host)("SET", "only", "copy")
             self.passes(host, "demote")  # There is no primary yet.
         self.replicate(self.ash)
-        time.sleep(2)
-        self.says(self.elm, "standby-check", "move --force", 5)
-        self.passes(self.elm, "demote")
-        self.client(self.ash)("SET", "color", "green")
+        self.expect_refusal(self.elm)
+        self.client(self.ash)("SET", "color", "green")  # before oak has seen the primary
+        for host in (self.elm, self.oak):
+            self.expect_refusal(host)
+        for command in (("REPLICAOF", "NO", "ONE"), ("FLUSHALL",), ("REPLICAOF", LAB.vip, 6379)):
+            self.client(self.oak)(*command)
         self.says(self.oak, "standby-check", "", 30)
+
+    def expect_refusal(self, host):
+        self.says(host, "standby-check", "move --force", 5)
+        self.passes(host, "demote")
+        self.says(host, "standby-check", "move --force")
+        expect_safe(self.client(host)("GET", "only") == "copy", "a server with keys copies no empty primary")
+
+    def reinstall_the_primary(self):
+        """elm has restarted, oak still follows the virtual IP, and ash is empty."""
+        for host in LAB.hosts:
+            self.start(host)
+        self.client(self.ash)("SET", "only", "copy")
+        self.replicate(*LAB.hosts)
+        self.client(self.elm)("SAVE")
+        for host in (self.ash, self.elm):
+            host.kill_all()
+        for name in ("dump.rdb", "state"):
+            (self.ash.folder / name).unlink(missing_ok=True)
+        self.start(self.ash, "--protected-mode no --repl-diskless-sync-delay 5")  # Redis's default
+        self.start(self.elm)
         self.passes(self.elm, "demote")
-        self.says(self.elm, "standby-check", "move --force")
-        self.assertEqual(self.client(self.elm)("GET", "only"), "copy")
+
+    def test_an_empty_first_primary_of_a_new_store_erases_no_former_replica(self):
+        self.reinstall_the_primary()
+        self.replicate(self.ash)
+        for host in (self.oak, self.elm):
+            self.expect_refusal(host)
+
+        self.ash.ip(f"address del {LAB.vip}/24 dev eth0")
+        self.passes(self.ash, "demote")
+        self.passes(self.elm, "promote", FORCED="1")
+        self.elm.ip(f"address add {LAB.vip}/24 dev eth0")
+        for host in (self.ash, self.oak):
+            host.ip("neighbour flush all")
+            self.says(host, "standby-check", "", 30)
+            self.assertEqual(self.client(host)("GET", "only"), "copy")
+
+    def test_all_servers_copy_an_empty_primary_that_force_has_chosen(self):
+        self.reinstall_the_primary()
+        self.passes(self.ash, "promote", FORCED="1")
+        self.ash.ip(f"address add {LAB.vip}/24 dev eth0")
+        for host in (self.elm, self.oak):
+            self.says(host, "standby-check", "", 30)
+            self.assertEqual(self.client(host)("DBSIZE"), 0)
+
+    def test_replicas_that_were_down_during_a_flushall_follow_it(self):
+        options = {self.elm: "--protected-mode no", self.oak: "--protected-mode no --appendonly yes"}
+        self.start(self.ash)
+        replicas = [self.start(host, given) for host, given in options.items()]
+        self.replicate(*LAB.hosts)
+        self.write_and_note("first")
+        until(lambda: self.client(self.oak)("GET", "first"), "oak has the key", 10)
+        until(lambda: info(self.oak.address)["aof_rewrite_in_progress"] == "0", "its file is complete", 10)
+        for replica in replicas:
+            replica.terminate()
+            replica.wait()
+        self.client(self.ash)("FLUSHALL")
+        for host, given in options.items():
+            self.start(host, given)
+            self.passes(host, "demote")
+            self.says(host, "standby-check", "", 30)
+            self.assertEqual(self.client(host)("DBSIZE"), 0)
+
+    def test_a_replica_is_unfit_while_it_is_more_than_a_second_of_writes_behind(self):
+        self.start(self.ash)
+        self.start(self.elm)
+        self.replicate(self.ash, self.elm)
+        primary, replica = self.client(self.ash), self.client(self.elm)
+        for key in range(5):  # A healthy link absorbs a burst.
+            primary("SET", key, "x" * 2_000_000)
+            self.passes(self.elm, "standby-check")
+        replica("CLIENT", "PAUSE", 60_000, "WRITE")  # Its link stays up, but it applies nothing.
+        primary("SET", "late", 1)
+        self.says(self.elm, "standby-check", "more than 1 s of writes behind")
+        self.passes(self.elm, "demote")
+        replica("CLIENT", "UNPAUSE")
+        self.says(self.elm, "standby-check", "", 5)
+        self.assertEqual(info(self.ash.address)["sync_full"], "1")
+
+        primary("CONFIG", "SET", "maxclients", 1)
+        self.says(self.elm, "standby-check", "the primary can't be asked")
 
     def test_a_successor_fetches_the_last_writes_of_the_former_primary(self):
         for is_demoted in (False, True):

@@ -13,7 +13,7 @@
 namespace memberd::redis {
 namespace {
 
-// A check doesn't depend on the answers of other servers, and must end within 2 s.
+// A check doesn't depend on the answers of other replicas, and must end within 2 s.
 constexpr Duration kAskedTimeout = std::chrono::milliseconds(300);
 constexpr Duration kAllAskedWithin = std::chrono::milliseconds(700);
 // Redis ignores these two settings outside cluster mode, and the user's keys stay untouched.
@@ -65,21 +65,20 @@ std::vector<Address> without_strangers(const std::vector<Address>& replicas,
 }
 
 std::optional<std::vector<Address>> ask_for_peers(Server& own,
+                                                  Server& primary,
                                                   const std::optional<Watermark>& mark,
                                                   const Setting& setting) {
-    Result<Server> primary = reach(setting.primary, setting.login, kAskedTimeout);
-    const Result<Fields> announced =
-        primary ? primary->redis.settings({"CONFIG", "GET", kAddressSetting}) : primary.error();
+    const Result<Fields> announced = primary.redis.settings({"CONFIG", "GET", kAddressSetting});
     if (!announced) {
         return std::nullopt;
     }
-    if (primary->state.history() == own.state.history() && term_of(own) == 0) {
-        label_term(own, term_of(*primary));
+    if (primary.state.history() == own.state.history() && term_of(own) == 0) {
+        label_term(own, term_of(primary));
     }
-    std::vector<Address> peers = without_strangers(primary->state.replicas, mark, setting.login);
+    std::vector<Address> peers = without_strangers(primary.state.replicas, mark, setting.login);
     if (const std::string host = announced->text(kAddressSetting); !host.empty()) {
         peers.push_back({host, setting.primary.port});
-        if (primary->state.is_primary() && primary->state.history() == own.state.history()) {
+        if (primary.state.is_primary() && primary.state.history() == own.state.history()) {
             note_primary(own, host);
         }
     }

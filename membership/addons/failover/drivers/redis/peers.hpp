@@ -34,6 +34,7 @@ std::vector<Address> without_strangers(const std::vector<Address>& replicas,
 
 // The primary and its replicas, as the primary knows them. Also notes the primary and its term.
 std::optional<std::vector<Address>> ask_for_peers(Server& own,
+                                                  Server& primary,
                                                   const std::optional<Watermark>& mark,
                                                   const Setting& setting);
 

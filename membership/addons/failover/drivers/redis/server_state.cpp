@@ -94,19 +94,17 @@ std::string find_lag(const ServerState& state, const Address& primary) {
     if (state.is_loading()) {
         return "Redis is loading its data";
     }
-    if (info.text("master_host") == primary.host && info.number("master_port") == kNoPort) {
-        return "Redis has keys, and the primary had none. Keep them with `memberctl move --force`, "
-               "or drop them with REPLICAOF";
+    if (state.source() == Address{primary.host, kNoPort}) {
+        return "Redis has keys, and the primary had none. Keep them: `memberctl move --force`. "
+               "Drop them here: REPLICAOF NO ONE, FLUSHALL";
     }
-    const bool follows =
-        info.text("master_host") == primary.host && info.number("master_port") == primary.port;
-    if (state.is_primary() || !(follows || state.is_undecided())) {
+    if (state.source() != primary && !state.is_undecided()) {
         return "Redis is no replica of " + primary.host;
     }
     if (info.number("master_sync_in_progress") != 0) {
         return "Redis is still copying the primary's data";
     }
-    if (info.text("master_link_status") != "up") {
+    if (!state.has_link()) {
         return "Redis has no link to the primary at " + primary.host;
     }
     // Redis itself calls a silent link up for a minute.

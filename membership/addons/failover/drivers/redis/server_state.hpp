@@ -24,6 +24,13 @@ struct ServerState {
 
     [[nodiscard]] bool is_undecided() const { return info.text("master_host") == kUndecided; }
 
+    // The address of a replica's REPLICAOF. The host is empty for a primary.
+    [[nodiscard]] Address source() const {
+        return {info.text("master_host"), static_cast<std::uint16_t>(info.number("master_port"))};
+    }
+
+    [[nodiscard]] bool has_link() const { return info.text("master_link_status") == "up"; }
+
     [[nodiscard]] bool is_loading() const {
         return info.number("loading") != 0 || info.number("async_loading") != 0;
     }
@@ -32,6 +39,9 @@ struct ServerState {
 
     // The replication id. Offsets compare only within one history.
     [[nodiscard]] std::string history() const { return info.text("master_replid"); }
+
+    // The history from which a promotion or a restart has branched off. All zeros if there is none.
+    [[nodiscard]] std::string parent_history() const { return info.text("master_replid2"); }
 
     // How many bytes of the replication stream this Redis has sent or applied.
     [[nodiscard]] std::int64_t offset() const { return info.number("master_repl_offset"); }
@@ -73,7 +83,8 @@ Status replicate(Connection& redis, const Address& source);
 Status pause_writes(Connection& redis);
 Status resume_writes(Connection& redis);
 
-// Why this replica lacks the latest data of `primary`. Empty if the replica is in sync.
+// Why this replica doesn't receive the writes of `primary`, as far as it can tell by itself. Empty
+// if it does, however late.
 std::string find_lag(const ServerState& state, const Address& primary);
 
 // A line of redis.conf that defeats failover, and that the driver must not change because it

@@ -13,6 +13,7 @@
 #include "membership/addons/failover/drivers/redis/catch_up.hpp"
 #include "membership/addons/failover/drivers/redis/peers.hpp"
 #include "membership/addons/failover/drivers/redis/server_state.hpp"
+#include "membership/addons/failover/drivers/redis/source.hpp"
 #include "membership/addons/failover/drivers/redis/watermark.hpp"
 #include "membership/os/os_clock.hpp"
 
@@ -27,6 +28,9 @@ constexpr Duration kListensWithin = 3s;    // after the start of the command
 constexpr Duration kLoadsWithin = 20s;     // The supervisor kills a hook after 30 s.
 constexpr Duration kCatchesUpWithin = 8s;  // while clients still write
 constexpr Duration kConfirmsWithin = 4s;   // while writes are paused
+// A replica that is further behind is unfit. Raising it loses more writes at a takeover, and must
+// leave the check time to end within 2 s. Lowering it lets a burst of writes make a replica unfit.
+constexpr Duration kLagMax = 1s;
 
 Status refusal(std::string text) {
     return text.empty() ? Status() : Error{ErrorCode::Conflict, std::move(text)};
@@ -104,45 +108,6 @@ std::string find_loss_by_promotion(const Setting& setting,
                : "";
 }
 
-// Chooses the address for REPLICAOF. A sync replaces this server's data, so two kinds of server
-// first look at what has the virtual IP:
-//
-// * A former primary follows only a server that has been promoted. A successor has the address
-//   before it has fetched the last writes, and a copy of its data would erase those.
-// * A new replica that has keys follows only a primary that has keys too. An empty machine may
-//   become the first primary, by an operator's mistake or because it was quicker.
-Address choose_source(const Setting& setting, const ServerState& state) {
-    const auto mark = read_watermark(setting.state_file);
-    const bool is_new_with_keys = mark && !*mark && state.has_keys;
-    if (is_new_with_keys && state.info.text("master_host") == setting.primary.host) {
-        // An earlier demotion has chosen, and only an operator may drop the keys that it protects.
-        return {setting.primary.host, static_cast<std::uint16_t>(state.info.number("master_port"))};
-    }
-    if (state.is_primary() && mark && *mark && (*mark)->run == state.run()) {
-        return {kUndecided, kNoPort};  // The successor waits for this demotion, so don't ask.
-    }
-    if (!is_new_with_keys && !state.is_undecided() && !(state.is_primary() && state.has_keys)) {
-        return setting.primary;
-    }
-    const Result<Server> primary = reach(setting.primary, setting.login, kPeerTimeout);
-    if (!primary || !primary->state.is_primary() || primary->state.run() == state.run()) {
-        return {kUndecided, kNoPort};
-    }
-    const bool would_erase = is_new_with_keys && !primary->state.has_keys;
-    return {setting.primary.host, would_erase ? kNoPort : setting.primary.port};
-}
-
-// Points a replica that has no source yet at the primary. Rereads the local role after asking the
-// primary, because REPLICAOF would undo a promotion that came meanwhile.
-Status follow_first_primary(Server& own, const Setting& setting) {
-    const Address source = choose_source(setting, own.state);
-    const Result<Fields> info = own.redis.info();
-    if (!info || source.host == kUndecided || info->text("master_host") != kUndecided) {
-        return info ? Status() : info.error();
-    }
-    return replicate(own.redis, source);
-}
-
 // Whether a replica waits on a connection that the primary doesn't know, as one to the former
 // holder. Redis would wait for `repl-timeout`. The primary lists each replica that it syncs.
 bool is_link_stuck(Server& own, const Setting& setting) {
@@ -170,32 +135,75 @@ void seal_after_demotion(Server& own, const Setting& setting) {
     }
 }
 
-// Waits until the successor has applied all that the primary has now. It asks the successor itself:
-// WAIT counts any replica, and since Redis 7.2 only the writes of its own connection.
+// Waits until the replica has applied all that the primary had at its INFO `wanted`. Returns how
+// many bytes it still lacks at `end`, or nothing if it has no link to that primary. It asks the
+// replica itself: WAIT counts any replica, and since Redis 7.2 only the writes of its own
+// connection.
+Result<std::optional<std::int64_t>> await_replica(Connection& replica,
+                                                  const Fields& wanted,
+                                                  Instant end) {
+    for (;; ::usleep(5'000)) {
+        const Result<Fields> got = replica.info();
+        if (!got) {
+            return got.error();
+        }
+        const std::int64_t missing = std::max<std::int64_t>(
+            0, wanted.number("master_repl_offset") - got->number("slave_repl_offset"));
+        const bool is_linked = got->text("master_link_status") == "up" &&
+                               got->text("master_replid") == wanted.text("master_replid");
+        if ((is_linked && missing == 0) || os_now() >= end) {
+            return is_linked ? std::optional(missing) : std::nullopt;
+        }
+    }
+}
+
 Status await_successor(Connection& own,
                        Connection& successor,
                        const Setting& setting,
                        Duration limit) {
     const Result<Fields> wanted = own.info();
-    for (const Instant end = os_now() + limit; wanted; ::usleep(5'000)) {
-        const Result<Fields> got = successor.info();
-        if (!got) {
-            return Error{got.error().code, setting.successor + ": " + got.error().text};
-        }
-        const std::int64_t missing =
-            wanted->number("master_repl_offset") - got->number("slave_repl_offset");
-        const bool is_linked = got->text("master_link_status") == "up" &&
-                               got->text("master_replid") == wanted->text("master_replid");
-        if (is_linked && missing <= 0) {
-            return {};
-        }
-        if (os_now() >= end) {
-            return refusal(is_linked ? fmt::format("{} still lacks {} bytes of writes after {:g} s",
-                                                   setting.successor, missing, seconds(limit))
-                                     : setting.successor + " has no link to the primary");
-        }
+    if (!wanted) {
+        return wanted.error();
     }
-    return wanted.error();
+    const auto missing = await_replica(successor, *wanted, os_now() + limit);
+    if (!missing) {
+        return Error{missing.error().code, setting.successor + ": " + missing.error().text};
+    }
+    if (!*missing) {
+        return refusal(setting.successor + " has no link to the primary");
+    }
+    return **missing == 0 ? Status()
+                          : refusal(fmt::format("{} still lacks {} bytes of writes after {:g} s",
+                                                setting.successor, **missing, seconds(limit)));
+}
+
+// For a replica that has a link: raises its watermark, and fails unless it gets all that the
+// primary has now within kLagMax. The lag is a time, because a number of bytes may be a moment's
+// burst or an hour's writes. A replica that can't ask the primary fails too, as a congested link
+// causes that.
+Status compare_with_primary(Server& own,
+                            const std::optional<Watermark>& mark,
+                            const Setting& setting) {
+    Result<Server> primary = reach(setting.primary, setting.login, kPeerTimeout);
+    const Instant end = os_now() + kLagMax;
+    Status raised =
+        raise_watermark(setting.state_file, mark, own.state,
+                        primary ? ask_for_peers(own, *primary, mark, setting) : std::nullopt);
+    if (!raised) {
+        return raised;
+    }
+    if (!primary) {
+        return refusal("the primary can't be asked how far Redis is behind: " +
+                       primary.error().text);
+    }
+    const auto missing = await_replica(own.redis, primary->state.info, end);
+    if (!missing) {
+        return missing.error();
+    }
+    return *missing == 0
+               ? Status()
+               : refusal(fmt::format("Redis is more than {:g} s of writes behind the primary",
+                                     seconds(kLagMax)));
 }
 
 }  // namespace
@@ -234,14 +242,11 @@ Status standby_check(const Setting& setting) {
     if (!mark) {
         return mark.error();
     }
-    if (own->state.is_undecided()) {
-        if (Status chosen = follow_first_primary(*own, setting); !chosen) {
-            return chosen;
-        }
+    if (Status reviewed = review_source(*own, setting); !reviewed) {
+        return reviewed;
     }
     const std::string lag = find_lag(own->state, setting.primary);
-    const Status noted = lag.empty() ? raise_watermark(setting.state_file, *mark, own->state,
-                                                       ask_for_peers(*own, *mark, setting))
+    const Status noted = lag.empty() ? compare_with_primary(*own, *mark, setting)
                                      : refusal(lag + advice_on_password(own->redis, setting));
     const Status configured = check_settings(own->redis, setting);
     // PING fails if a disk error would make this Redis refuse writes as a primary.
@@ -283,6 +288,7 @@ Status promote(const Setting& setting) {
     }
     // The watermark comes first, so that a full disk fails the promotion before it has an effect.
     result = result ? raise_watermark(setting.state_file, mark, own->state, std::nullopt) : result;
+    result = result ? label_promotion(*own, setting) : result;
     result = result ? own->redis.run({"REPLICAOF", "NO", "ONE"}) : result;
     result = result ? resume_writes(own->redis) : result;  // A peer's catch_up() may have died.
     if (result && refresh(*own)) {

@@ -38,6 +38,9 @@ struct Watermark {
     // The other servers, each with the highest offset that it can have.
     std::map<Address, std::int64_t> peers;
 
+    // The replication id of that run, with which `snapshot` begins. A sealed watermark has none.
+    [[nodiscard]] std::string history() const { return snapshot.substr(0, snapshot.find('/')); }
+
     friend bool operator==(const Watermark&, const Watermark&) = default;
 };
 
