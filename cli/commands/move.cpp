@@ -1,6 +1,7 @@
 #include "cli/commands/move.hpp"
 
 #include <algorithm>
+#include <cstdint>
 #include <optional>
 #include <vector>
 
@@ -15,6 +16,7 @@
 #include "cli/commands/witnessed_leases.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
+#include "membership/addons/failover/lease_client/lost_holder.hpp"
 #include "membership/addons/failover/lease_client/switchover.hpp"
 #include "membership/addons/failover/store/store_client.hpp"
 #include "membership/addons/leases/rules/lease_machine.hpp"
@@ -72,11 +74,30 @@ Status check_lost(Session& session, const std::string& lease_name) {
     return {};
 }
 
+// `session` must outlive the function.
+failover::AskForGrant grants_of(Session& session, const std::string& lease_name) {
+    return [&session, lease_name](const std::string& member, const std::string& lease,
+                                  std::uint64_t revision) -> Result<std::optional<bool>> {
+        const auto answer = session.ask_quietly("failover_question", Document::value_t::object,
+                                                {{"question", "take"},
+                                                 {"service", lease_name},
+                                                 {"slot", lease},
+                                                 {"newest_write", revision},
+                                                 {"member", member}},
+                                                failover::kWitnessTimeout);
+        if (!answer) {
+            return answer.error();
+        }
+        return true_at(*answer, "answered") ? std::optional(true_at(*answer, "yes")) : std::nullopt;
+    };
+}
+
 // Which lease moves, from where. `follows`: the service has `follow`.
 Result<failover::LeaseMove> find_move(Session& session,
+                                      failover::StoreClient& store,
                                       const std::string& lease_name,
                                       const failover::Entries& entries,
-                                      const Document& holders,
+                                      const failover::Holders& holders,
                                       bool follows) {
     const RunOptions& options = session.options().run;
     const std::string& name = options.offer.service;
@@ -91,12 +112,14 @@ Result<failover::LeaseMove> find_move(Session& session,
         if (const Status is_lost = check_lost(session, lease_name); !is_lost) {
             return is_lost.error();
         }
-        const Result<failover::LeaseMove> found = failover::find_lost_lease(entries, options.lost);
+        const Result<failover::LeaseMove> found =
+            failover::find_lost_lease(store, entries, holders, options.lost,
+                                      grants_of(session, lease_name), session.options().timeout);
         return found ? Result<failover::LeaseMove>(
                            failover::LeaseMove{found->from, move.to, found->lease, move.is_forced})
                      : found;
     }
-    for (const Document& holder : holders) {
+    for (const Document& holder : holders.list()) {
         move.lease = failover::kLeasePrefix + text_at(holder, "slot");
         move.from = failover::name_in_store(text_at(holder, "member"));
         if (move.from == move.to) {
@@ -108,7 +131,8 @@ Result<failover::LeaseMove> find_move(Session& session,
         return Error{ErrorCode::Conflict,
                      switchover_first_text(name, failover::name_from_store(move.from))};
     }
-    const std::optional<failover::LeaseMove> vacant = find_vacant_lease(entries, holders, move);
+    const std::optional<failover::LeaseMove> vacant =
+        find_vacant_lease(entries, holders.list(), move);
     if (vacant && move.is_forced) {
         return *vacant;
     }
@@ -300,7 +324,7 @@ int run_move(Session& session) {
         return move_at_start(session, *store, *entries);
     }
     const Result<failover::LeaseMove> move =
-        find_move(session, lease_name, *entries, holders.list(), follows);
+        find_move(session, *store, lease_name, *entries, holders, follows);
     if (!move) {
         return session.fail(move.error());
     }

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <optional>
-#include <set>
 #include <thread>
 #include <utility>
 
@@ -143,33 +142,6 @@ Result<bool> begin_move(StoreClient& store,
     return (answer.state == MoveState::Ready && answer.member == move.to &&
             answer.lease == move.lease) ||
            has_lease(*entries, move);
-}
-
-Result<LeaseMove> find_lost_lease(const Entries& entries, const std::vector<std::string>& lost) {
-    std::set<std::string> names;
-    for (const std::string& name : lost) {
-        names.insert(name_in_store(name));
-    }
-    Error error{ErrorCode::Conflict, "no member named by --lost holds the lease"};
-    for (const auto& [key, entry] : entries) {
-        const LeaseRecord value = parse_record(entry.value);
-        if (!is_lease_key(key) ||
-            (value.state != RecordState::Held && value.state != RecordState::Stuck)) {
-            continue;
-        }
-        const std::set<std::string> needed = members_in(value);
-        const auto missing = std::find_if(needed.begin(), needed.end(), [&names](const auto& name) {
-            return !names.contains(name);
-        });
-        if (missing == needed.end()) {
-            return LeaseMove{value.member, "", key};
-        }
-        error.text = fmt::format(
-            "{} may still know whether {} has it. Start {}, or name it with "
-            "--lost too, if it never comes back",
-            name_from_store(*missing), name_from_store(value.member), name_from_store(*missing));
-    }
-    return error;
 }
 
 Result<Entries> free_lost_lease(StoreClient& store,

@@ -51,6 +51,11 @@ class Holders {
     // [{"member", "token", "slot"}]
     [[nodiscard]] const Document& list() const { return list_; }
 
+    // When the TTL of the latest write that poll() has seen of this lease is over.
+    [[nodiscard]] Instant silent_at(const std::string& key) const {
+        return seen_.at(key).first_at + kTakeoverDelay;
+    }
+
   private:
     struct Seen {
         std::uint64_t revision = 0;
@@ -89,9 +94,6 @@ Result<bool> begin_move(StoreClient& store,
                         Duration limit,
                         Duration timeout);
 
-// Finds the lease whose holder and witnesses are all among the `lost` members. The error names a
-// member that could still extend it.
-Result<LeaseMove> find_lost_lease(const Entries& entries, const std::vector<std::string>& lost);
 // Releases a lease that find_lost_lease() has found, on behalf of its lost holder.
 Result<Entries> free_lost_lease(StoreClient& store,
                                 const Entries& entries,
