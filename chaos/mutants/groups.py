@@ -36,7 +36,7 @@ SUITES = {
     "storm": googletest("failover_unit_tests", "LeaseTurmoil.*", "FailoverStorm.*"),
     "supervisor": [
         f"supervisor_model --quick {scenario}"
-        for scenario in ("etcd-unit", "etcd-driver", "etcd-command", "s3-unit", "s3-driver")
+        for scenario in ("etcd-unit", "etcd-driver", "etcd-command", "s3-unit", "s3-driver", "etcd-unchecked")
     ],
     "rotation-rules": googletest("security_unit_tests", "RotationRules*:RotationAfterALeak.*"),
     "rotation": ["rotation_model --quick"],

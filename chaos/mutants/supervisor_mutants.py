@@ -125,6 +125,11 @@ SUPERVISOR = (
         (STANDBYS, "!is_gone && !is_behind", "!is_gone && (is_behind || !is_gone)"),
     ),
     mutant(
+        "unchecked-is-fit",
+        "a standby without a standby check is not fit",
+        (STANDBYS, "rules_.lacks_check && is_fit()", "rules_.lacks_check && is_unchecked()"),
+    ),
+    mutant(
         "silent-stays-in-sync",
         "the holder drops a standby that no longer reports",
         (STANDBYS, "since + kStandbySilence", "since + 1000 * kStandbySilence"),

@@ -117,7 +117,7 @@ void World::check_machine(const Machine& machine) {
             parse_record(value_in(store.entries, lease_key(0))).member == machine.name;
         expect(holds_by_force || !may_take(machine), "3: a stale machine may take over", &machine);
     } else if (machine.data.is_entitled && is_untroubled_replica(machine) &&
-               !scenario->has_driver) {
+               !scenario->has_driver && !scenario->lacks_check) {
         expect(may_take(machine), "4: a fit standby may not take over", &machine);
     }
 }
@@ -138,7 +138,8 @@ void World::check() {
         for (const Machine& machine : machines) {
             const RecordState state = parse_record(value_in(store.entries, lease_key(0))).state;
             const bool is_held = state == RecordState::Held || state == RecordState::Stuck;
-            const bool could_serve = machine.data.is_entitled || (!is_held && may_take(machine));
+            const bool could_serve = (machine.data.is_entitled && !scenario->lacks_check) ||
+                                     (!is_held && may_take(machine));
             expect(!machine.supervisor || !could_serve, "4: a fit machine doesn't serve", &machine);
             expect(!machine.supervisor || !machine.supervisor->waits_for().empty(),
                    "4: no machine serves, and the status doesn't say why", &machine);
@@ -149,9 +150,12 @@ void World::check() {
 bool World::is_settled() const {
     const Machine* const holder = primary();
     return holder != nullptr && now >= calm_at && holder->supervisor->is_active() &&
-           std::all_of(machines.begin(), machines.end(), [holder](const Machine& machine) {
+           std::all_of(machines.begin(), machines.end(), [&](const Machine& machine) {
+               // Only a failing standby check makes the supervisor try more demotions.
+               const bool has_given_up =
+                   scenario->lacks_check && machine.failed_demotions >= kDemotionsMax;
                return machine.hooks.empty() && (&machine == holder || machine.data.is_entitled ||
-                                                machine.starts_at == kNever);
+                                                has_given_up || machine.starts_at == kNever);
            });
 }
 

@@ -24,10 +24,12 @@
 namespace memberd::failover::model {
 namespace {
 
-constexpr std::array kScenarios{
-    Scenario{"etcd-unit", kEtcdProperties, true}, Scenario{"etcd-command", kEtcdProperties},
-    Scenario{"etcd-driver", kEtcdProperties, true, true}, Scenario{"s3-unit", kS3Properties, true},
-    Scenario{"s3-driver", kS3Properties, false, true}};
+constexpr std::array kScenarios{Scenario{"etcd-unit", kEtcdProperties, true},
+                                Scenario{"etcd-command", kEtcdProperties},
+                                Scenario{"etcd-driver", kEtcdProperties, true, true},
+                                Scenario{"s3-unit", kS3Properties, true},
+                                Scenario{"s3-driver", kS3Properties, false, true},
+                                Scenario{"etcd-unchecked", kEtcdProperties, false, false, true}};
 
 struct Budget {
     int general = 1;

@@ -144,7 +144,7 @@ void World::work(Machine& machine) {
     machine.seen_fit = machine.seen_fit && supervisor.is_hot_standby();
     Health health{"", &machine == machines.data() ? 9 : &machine - machines.data()};
     health.measured_at = now;
-    health.unfit = machine.seen_fit ? "" : "its link is down";
+    health.unfit = machine.seen_fit || scenario->lacks_check ? "" : "its link is down";
     health.is_healthy = machine.seen_sick_since == kNever;
     health.failure = now - kFailoverAfter >= machine.seen_sick_since ? "its check fails" : "";
     for (const Action& action : supervisor.work(now, health)) {
@@ -261,6 +261,7 @@ void World::start_supervisor(Machine& machine) {
     options.lease.store = scenario->store;
     options.lease.has_priority = true;
     options.lease.standbys = {StandbyRules::Takeover::InSync, seconds(3) + kCheckDelay};
+    options.lease.standbys.lacks_check = scenario->lacks_check;
     options.is_hot = true;
     options.has_driver = options.lease.measures_priority = scenario->has_driver;
     machine.supervisor.emplace(options, now);

@@ -33,6 +33,7 @@ struct Scenario {
     StoreProperties store;
     bool is_unit = false;  // systemd says when it has started, and restarts it
     bool has_driver = false;
+    bool lacks_check = false;  // No machine has a standby check, so none ever reports a failure.
 };
 
 // One run of the program.
