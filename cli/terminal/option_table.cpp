@@ -146,7 +146,7 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
          "a shell command that demotes the program to a standby again"},
         {"run", "--standby-check", "CHECK", &run.standby_checks,
          "a health check of a hot standby, such as whether it replicates. An unfit standby doesn't "
-         "take over. May be repeated"},
+         "take over, nor does one without this check, --driver or --stateless. May be repeated"},
         {"run", "--stateless", "", &run.is_stateless,
          "a hot standby has no data to lose, so it may take over even if it has missed a term"},
         {"run", "--needs-force", "", &run.needs_force,
