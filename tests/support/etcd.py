@@ -45,6 +45,7 @@ class FakeEtcd:
         self.processor, self.login_takes_s, self.login_count = threading.Lock(), 0, 0
         self.write_takes_s = 0  # as with a slow disk. The write is applied even if the client has gone away
         self.read_takes_s = 0
+        self.alarms = []  # their names. None: the user may not ask for them
         self.start()
 
     def start(self):
@@ -177,6 +178,13 @@ class FakeGateway(http.server.BaseHTTPRequestHandler):
         elif self.path == "/v3/kv/range" and is_known:  # memberd asks this only to see whether etcd answers.
             time.sleep(store.read_takes_s)
             self.answer({"header": {}})
+        elif self.path == "/v3/maintenance/status" and is_known:  # Before 3.6.9, etcd wants no login for these two.
+            self.answer({"header": {"cluster_id": str(store.port)}, "version": "3.6.17"})
+        elif self.path == "/v3/maintenance/alarm" and is_known and store.alarms is None:
+            self.fail(403, "permission denied")
+        elif self.path == "/v3/maintenance/alarm" and is_known:
+            alarms = [{"memberID": "1", "alarm": name} for name in store.alarms]
+            self.answer({"header": {}, **({"alarms": alarms} if alarms else {})})
         elif self.path == "/v3/kv/txn" and is_known:
             writes = any("request_put" in operation for operation in request.get("success", []))
             time.sleep(store.write_takes_s if writes else store.read_takes_s)

@@ -14,6 +14,7 @@ namespace memberd::store {
 namespace {
 
 constexpr std::chrono::seconds kLongWork{60};
+constexpr auto kLogInAtOnce = failover::EtcdClient::Relogin::AtOnce;
 
 // The gateway writes 64-bit numbers as text, and leaves out zeros.
 std::uint64_t number_in(const Document& document, std::string_view key) {
@@ -47,14 +48,14 @@ std::string EtcdMember::client_endpoint() const {
 Admin::Admin(failover::StoreAddress address)
     : address_(std::move(address)),
       names_({}),
-      gateway_(address_, names_) {}
+      client_(address_, names_) {}
 
 Result<Document> Admin::ask(const std::string& path,
                             const Document& request,
                             std::chrono::milliseconds limit) {
     failover::EtcdGateway::Answer answer;
     for (std::size_t i = 0; i < address_.endpoints.size(); ++i) {
-        answer = gateway_.post({"/v3/" + path, request.dump(), "", limit});
+        answer = client_.post({"/v3/" + path, request.dump(), "", limit}, kLogInAtOnce);
         if (!answer.text.empty()) {
             return parse_json(answer.text);
         }
@@ -118,12 +119,14 @@ Status Admin::defragment() {
     return status_of(ask("maintenance/defragment", Document::object(), kLongWork));
 }
 
-Admin::Alarms Admin::alarms() {
+Result<Admin::Alarms> Admin::alarms(std::chrono::milliseconds limit) {
+    const Result<Document> answer = ask("maintenance/alarm", {{"action", "GET"}}, limit);
+    if (!answer) {
+        return Error{answer.error().code, "etcd doesn't tell its alarms: " + answer.error().text};
+    }
     Alarms result;
-    if (const Result<Document> answer = ask("maintenance/alarm", {{"action", "GET"}})) {
-        for (const Document& alarm : ctl::array_at(*answer, "alarms")) {
-            result[ctl::text_at(alarm, "alarm")].push_back(ctl::text_at(alarm, "memberID"));
-        }
+    for (const Document& alarm : ctl::array_at(*answer, "alarms")) {
+        result[ctl::text_at(alarm, "alarm")].push_back(ctl::text_at(alarm, "memberID"));
     }
     return result;
 }
@@ -149,7 +152,8 @@ Status Admin::read_snapshot(const std::function<bool(std::string_view)>& write) 
     [[maybe_unused]] const Status found = check_quorum();
     failover::EtcdGateway::Answer answer;
     for (std::size_t i = 0; i < address_.endpoints.size() && !has_begun; ++i) {
-        answer = gateway_.post({"/v3/maintenance/snapshot", "{}", "", kLongWork, read});
+        answer =
+            client_.post({"/v3/maintenance/snapshot", "{}", "", kLongWork, read}, kLogInAtOnce);
     }
     if (!answer.problem.empty() || !problem.empty()) {
         return Error{ErrorCode::Unavailable, problem.empty() ? answer.problem : problem};

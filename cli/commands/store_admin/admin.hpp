@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "detector/base/result.hpp"
-#include "membership/addons/failover/store/etcd_gateway.hpp"
+#include "membership/addons/failover/store/etcd_client.hpp"
 #include "membership/addons/failover/store/http_client.hpp"
 #include "membership/addons/failover/store/store_address.hpp"
 #include "membership/local_protocol.hpp"
@@ -69,7 +69,7 @@ class Admin {
     // By the name of each alarm, such as kFullAlarm: the ids of the members that have raised it.
     using Alarms = std::map<std::string, std::vector<std::string>>;
     static constexpr const char* kFullAlarm = "NOSPACE";
-    Alarms alarms();  // Empty if etcd doesn't tell.
+    Result<Alarms> alarms(std::chrono::milliseconds limit = kLimit);
     Status clear_full_alarm(const std::string& id);
 
     // Streams a snapshot of etcd to `write`.
@@ -83,7 +83,7 @@ class Admin {
 
     failover::StoreAddress address_;
     failover::NameCache names_;
-    failover::EtcdGateway gateway_;
+    failover::EtcdClient client_;
 };
 
 }  // namespace memberd::store

@@ -159,7 +159,7 @@ Status check_answer(ctl::Session& session, const failover::StoreAddress& address
     return answer ? Status() : answer.error();
 }
 
-// Gives each endpoint of a slow etcd one long try. Unlike Admin, the store's client logs in.
+// Gives each endpoint of a slow etcd one long try.
 bool answers_slowly(const failover::StoreAddress& address) {
     return std::ranges::any_of(address.endpoints, [&](const std::string& endpoint) {
         failover::StoreAddress one = address;
@@ -249,9 +249,13 @@ int run_named_store(ctl::Session& session, const std::string& address, std::stri
                               (is_slow ? ". " + writes->slowness : ""));
     }
     Admin admin(*parsed);
-    const Admin::Alarms alarms = admin.alarms();
+    const auto alarms = admin.alarms(is_slow ? Admin::kLimitWhileSlow : Admin::kLimit);
+    if (!alarms && writes->refusal.empty()) {
+        return session.refuse(name + ", answers reads, but may refuse writes: " +
+                              ctl::printable(alarms.error().text));
+    }
     if (const std::string refusal =
-            alarms.empty() ? writes->refusal : alarm_text(alarms.begin()->first);
+            alarms && !alarms->empty() ? alarm_text(alarms->begin()->first) : writes->refusal;
         !refusal.empty()) {
         return session.refuse(name + ", doesn't work: " + refusal);
     }

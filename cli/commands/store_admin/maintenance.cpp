@@ -38,7 +38,9 @@ bool has_time_slot(Admin& anywhere, const std::string& own) {
 // Once its file has exceeded the quota, etcd refuses all writes until the NOSPACE alarm is cleared.
 // It never shrinks the file by itself, so this clears alarms and defragments.
 Status maintain(Admin& here, Admin& anywhere, Health health, std::uint64_t quota) {
-    const std::vector<std::string> full = anywhere.alarms()[Admin::kFullAlarm];
+    // Without an answer there is no alarm to clear. The next check asks again.
+    Result<Admin::Alarms> alarms = anywhere.alarms();
+    const auto full = alarms ? (*alarms)[Admin::kFullAlarm] : std::vector<std::string>();
     const bool was_full = !full.empty();
     if (was_full) {
         // This clears the alarms of other members too, because they may be gone. A member that is

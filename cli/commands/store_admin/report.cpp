@@ -190,7 +190,11 @@ Report inspect_store(const ClusterFacts& facts, const WriteFaults& writes) {
     if (const auto etcd_members = admin.etcd_members()) {
         result.etcd_members = *etcd_members;
     }
-    for (const auto& [alarm, ids] : admin.alarms()) {
+    const Result<Admin::Alarms> alarms = admin.alarms(limit);
+    if (!alarms && result.problem.empty()) {
+        result.problem = alarms.error().text;
+    }
+    for (const auto& [alarm, ids] : alarms ? *alarms : Admin::Alarms()) {
         if (alarm == Admin::kFullAlarm) {
             result.full = ids;
         } else {

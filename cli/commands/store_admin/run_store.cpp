@@ -75,8 +75,8 @@ std::function<EndpointList()> poll_agent(const std::string& folder,
 }
 
 // Empty if no endpoint answers.
-std::string etcd_cluster_id(const failover::StoreAddress& address) {
-    const auto health = store::Admin(address).health();
+std::string etcd_cluster_id(store::Admin& admin) {
+    const auto health = admin.health();
     return health ? health->store : "";
 }
 
@@ -228,19 +228,26 @@ void follow_setting(Session& session, StoreChoice& choice) {
         return;
     }
     const auto messages = std::make_shared<failover::Mailbox<std::string>>();
-    auto find = [messages, used = *choice.address, id = std::string(),
+    // All attempts to learn the id share one client, which backs off if etcd refuses its login.
+    auto find = [messages, first = std::make_shared<store::Admin>(*choice.address),
+                 used = *choice.address, id = std::string(),
                  refused = std::string()](const Document& info) mutable {
         const std::string setting = text_at(info, "store");
         const auto named = failover::parse_store_address(setting);
         if (id.empty()) {
-            id = etcd_cluster_id(used);
+            id = etcd_cluster_id(*first);
+            first = id.empty() ? first : nullptr;  // Closes its connection.
         }
         if (!named || id.empty() || setting == refused || named->endpoints == used.endpoints) {
             return used.endpoints;
         }
         failover::StoreAddress next = used;
         next.endpoints = named->endpoints;
-        const std::string next_id = named->endpoints.empty() ? "no etcd" : etcd_cluster_id(next);
+        std::string next_id = "no etcd";
+        if (!next.endpoints.empty()) {
+            store::Admin admin(next);
+            next_id = etcd_cluster_id(admin);
+        }
         if (next_id == id) {
             used.endpoints = next.endpoints;
         } else if (!next_id.empty()) {

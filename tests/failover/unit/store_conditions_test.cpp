@@ -167,6 +167,21 @@ TEST_P(StoreConditions, AFullStoreSaysSo) {
         HasSubstr("database space exceeded"));
 }
 
+TEST_P(StoreConditions, AStoreThatDoesNotTellItsAlarmsIsNotKnownToWork) {
+    ClusterFacts facts = with(Condition::Well, GetParam()).facts();
+    facts.ask = [ask = facts.ask](const std::string& endpoint, const std::string& path,
+                                  const std::string& body) {
+        return path == "/v3/maintenance/alarm"
+                   ? failover::Reply{400, R"({"message":"etcdserver: user name is empty"})", ""}
+                   : ask(endpoint, path, body);
+    };
+
+    const Report report = inspect_store(facts);
+
+    EXPECT_FALSE(report.works());
+    EXPECT_THAT(state_sentence(report), HasSubstr("etcd doesn't tell its alarms"));
+}
+
 // Another machine may have let the store go on just now. It stops at the next change.
 TEST_P(StoreConditions, AFullFileShrinksAtOnce) {
     const MadeUpStore store = with(Condition::Well, GetParam());

@@ -2,8 +2,6 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
-#include <mutex>
-#include <random>
 #include <string>
 #include <utility>
 
@@ -12,6 +10,7 @@
 #include "detector/base/number.hpp"
 #include "detector/base/result.hpp"
 #include "membership/addons/failover/store/base64.hpp"
+#include "membership/addons/failover/store/etcd_client.hpp"
 #include "membership/addons/failover/store/etcd_gateway.hpp"
 #include "membership/addons/failover/store/http_client.hpp"
 #include "membership/addons/failover/store/store_address.hpp"
@@ -19,7 +18,6 @@
 #include "membership/addons/leases/rules/lease_timing.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/parse_json.hpp"
-#include "membership/os/text_lines.hpp"
 
 namespace memberd::failover {
 namespace {
@@ -28,13 +26,7 @@ using Clock = std::chrono::steady_clock;
 using std::chrono::milliseconds;
 
 constexpr milliseconds kWatchSilence{3000};
-// A login costs etcd much CPU time, and after its restart all clients need one at once. So the
-// timeout is long, holders log in first, and candidates wait for a random time of up to
-// kLoginSpread.
-constexpr milliseconds kLoginLimit{10'000};
-constexpr milliseconds kLoginSpread{2000};
-constexpr int kLoginDoublings = 5;  // of both times, while logins fail
-// After any other failure too, only holders ask again at once.
+// After a failure, only holders ask again at once.
 constexpr milliseconds kSpread{200};
 constexpr int kDoublings = 4;
 
@@ -85,10 +77,6 @@ Document request_of(const Transaction& transaction, const std::string& prefix) {
     return {{"compare", compare}, {"success", success}, {"failure", Document::array({read})}};
 }
 
-milliseconds random_up_to(milliseconds limit) {
-    return milliseconds(std::random_device()() % limit.count());
-}
-
 std::vector<std::string> hosts_of(const StoreAddress& address) {
     std::vector<std::string> result;
     for (const std::string& endpoint : address.endpoints) {
@@ -115,7 +103,7 @@ class EtcdStore final : public StoreClient {
         StoreReply result;
         // Only a holder must write in time.
         const bool is_urgent = !transaction.writes.empty() && transaction.is_urgent;
-        if (!is_urgent && Clock::now() < std::max(ask_after_, login_after_)) {
+        if (!is_urgent && Clock::now() < std::max(ask_after_, asked_.login_after())) {
             result.problem = problem_;
             result.is_refused = is_refused_;
             return result;
@@ -134,7 +122,7 @@ class EtcdStore final : public StoreClient {
         const Document& responses = array_at(answer, "responses");
         if (responses.empty() || !responses.back().contains("response_range")) {
             result.problem = "the lease store's answer has an unknown form";
-            asked_.use_next_endpoint();
+            asked_.gateway().use_next_endpoint();
             return result;
         }
         for (const Document& kv : array_at(responses.back()["response_range"], "kvs")) {
@@ -178,103 +166,38 @@ class EtcdStore final : public StoreClient {
             return true;
         };
         const Document request = {{"create_request", key_range(prefix_, prefix_)}};
-        watched_.post({"/v3/watch", request.dump(), token(), kWatchSilence, read});
+        watched_.post({"/v3/watch", request.dump(), asked_.token(), kWatchSilence, read});
     }
 
     void stop() override {
-        asked_.stop();
+        asked_.gateway().stop();
         watched_.stop();
     }
 
   private:
     // Returns the answer's text.
     Result<std::string> ask(const std::string& body, bool is_urgent) {
-        const auto ask_once = [&] {
-            return asked_.post({"/v3/kv/txn", body, token(), answer_limit_});
-        };
-        EtcdGateway::Answer answer = ask_once();
-        bool is_new = false;  // the login
-        while (answer.meaning == EtcdMeaning::Login && !address_.user.empty() && !is_new) {
-            // A restarted etcd has forgotten our auth token, but other endpoints may still know it.
-            if (!token().empty() && ++forgotten_count_ < address_.endpoints.size()) {
-                asked_.use_next_endpoint();
-            } else if (log_in(is_urgent)) {
-                is_new = true;
-            } else {
-                answer.problem = login_problem_;
-                break;
-            }
-            answer = ask_once();
-        }
+        const EtcdGateway::Answer answer =
+            asked_.post({"/v3/kv/txn", body, "", answer_limit_},
+                        is_urgent ? EtcdClient::Relogin::AtOnce : EtcdClient::Relogin::AfterJitter);
         is_refused_ = answer.meaning == EtcdMeaning::Refused;
         if (answer.text.empty()) {
             return Error{ErrorCode::Unavailable, answer.problem};
         }
-        forgotten_count_ = 0;
         // Each endpoint is asked once, because only its answer shows that it belongs to another
         // etcd cluster. The cluster's own store needs no such check: it is discovered by its id.
         if (!address_.has_no_users) {
-            asked_.use_unasked_endpoint();
+            asked_.gateway().use_unasked_endpoint();
         }
         return answer.text;
-    }
-
-    // Logs in to etcd. On false, login_problem_ says why, or is empty during the random delay.
-    bool log_in(bool is_urgent) {
-        if (!token().empty() && !is_urgent) {
-            login_after_ = Clock::now() + random_up_to(kLoginSpread);
-            login_problem_.clear();
-        }
-        set_token("");
-        if (Clock::now() < login_after_) {
-            return false;
-        }
-        // Read each time, so that the password can be changed.
-        const std::vector<TextLine> lines = text_lines_of_file(address_.password_file);
-        if (lines.empty()) {
-            login_problem_ = "the password can't be read from '" + address_.password_file + "'";
-            return false;
-        }
-        const Document request = {{"name", address_.user}, {"password", lines.front().untrimmed}};
-        const EtcdGateway::Answer answer =
-            asked_.post({"/v3/auth/authenticate",
-                         request.dump(-1, ' ', false, Document::error_handler_t::replace), "",
-                         kLoginLimit * (1 << login_failures_)});
-        set_token(text_at(parse_json(answer.text), "token"));
-        login_problem_ = answer.problem;
-        if (!token().empty()) {
-            login_failures_ = 0;
-            return true;
-        }
-        login_failures_ = std::min(login_failures_ + 1, kLoginDoublings);
-        if (answer.is_refused) {
-            login_after_ = Clock::now() + random_up_to(kLoginSpread * (1 << login_failures_));
-        }
-        return false;
-    }
-
-    std::string token() {
-        const std::lock_guard lock(mutex_);
-        return token_;
-    }
-
-    void set_token(const std::string& token) {
-        const std::lock_guard lock(mutex_);
-        token_ = token;
     }
 
     const StoreAddress address_;
     const std::string prefix_;
     const milliseconds answer_limit_;
     NameCache names_;
-    EtcdGateway asked_;
+    EtcdClient asked_;
     EtcdGateway watched_;
-    std::mutex mutex_;  // for the token
-    std::string token_;
-    std::size_t forgotten_count_ = 0;  // how many endpoints in a row don't know the token
-    std::chrono::steady_clock::time_point login_after_;
-    int login_failures_ = 0;  // in a row
-    std::string login_problem_;
     std::chrono::steady_clock::time_point ask_after_;
     int failures_ = 0;                     // in a row, of any kind
     std::atomic<bool> is_working_{false};  // run()
