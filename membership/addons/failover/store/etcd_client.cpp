@@ -6,6 +6,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "membership/addons/failover/store/store_file.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/os/text_lines.hpp"
@@ -59,9 +60,11 @@ bool EtcdClient::log_in(Relogin relogin) {
         return false;
     }
     // Read each time, so that the password can be changed.
-    const std::vector<TextLine> lines = text_lines_of_file(address_.password_file);
+    const Result<std::string> password = read_store_file(address_.password_file, "the password");
+    const std::vector<TextLine> lines = text_lines(password ? *password : "");
     if (lines.empty()) {
-        login_problem_ = "the password can't be read from '" + address_.password_file + "'";
+        login_problem_ =
+            password ? "'" + address_.password_file + "' has no password" : password.error().text;
         return false;
     }
     const Document request = {{"name", address_.user}, {"password", lines.front().untrimmed}};

@@ -7,10 +7,12 @@
 #include <random>
 #include <string_view>
 #include <sys/socket.h>
+#include <tuple>
 #include <utility>
 
 #include <nlohmann/json.hpp>
 
+#include "membership/addons/failover/store/store_file.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/local_protocol.hpp"
 
@@ -147,23 +149,19 @@ std::string words_of_tls_error(CURLcode code, const char* details) {
     }
 }
 
-// Allows one SYN retry, so that connect() fails after 3 s. With more, the kernel's growing backoff
-// would notice late that the network works again.
-int try_to_connect_once_more(void*, curl_socket_t socket, curlsocktype) {
+// Lets libcurl connect if `may_connect` says so. Allows one SYN retry, so that connect() fails
+// after 3 s. With more, the kernel's growing backoff would notice late that the network works
+// again.
+int prepare_socket(void* may_connect, curl_socket_t socket, curlsocktype) {
     const int retries = 1;
     ::setsockopt(socket, IPPROTO_TCP, TCP_SYNCNT, &retries, sizeof retries);
-    return CURL_SOCKOPT_OK;
+    return (*static_cast<std::function<bool()>*>(may_connect))() ? CURL_SOCKOPT_OK
+                                                                 : CURL_SOCKOPT_ERROR;
 }
 
-// Like etcdctl, libcurl sends all certificates of the file, and trusts each authority in `ca` even
-// if another one has signed it.
 void prepare_for_etcd(HttpExchange& exchange,
                       const StoreAddress& address,
                       const std::string& token) {
-    if (!address.certificate.empty()) {
-        exchange.set(CURLOPT_SSLCERT, address.certificate);
-        exchange.set(CURLOPT_SSLKEY, address.key.empty() ? address.certificate : address.key);
-    }
     exchange.add_header("Expect:");  // Sends the body at once.
     if (address.has_no_users) {
         // Omit the Accept header, by which etcd recognises a gateway request. It would log a
@@ -174,7 +172,6 @@ void prepare_for_etcd(HttpExchange& exchange,
         exchange.add_header("Authorization: " + token);
     }
     exchange.set(CURLOPT_HTTP_VERSION, CURL_HTTP_VERSION_1_1);
-    curl_easy_setopt(exchange.handle, CURLOPT_SOCKOPTFUNCTION, try_to_connect_once_more);
     exchange.may_repeat = false;  // etcd may have carried it out.
     exchange.words_of_error = words_of_tls_error;
 }
@@ -309,24 +306,67 @@ void EtcdGateway::use_unasked_endpoint() {
     }
 }
 
+// Reads the TLS files for each new connection, and only then. So a renewed certificate is used, and
+// an open connection depends neither on a disk nor on files that are just being replaced.
 Reply EtcdGateway::ask_present(const Request& request) {
-    const std::string& endpoint = endpoints_.present();
     if (address_.ask) {
-        Reply made_up = address_.ask(endpoint, request.path, request.body);
+        Reply made_up = address_.ask(endpoints_.present(), request.path, request.body);
         if (request.read && made_up.status == 200) {
             read_messages(made_up.text, request.read);
         }
         return made_up;
     }
+    std::optional<Reply> reply = needs_connection_ ? std::nullopt : send(request, Connection::Open);
+    if (!reply) {
+        const Status read = read_tls_files();
+        needs_connection_ = !read;
+        reply = read ? send(request, Connection::New) : Reply{0, "", read.error().text};
+    }
+    return *std::move(reply);
+}
+
+Status EtcdGateway::read_tls_files() {
+    const bool has_key_file = !address_.certificate.empty() && !address_.key.empty();
+    TlsFiles files;
+    for (const auto& [path, what, bytes] :
+         {std::tuple(address_.authority, "the authorities", &files.authorities),
+          std::tuple(address_.certificate, "the certificate", &files.certificate),
+          std::tuple(has_key_file ? address_.key : "", "the certificate's key", &files.key)}) {
+        Result<std::string> text = path.empty() ? std::string() : read_store_file(path, what);
+        if (!text) {
+            return text.error();
+        }
+        *bytes = *std::move(text);
+    }
+    tls_ = std::move(files);
+    return {};
+}
+
+// Returns nothing only for Connection::Open, if there is no such connection. Nothing was sent then.
+std::optional<Reply> EtcdGateway::send(const Request& request, Connection connection) {
+    const std::string& endpoint = endpoints_.present();
+    // Like etcdctl, libcurl sends all certificates of the file, and trusts each authority in `ca`
+    // even if another one has signed it.
     HttpExchange exchange((address_.has_tls ? "https://" : "http://") + endpoint + request.path,
-                          address_.authority);
+                          tls_.authorities);
+    if (!tls_.certificate.empty()) {
+        exchange.set_bytes(CURLOPT_SSLCERT_BLOB, tls_.certificate);
+        exchange.set_bytes(CURLOPT_SSLKEY_BLOB, tls_.key.empty() ? tls_.certificate : tls_.key);
+    }
     exchange.set_json_body(request.body);
     prepare_for_etcd(exchange, address_, request.token);
-    exchange.set(CURLOPT_FRESH_CONNECT, std::exchange(needs_connection_, false) ? 1 : 0);
+    exchange.set(CURLOPT_FRESH_CONNECT, connection == Connection::New ? 1 : 0);
+    bool lacks_connection = false;
+    std::function<bool()> may_connect = [&] {
+        lacks_connection = connection == Connection::Open && !exchange.has_sent();
+        return !lacks_connection;
+    };
+    curl_easy_setopt(exchange.handle, CURLOPT_SOCKOPTFUNCTION, prepare_socket);
+    curl_easy_setopt(exchange.handle, CURLOPT_SOCKOPTDATA, &may_connect);
     const std::size_t colon = endpoint.rfind(':');
     const HostAddresses addresses = names_.find(endpoint.substr(0, colon));
     if (!addresses) {
-        return {0, "", addresses.error().text};
+        return Reply{0, "", addresses.error().text};
     }
     exchange.set_addresses(endpoint.substr(0, colon), endpoint.substr(colon + 1), *addresses);
     const std::size_t rounds = silent_count_ / endpoints_.count();
@@ -337,8 +377,11 @@ Reply EtcdGateway::ask_present(const Request& request) {
     exchange.on_text = [&] { return !is_stream() || read_messages(exchange.text, request.read); };
     const Status done =
         http_.carry_out(exchange, request.limit * (1 << std::min(rounds, kAnswerDoublings)));
-    return {exchange.status(), is_stream() ? "" : std::move(exchange.text),
-            done ? "" : done.error().text};
+    if (lacks_connection) {
+        return std::nullopt;
+    }
+    return Reply{exchange.status(), is_stream() ? "" : std::move(exchange.text),
+                 done ? "" : done.error().text};
 }
 
 EtcdGateway::Answer EtcdGateway::post(const Request& request) {

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -114,15 +115,30 @@ class EtcdGateway {
     void stop() { http_.stop(); }
 
   private:
+    // The contents of the address's files. Empty: it names no such file.
+    struct TlsFiles {
+        std::string authorities;
+        std::string certificate;
+        std::string key;
+    };
+
+    enum class Connection : std::uint8_t {
+        Open,  // Only one that stands already.
+        New,
+    };
+
     void accept(std::string text, Answer& answer);
     Reply ask_present(const Request& request);
+    Status read_tls_files();
+    std::optional<Reply> send(const Request& request, Connection connection);
 
     const StoreAddress& address_;
     Endpoints endpoints_;
     NameCache& names_;
     std::size_t silent_count_ = 0;  // requests in a row without any answer
     HttpClient http_{1};
-    bool needs_connection_ = false;  // a new one
+    bool needs_connection_ = true;  // a new one
+    TlsFiles tls_;                  // as they were for the latest connection
 };
 
 }  // namespace memberd::failover

@@ -107,12 +107,12 @@ HostAddresses NameCache::find(const std::string& host) {
 
 using std::chrono::steady_clock;
 
-HttpExchange::HttpExchange(const std::string& url, const std::string& authority) {
+HttpExchange::HttpExchange(const std::string& url, const std::string& authorities) {
     set(CURLOPT_URL, url);
-    if (authority.empty()) {
+    if (authorities.empty()) {
         trust_system_authorities(handle);
     } else {
-        set(CURLOPT_CAINFO, authority);
+        set_bytes(CURLOPT_CAINFO_BLOB, authorities);
     }
     // Otherwise libcurl would look for these in the environment.
     set(CURLOPT_PROXY, "");
@@ -129,6 +129,11 @@ HttpExchange::~HttpExchange() {
     curl_easy_cleanup(handle);
     curl_slist_free_all(headers_);
     curl_slist_free_all(addresses_);
+}
+
+void HttpExchange::set_bytes(CURLoption option, std::string bytes) {
+    curl_blob blob{bytes.data(), bytes.size(), CURL_BLOB_COPY};
+    curl_easy_setopt(handle, option, &blob);
 }
 
 void HttpExchange::add_header(const std::string& line) {

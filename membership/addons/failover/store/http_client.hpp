@@ -43,8 +43,8 @@ class NameCache {
 // One request and its answer. It uses no proxy unless CURLOPT_PROXY names one.
 class HttpExchange {
   public:
-    // `authority` is a file with the certificates to trust. Empty: the system's.
-    explicit HttpExchange(const std::string& url, const std::string& authority = "");
+    // `authorities` are the certificates to trust, as PEM. Empty: the system's.
+    explicit HttpExchange(const std::string& url, const std::string& authorities = "");
     ~HttpExchange();
     HttpExchange(const HttpExchange&) = delete;
     HttpExchange& operator=(const HttpExchange&) = delete;
@@ -55,12 +55,17 @@ class HttpExchange {
         curl_easy_setopt(handle, option, value.c_str());
     }
 
+    // For an option that ends with _BLOB.
+    void set_bytes(CURLoption option, std::string bytes);
     void add_header(const std::string& line);
     void set_json_body(const std::string& body);
     // Gives libcurl the host's addresses, so that the request waits for no name server.
     void set_addresses(const std::string& host,
                        const std::string& port,
                        const std::vector<std::string>& addresses);
+
+    // Whether the server may have received the request.
+    [[nodiscard]] bool has_sent() const { return heard_at_.has_value(); }
 
     // Of the answer. 0, or empty, if there is none.
     [[nodiscard]] int status() const;

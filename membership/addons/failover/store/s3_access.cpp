@@ -1,6 +1,5 @@
 // find_access() of s3_client.hpp
 #include <algorithm>
-#include <fstream>
 #include <initializer_list>
 #include <map>
 #include <optional>
@@ -12,6 +11,7 @@
 #include "detector/base/number.hpp"
 #include "gossip/wire/endpoint.hpp"
 #include "membership/addons/failover/store/s3_client.hpp"
+#include "membership/addons/failover/store/store_file.hpp"
 #include "membership/config/words.hpp"
 #include "membership/os/own_addresses.hpp"
 #include "membership/os/spawn.hpp"
@@ -30,10 +30,10 @@ std::string unquoted(const std::string& text) {
 
 // Reads lines such as `aws_access_key_id = X`, also those of a shell script, of one section. Lines
 // before the first section count for all.
-Settings read_settings(const std::string& file, const std::string& section) {
+Settings read_settings(const std::string& content, const std::string& section) {
     Settings result;
     bool is_wanted = true;
-    for (const TextLine& each : text_lines_of_file(file)) {
+    for (const TextLine& each : text_lines(content)) {
         const std::string& line = each.text;
         if (line.starts_with('[')) {
             const std::string name(trimmed(std::string_view(line).substr(1, line.find(']') - 1)));
@@ -156,18 +156,18 @@ Result<S3Access> find_access(const S3Address& address) {
     S3Access result{address.endpoint, address.region, "", "", "", address.authority, ""};
     Settings in_file;
     if (!address.keys_file.empty()) {
-        if (!std::ifstream(address.keys_file)) {
-            return Error{ErrorCode::System,
-                         "the keys of the bucket can't be read from '" + address.keys_file + "'"};
+        const auto keys = read_store_file(address.keys_file, "the keys of the bucket");
+        if (!keys) {
+            return keys.error();
         }
-        in_file = read_settings(address.keys_file, "default");
+        in_file = read_settings(*keys, "default");
         complete(result, in_file);
     } else {
         complete(result, read_environment());
         const std::string home = environment_variable("HOME") + "/.aws/";
         const auto file = [&home](const char* name, const char* otherwise) {
             const std::string given = environment_variable(name);
-            return given.empty() ? home + otherwise : given;
+            return text_of_file(given.empty() ? home + otherwise : given);
         };
         const std::string profile = environment_variable("AWS_PROFILE");
         const std::string section = profile.empty() ? "default" : profile;

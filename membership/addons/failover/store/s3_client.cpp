@@ -12,6 +12,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "membership/addons/failover/store/store_file.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::failover {
@@ -203,8 +204,15 @@ ObjectReply S3Client::ask_once(const ObjectRequest& request, std::chrono::millis
     if (!access) {
         return {0, "", "", access.error().text};
     }
+    const Result<std::string> authorities =
+        access->authority.empty() || access->endpoint.starts_with("http://")
+            ? std::string()
+            : read_store_file(access->authority, "the authorities");
+    if (!authorities) {
+        return {0, "", "", authorities.error().text};
+    }
     HttpExchange exchange(access->endpoint + '/' + encoded(address_.name + '/' + request.name),
-                          access->authority);
+                          *authorities);
     prepare_for_s3(exchange, request, *access);
     exchange.set(CURLOPT_TIMEOUT_MS, static_cast<long>(limit.count()));
     // A proxy finds the addresses itself.
