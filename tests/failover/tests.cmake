@@ -9,7 +9,7 @@ foreach(store etcd bucket)
   memberd_add_background_test(sim failover-disks-${store} $<TARGET_FILE:failover_model> ${store} --disks)
   memberd_mark_long(sim:failover-model-${store} sim:failover-disks-${store})
 endforeach()
-foreach(scenario etcd-unit etcd-command etcd-driver s3-unit s3-driver)
+foreach(scenario etcd-unit etcd-command etcd-driver s3-unit s3-driver etcd-unchecked)
   memberd_add_background_test(sim supervisor-model-${scenario} $<TARGET_FILE:supervisor_model> --quick ${scenario})
   if(scenario STREQUAL "etcd-command")  # the short case
     memberd_mark_long(sim:supervisor-model-${scenario})
