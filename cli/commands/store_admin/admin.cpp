@@ -112,7 +112,8 @@ Result<Health> Admin::health() {
                   ctl::text_at(*answer, "version"),
                   number_in(*answer, "dbSize"),
                   number_in(*answer, "dbSizeInUse"),
-                  ctl::true_at(*answer, "isLearner")};
+                  ctl::true_at(*answer, "isLearner"),
+                  number_in(ctl::at(*answer, "header"), "revision")};
 }
 
 Status Admin::defragment() {

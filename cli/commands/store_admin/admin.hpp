@@ -40,6 +40,7 @@ struct Health {
     std::uint64_t bytes = 0;         // the size of its file
     std::uint64_t bytes_in_use = 0;  // Defragmentation frees the rest of the file.
     bool is_learner = false;
+    std::uint64_t revision = 0;
 };
 
 // Whether the endpoint accepts TCP connections. Waits for 1 s at most.

@@ -166,6 +166,7 @@ Result<ClusterFacts> ask_for_facts(ctl::Session& session) {
     result.key_folder = ctl::text_at(*keys, "directory");
     result.members = ctl::array_at(*overview, "members");
     result.may_be_wrong = !ctl::text_at(info, "problem_kind").empty();
+    result.clock_behind = from_seconds(number_at(info, "clock_behind_s").value_or(0));
     result.found = find_store(result.members, result.member);
     const std::string address = ctl::text_at(info, "address");
     result.self = {name_in_etcd(result.member), address.substr(0, address.rfind(':')),

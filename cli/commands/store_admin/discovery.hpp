@@ -7,6 +7,7 @@
 #include "cli/commands/store_admin/settings.hpp"
 #include "cli/terminal/document.hpp"
 #include "detector/base/result.hpp"
+#include "detector/base/time.hpp"
 #include "membership/addons/failover/store/store_address.hpp"
 
 namespace memberd::ctl {
@@ -57,6 +58,8 @@ struct ClusterFacts {        // NOLINT(bugprone-exception-escape)
     bool may_be_wrong = false;  // The agent itself says that its view may be stale.
     DiscoveredStore found;      // the store as the cluster knows it
     DiscoveredStore own;        // the store that this machine belongs to, with this machine only
+
+    Duration clock_behind = Duration::zero();  // this machine's, against the other members'
 
     decltype(failover::StoreAddress::ask) ask;  // see there
 

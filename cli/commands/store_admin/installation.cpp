@@ -32,6 +32,7 @@ constexpr std::chrono::seconds kSystemdLimit{60};
 constexpr std::chrono::seconds kInstallLimit{600};
 constexpr unsigned kFolderMode = 0755;
 constexpr unsigned kDataMode = 0700;
+constexpr const char* kDataFile = "/member/snap/db";  // in a data folder
 
 Status do_command(const std::vector<std::string>& command,
                   std::chrono::seconds limit = kSystemdLimit) {
@@ -104,6 +105,66 @@ bool has_etcd_programs() {
     std::error_code ignored;
     return files::exists(etcd_program("etcd"), ignored) &&
            files::exists(etcd_program("etcdctl"), ignored);
+}
+
+Result<BoltFile> open_draft(const std::string& path) {
+    return BoltFile::open(OwnedFd(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600)));
+}
+
+enum class Source {
+    Backup,
+    DataFile,  // It lacks the hash at the end of a backup.
+};
+
+Status restore_snapshot(Source kind,
+                        const std::string& source,
+                        const std::string& draft,
+                        const StoreMachine& machine,
+                        const std::string& id) {
+    std::error_code ignored;
+    // etcd 3.6 has `snapshot restore` only in etcdutl, and 3.4 only in etcdctl.
+    return do_command(
+        {"env", "ETCDCTL_API=3",
+         etcd_program(files::exists(etcd_program("etcdutl"), ignored) ? "etcdutl" : "etcdctl"),
+         "snapshot", "restore", source, "--name=" + machine.name,
+         "--initial-cluster=" + machine.name + '=' + machine.peer_url(),
+         "--initial-advertise-peer-urls=" + machine.peer_url(), "--initial-cluster-token=" + id,
+         "--data-dir=" + draft, fmt::format("--skip-hash-check={}", kind == Source::DataFile)},
+        kInstallLimit);
+}
+
+// Makes the data folder `draft`, in a private folder. `backup` is as for restore_data().
+Status make_draft(const std::string& backup,
+                  const std::string& draft,
+                  const StoreMachine& machine,
+                  const std::string& id) {
+    std::error_code ignored;
+    if (backup.empty()) {
+        const Result<OwnedFd> own = open_store_path(kDataFolder, kDataFile, O_RDONLY);
+        Status stopped = own ? stop() : own.error();
+        return stopped
+                   ? restore_snapshot(Source::DataFile, descriptor_path(*own), draft, machine, id)
+                   : stopped;
+    }
+    if (!files::is_character_file(backup, ignored) && files::file_size(backup, ignored) != 0) {
+        return restore_snapshot(Source::Backup, backup, draft, machine, id);
+    }
+    // An empty store begins with a snapshot too. Otherwise a new etcd member would replay the log
+    // from revision 1, instead of copying the data file.
+    const std::string empty = draft + ".empty";
+    Result<BoltFile> file = open_draft(empty);
+    Status made = file ? write_empty_backup(*file) : file.error();
+    made = made ? restore_snapshot(Source::DataFile, empty, draft, machine, id) : made;
+    files::remove(empty, ignored);
+    return made;
+}
+
+// 0 if this machine has no data, or damaged ones. Requires that etcd is stopped.
+std::uint64_t own_revision() {
+    Result<OwnedFd> own = open_store_path(kDataFolder, kDataFile, O_RDONLY);
+    const Result<BoltFile> file = own ? BoltFile::open(*std::move(own)) : own.error();
+    const Result<std::uint64_t> newest = file ? newest_revision(*file) : file.error();
+    return newest ? *newest : 0;
 }
 
 }  // namespace
@@ -278,48 +339,32 @@ Status set_data_aside() {
                  : Status();
 }
 
-Status restore_data(const std::string& backup, const StoreMachine& machine, const std::string& id) {
-    const std::string source =
-        backup.empty() ? kDataFolder + std::string("/member/snap/db") : backup;
+Result<FirstData> restore_data(const std::string& backup,
+                               const StoreMachine& machine,
+                               const std::string& id,
+                               std::uint64_t revision_min) {
     std::error_code error;
-    if (!files::exists(source, error)) {
+    if (!files::exists(backup.empty() ? kDataFolder + std::string(kDataFile) : backup, error)) {
         return Error{ErrorCode::NotFound, backup.empty()
                                               ? "this machine has no data of a store: name a backup"
                                               : fmt::format("there is no file {}", backup)};
     }
-    if (!files::is_regular_file(source, error) || files::file_size(source, error) == 0) {
-        return set_data_aside();
-    }
-    const Result<OwnedFd> own =
-        backup.empty() ? open_store_path(kDataFolder, "/member/snap/db", O_RDONLY) : OwnedFd(-1);
-    const Result<OwnedFd> drafts = own ? make_private_folder(kNewDataFolder) : own.error();
+    // If a link of another user hides the old data, their revision would be missed.
+    const Result<OwnedFd> old = files::exists(kDataFolder, error)
+                                    ? open_store_path(kDataFolder, "", O_DIRECTORY)
+                                    : OwnedFd();
+    const Result<OwnedFd> drafts = old ? make_private_folder(kNewDataFolder) : old.error();
     if (!drafts) {
         return drafts.error();
     }
     const std::string draft = descriptor_path(*drafts) + "/data";
-    // etcd 3.6 has `snapshot restore` only in etcdutl, and 3.4 only in etcdctl.
-    std::vector<std::string> command{
-        "env",
-        "ETCDCTL_API=3",
-        etcd_program(files::exists(etcd_program("etcdutl"), error) ? "etcdutl" : "etcdctl"),
-        "snapshot",
-        "restore",
-        backup.empty() ? descriptor_path(*own) : backup,
-        "--name=" + machine.name,
-        "--initial-cluster=" + machine.name + '=' + machine.peer_url(),
-        "--initial-advertise-peer-urls=" + machine.peer_url(),
-        "--initial-cluster-token=" + id,
-        "--data-dir=" + draft};
-    if (backup.empty()) {
-        command.emplace_back("--skip-hash-check");  // Only a backup ends with its hash.
-        if (Status stopped = stop(); !stopped) {
-            return stopped;
-        }
-    }
-    Status restored = do_command(command, kInstallLimit);
-    Status empty = restored ? set_data_aside() : restored;
-    if (!empty) {
-        return empty;
+    Status made = make_draft(backup, draft, machine, id);
+    made = made ? stop() : made;
+    Result<BoltFile> file = made ? open_draft(draft + kDataFile) : made.error();
+    Result<FirstData> first =
+        file ? prepare_first_data(*file, std::max(revision_min, own_revision() + 1)) : file.error();
+    if (Status empty = first ? set_data_aside() : first.error(); !empty) {
+        return empty.error();
     }
     files::rename(draft, kDataFolder, error);
     if (error) {
@@ -327,7 +372,7 @@ Status restore_data(const std::string& backup, const StoreMachine& machine, cons
                      fmt::format("{}.new/data can't be moved: {}", kDataFolder, error.message())};
     }
     files::remove(kNewDataFolder, error);
-    return {};
+    return first;
 }
 
 Before before() {

@@ -6,6 +6,7 @@
 #include <sys/types.h>
 
 #include "cli/commands/store_admin/discovery.hpp"
+#include "cli/commands/store_admin/first_data.hpp"
 #include "cli/commands/store_admin/settings.hpp"
 #include "detector/base/result.hpp"
 
@@ -57,8 +58,12 @@ Before before();
 Status roll_back(const Before& before);
 
 // Replaces etcd's data by the file `backup`, as a new lease store with this id. An empty path
-// restores from this machine's own data; an empty file gives an empty store.
-Status restore_data(const std::string& backup, const StoreMachine& machine, const std::string& id);
+// restores from this machine's own data; an empty file gives an empty store. Every store begins
+// here, above `revision_min` and the revisions of this machine's old data: see first_data.hpp.
+Result<FirstData> restore_data(const std::string& backup,
+                               const StoreMachine& machine,
+                               const std::string& id,
+                               std::uint64_t revision_min);
 
 // Whether etcd has just refused to start because its log is older than what it has acknowledged:
 // the machine was restored from a backup.

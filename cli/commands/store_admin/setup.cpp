@@ -23,6 +23,8 @@
 #include "cli/terminal/text.hpp"
 #include "membership/cluster.hpp"
 #include "membership/config/ephemeral_tag.hpp"
+#include "membership/config/words.hpp"
+#include "membership/os/os_clock.hpp"
 
 namespace memberd::store {
 namespace {
@@ -124,7 +126,8 @@ class StoreSetup {
                 found.hosts = facts_.own.hosts;
             }
         }
-        id_ = found.id.empty() ? own : found.id;
+        // A setup that was interrupted may have left data, but no id.
+        id_ = !found.id.empty() ? found.id : !own.empty() ? own : new_store_id("");
         return found.hosts.empty() ? begin() : join();
     }
 
@@ -137,24 +140,15 @@ class StoreSetup {
         id_ = new_store_id(std::max(facts_.found.id, facts_.own.id));
         say("restoring the data ...");
         const installation::Before before = installation::before();
-        Status restored =
-            installation::restore_data(session_.options().store.backup_file, facts_.self, id_);
+        Status done = start_alone(session_.options().store.backup_file);
         const auto limit = SetupClock::now() + kReturnTimeout;
-        Status done = restored ? start_alone() : restored;
         bool is_late = false;
         while (done && !is_late) {
             std::this_thread::sleep_for(kStepPause);
             is_late = SetupClock::now() > limit;
             done = check_none_runs(others);
         }
-        if (done) {
-            return {};
-        }
-        Status undone = installation::roll_back(before);
-        return Error{done.error().code,
-                     fmt::format("{}. {}", done.error().text,
-                                 undone ? "Nothing was changed"
-                                        : "The store is not as it was: " + undone.error().text)};
+        return done ? done : roll_back(before, done.error());
     }
 
     // Lets the cluster find the store here.
@@ -282,16 +276,43 @@ class StoreSetup {
                          "good with `memberctl forget NAME`"};
         }
         id_ = new_store_id("");
-        return start_alone();
+        const installation::Before before = installation::before();
+        Status started = start_alone("/dev/null");
+        return started ? started : roll_back(before, started.error());
     }
 
-    Status start_alone() {
-        if (Status started = start_with({}); !started) {
+    static Error roll_back(const installation::Before& before, const Error& cause) {
+        const Status undone = installation::roll_back(before);
+        return {cause.code,
+                fmt::format("{}. {}", cause.text,
+                            undone ? "Nothing was changed"
+                                   : "The store is not as it was: " + undone.error().text)};
+    }
+
+    // Starts a store of this one machine. `backup` is as for installation::restore_data().
+    Status start_alone(const std::string& backup) {
+        const Duration behind = std::max(facts_.clock_behind, Duration::zero());
+        const std::int64_t now_ms = unix_milliseconds(os_wall_time()) +
+                                    std::chrono::ceil<std::chrono::milliseconds>(behind).count();
+        const Result<FirstData> first = installation::restore_data(
+            backup, facts_.self, id_,
+            static_cast<std::uint64_t>(std::max<std::int64_t>(now_ms, 0)));
+        if (Status started = first ? start_with({}) : first.error(); !started) {
             return started;
         }
+        switched_off_ = first->services;
         say("starting the store ...");
         facts_.found = {id_, facts_.self.has_tls, {own_host()}};
-        return wait_until_it_works();
+        const Status works = wait_until_it_works();
+        const Result<Health> health =
+            works ? ask_health(own_host().endpoint, facts_) : works.error();
+        if (health && health->revision < first->revision) {
+            return Error{ErrorCode::Unsupported,
+                         fmt::format("etcd {} ignores the revision in its data file, so the store "
+                                     "would issue old fencing tokens",
+                                     ctl::printable(health->version))};
+        }
+        return health ? Status() : health.error();
     }
 
     Status wait_until_it_works() {
@@ -446,7 +467,18 @@ class StoreSetup {
                 "memberd.toml names another store, and that one counts: STORE.md says how to "
                 "move.\n";
         }
+        if (!switched_off_.empty()) {
+            text += ctl::wrapped(
+                        fmt::format(
+                            "Switched off: {}. `memberctl start NAME` switches a service on. If it "
+                            "has hot standbys, first choose the machine that has its data: "
+                            "`memberctl move NAME --to MEMBER --force`.",
+                            ctl::printable(enumeration(switched_off_))),
+                        0, session_.console().look().columns) +
+                    '\n';
+        }
         Document document = report_document(report);
+        document["switched_off"] = switched_off_;
         document["replaced"] = replaced_;
         document["changed"] = has_changed_;
         return session_.print(document, text + report_text(report, session_.console().look()));
@@ -459,6 +491,7 @@ class StoreSetup {
     std::string id_;
     std::vector<EtcdMember> etcd_members_;
     std::string replaced_;
+    std::vector<std::string> switched_off_;  // the services of a restored store
     bool has_changed_ = false;
     bool made_certificates_ = false;
     bool is_started_ = false;    // with its present settings

@@ -121,6 +121,11 @@ class Store(unittest.TestCase):
         name = until(found, lambda: f"the job runs:\n{witness.log('job')}", 90)
         return next(machine for machine in self.all if machine.name == name)
 
+    def token(self, machine):
+        """The fencing token of a new holder of a lock."""
+        said = machine.must("memberctl", "lock", "ledger", "--wait", "60s", "--", "sh", "-c", "echo =$MEMBERD_TOKEN")
+        return int(re.search(r"(?m)^=(\d+)$", said)[1])
+
     def etcdctl(self, words):
         files = (
             "--cacert /etc/memberd/keys/store-ca.pem --cert /etc/memberd/keys/store-client.pem --key "
@@ -217,6 +222,10 @@ class Setup(Store):
         self.start_job()
         self.runs_on(self.birch)
         self.cedar.must("memberctl", "lock", "report", "--", "true")
+
+    def step_a_new_store_begins_its_tokens_at_the_time_in_milliseconds(self):
+        """So they exceed those of any store that the cluster has had, also of a bucket."""
+        self.assertAlmostEqual(self.token(self.cedar) / 1000, time.time(), delta=3600)
 
     def step_a_client_without_the_certificate_is_refused(self):
         self.ash.must("sh", "-c", self.etcdctl("get memberd"))
@@ -385,6 +394,25 @@ class Disks(StoreWithSpare):
 
 
 class Restore(StoreWithSpare):
+    def job_tokens(self):
+        return [int(token) for token in re.findall(r"working with token (\d+)", self.dogwood.log("job"))]
+
+    def restore_and_start_the_job(self, *backup):
+        """dogwood is the only machine. Its supervisor runs on, as after `memberctl stop`."""
+        highest = max([self.highest_token, *self.job_tokens()])
+        self.assertIn("Switched off: job.", self.dogwood.must("memberctl", "store", "restore", *backup))
+        self.expect_works(self.dogwood, "dogwood")
+        starts = len(self.job_tokens())
+        self.assertGreater(self.token(self.dogwood), highest)
+        time.sleep(8)  # The job's record names a holder, which a candidate would replace after 6 s.
+        self.assertIn("It is switched off", self.dogwood.run("memberctl", "leader", "job")[1])
+        self.assertEqual(len(self.job_tokens()), starts, "the job has stayed off")
+
+        self.dogwood.must("memberctl", "start", "job")
+        until(lambda: len(self.job_tokens()) > starts, "the job runs", 60)
+        self.assertGreater(self.job_tokens()[-1], highest)
+        self.highest_token = self.token(self.dogwood)
+
     def step_a_restore_ends_if_the_others_return(self):
         """Otherwise there would be two stores."""
         others = self.all[:3]
@@ -412,11 +440,11 @@ class Restore(StoreWithSpare):
         self.dogwood.must("sh", "-c", self.etcdctl("put /service/demo/initialize x"))  # as Patroni does
         self.dogwood.must("memberctl", "store", "backup", "/root/backup")
         self.assertIn("still has the store", self.dogwood.run("memberctl", "store", "restore")[1])
+        self.highest_token = self.token(self.dogwood)
         for machine in (self.ash, self.birch, self.cedar):
             machine.power_off()
         until(lambda: "memberctl store restore" in self.state(self.dogwood)["next"], "it says what to do", 90)
-        self.dogwood.must("memberctl", "store", "restore")
-        self.expect_works(self.dogwood, "dogwood")
+        self.restore_and_start_the_job()
         self.assertIs(self.runs_on(self.dogwood), self.dogwood)
         keys = self.etcdctl("get --prefix --keys-only /")
         self.assertIn("/service/demo/initialize", self.dogwood.must("sh", "-c", keys), "others keep their data")
@@ -425,10 +453,15 @@ class Restore(StoreWithSpare):
         self.expect_works(self.dogwood, "dogwood")
 
         self.dogwood.must("sh", "-c", self.etcdctl("put /after-the-backup x"))
-        self.dogwood.must("memberctl", "store", "restore", "/root/backup")
-        self.expect_works(self.dogwood, "dogwood")
+        self.restore_and_start_the_job("/root/backup")
         self.assertIn("/service/demo/initialize", self.dogwood.must("sh", "-c", keys))
         self.assertNotIn("after-the-backup", self.dogwood.must("sh", "-c", keys))
+
+        # The disk is lost too, so only the clock says how far the old store has got.
+        self.dogwood.must("sh", "-c", "systemctl stop memberd-store && rm -r /var/lib/memberd-store/*")
+        self.dogwood.must("memberctl", "store", "restore", "/dev/null")
+        self.assertGreater(self.token(self.dogwood), self.highest_token)
+        self.restore_and_start_the_job("/root/backup")
 
         # Who comes back belongs to the old store, which would have a majority again.
         for machine in (self.ash, self.birch):

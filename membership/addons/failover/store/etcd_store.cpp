@@ -210,7 +210,7 @@ class EtcdStore final : public StoreClient {
 std::unique_ptr<StoreClient> open_etcd_store(const StoreAddress& address,
                                              const std::string& service,
                                              milliseconds answer_limit) {
-    return std::make_unique<EtcdStore>(address, "memberd/failover/" + service + '/', answer_limit);
+    return std::make_unique<EtcdStore>(address, kEtcdPrefix + service + '/', answer_limit);
 }
 
 }  // namespace memberd::failover
