@@ -30,13 +30,22 @@ SUITES = {
     ),
     "cluster": googletest(
         "failover_unit_tests",
-        "*Bucket*.*:*Stuck*.*:FastTakeover.*:*FailoverFault*.*",
+        "*Bucket*.*:*Stuck*.*:FastTakeover.*:*FailoverFault*.*:SharedDisk.*",
         "Supervisor.*:Once.*:MeasuredPreference.*",
     ),
     "storm": googletest("failover_unit_tests", "LeaseTurmoil.*", "FailoverStorm.*"),
     "supervisor": [
         f"supervisor_model --quick {scenario}"
-        for scenario in ("etcd-unit", "etcd-driver", "etcd-command", "s3-unit", "s3-driver", "etcd-unchecked")
+        for scenario in (
+            "etcd-unit",
+            "etcd-driver",
+            "etcd-command",
+            "s3-unit",
+            "s3-driver",
+            "etcd-unchecked",
+            "etcd-disk",
+            "etcd-fence",
+        )
     ],
     "rotation-rules": googletest("security_unit_tests", "RotationRules*:RotationAfterALeak.*"),
     "rotation": ["rotation_model --quick"],

@@ -227,7 +227,7 @@ FAILOVER = (
             "return held_ && store.is_failing()")),
     mutant("fences-itself", "nobody cuts off himself",
            ("membership/addons/leases/rules/lease_candidate.cpp",
-            "fences || value.member == view.options.member ||", "fences || value.member.empty() ||")),
+            "needs_proof || value.member == view.options.member ||", "needs_proof || value.member.empty() ||")),
     mutant("stuck-is-silent", "only who has cut off a machine takes over while a process is left there",
            ("membership/addons/leases/rules/lease_candidate.cpp",
             "return view.options.fences && value.member != view.options.member ? silent : kNever;",

@@ -6,6 +6,7 @@ CANDIDACY, PROGRAM, ROLE, SUPERVISOR_CPP, EVENTS, TERM, UPKEEP = (
     f"membership/addons/failover/supervisor/{name}.cpp"
     for name in ("candidacy", "program", "role", "supervisor", "supervisor_events", "term", "upkeep")
 )
+LEASE_CANDIDATE = "membership/addons/leases/rules/lease_candidate.cpp"
 MACHINE = "membership/addons/leases/rules/lease_machine.cpp"
 STANDBYS = "membership/addons/leases/rules/standbys.cpp"
 
@@ -281,6 +282,16 @@ SUPERVISOR = (
         "stopping-counts-as-ended",
         "a switched-off standby reports its end only when its program has ended",
         (SUPERVISOR_CPP, "lease_.is_off() && program_.exists() && !is_hot_standby()", "false"),
+    ),
+    mutant(
+        "disk-needs-no-fence",
+        "a standby without a fence command leaves the disk of a silent holder alone",
+        (LEASE_CANDIDATE, "view.options.fences || view.shares_disk;", "view.options.fences;"),
+    ),
+    mutant(
+        "grant-confirms-unmount",
+        "the grant of the holder's agent doesn't replace the fence of a disk",
+        (LEASE_CANDIDATE, "(view.shares_disk || !grants_", "(!grants_"),
     ),
     mutant(
         "ordered-restart-fails",

@@ -108,6 +108,9 @@ void follow_units(const Options& options,
             units::write_wait_note(known);
         }
     };
+    if (!file.policy.is_hot && file.policy.fence != services::kNoFence) {
+        executor.shares_disk = [waiting] { return waiting->find_shared_disk(); };
+    }
     executor.is_systemd_silent = [waiting] { return waiting->is_systemd_silent(os_now()); };
     if (!file.policy.driver.empty()) {
         executor.find_run = [name = service_file_name(options)] {
@@ -235,7 +238,8 @@ failover::LeaseMachineOptions lease_options(Session& session, const StoreChoice&
     result.count = options.policy.active;
     result.has_priority = options.policy.preference || !options.policy.prefer_command.empty();
     result.measures_priority = !options.policy.prefer_command.empty();
-    result.fences = !options.policy.fence.empty();
+    result.fences = !options.policy.fence.empty() && options.policy.fence != services::kNoFence;
+    result.has_machine_id = failover::own_pid_space().machine != "-";
     result.store = failover::properties_of(*choice.address);
     result.is_fast = options.policy.takeover != Duration::zero() &&
                      options.policy.takeover < failover::kTakeoverDelay &&

@@ -132,14 +132,18 @@ void World::check() {
         check_machine(machine);
     }
     expect(roles <= 1, "1: two machines have the role or the address");
+    expect(std::ranges::count(machines, true, &Machine::has_disk) <= 1,
+           "7: two machines have the disk mounted");
     if (primary() != nullptr) {
         expect(now < calm_at + kSettlesWithin, "4: a standby doesn't return to the in-sync set");
     } else if (now >= calm_at + bounds_of(*scenario).serves_within) {
         for (const Machine& machine : machines) {
             const RecordState state = parse_record(value_in(store.entries, lease_key(0))).state;
             const bool is_held = state == RecordState::Held || state == RecordState::Stuck;
-            const bool could_serve = (machine.data.is_entitled && !scenario->lacks_check) ||
-                                     (!is_held && may_take(machine));
+            const bool lacks_fence = is_held && scenario->shares_disk && !scenario->has_fence;
+            const bool could_serve =
+                (machine.data.is_entitled && !scenario->lacks_check && !lacks_fence) ||
+                (!is_held && may_take(machine));
             expect(!machine.supervisor || !could_serve, "4: a fit machine doesn't serve", &machine);
             expect(!machine.supervisor || !machine.supervisor->waits_for().empty(),
                    "4: no machine serves, and the status doesn't say why", &machine);

@@ -24,12 +24,19 @@
 namespace memberd::failover::model {
 namespace {
 
-constexpr std::array kScenarios{Scenario{"etcd-unit", kEtcdProperties, true},
-                                Scenario{"etcd-command", kEtcdProperties},
-                                Scenario{"etcd-driver", kEtcdProperties, true, true},
-                                Scenario{"s3-unit", kS3Properties, true},
-                                Scenario{"s3-driver", kS3Properties, false, true},
-                                Scenario{"etcd-unchecked", kEtcdProperties, false, false, true}};
+constexpr std::array kScenarios{
+    Scenario{"etcd-unit", kEtcdProperties, true},
+    Scenario{"etcd-command", kEtcdProperties},
+    Scenario{"etcd-driver", kEtcdProperties, true, true},
+    Scenario{"s3-unit", kS3Properties, true},
+    Scenario{"s3-driver", kS3Properties, false, true},
+    Scenario{"etcd-unchecked", kEtcdProperties, false, false, true},
+    Scenario{.name = "etcd-disk", .store = kEtcdProperties, .is_unit = true, .shares_disk = true},
+    Scenario{.name = "etcd-fence",
+             .store = kEtcdProperties,
+             .is_unit = true,
+             .shares_disk = true,
+             .has_fence = true}};
 
 struct Budget {
     int general = 1;

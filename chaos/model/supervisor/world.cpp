@@ -71,7 +71,7 @@ std::uint64_t World::signature() const {
              supervisor && supervisor->is_active(), machine.is_ending, machine.run.has_value(),
              run.answers, run.fails_to_start, run.is_demoted, run.is_promoted, run.is_paused,
              run.is_astray, run.restarts_at != kNever, machine.data.is_stale,
-             machine.data.is_entitled});
+             machine.data.is_entitled, machine.has_disk});
         for (const Instant until : machine.troubled_until) {
             add({now < until});
         }
@@ -144,6 +144,7 @@ void World::work(Machine& machine) {
     machine.seen_fit = machine.seen_fit && supervisor.is_hot_standby();
     Health health{"", &machine == machines.data() ? 9 : &machine - machines.data()};
     health.measured_at = now;
+    health.shares_disk = scenario->shares_disk;
     health.unfit = machine.seen_fit || scenario->lacks_check ? "" : "its link is down";
     health.is_healthy = machine.seen_sick_since == kNever;
     health.failure = now - kFailoverAfter >= machine.seen_sick_since ? "its check fails" : "";
@@ -187,6 +188,12 @@ void World::perform(Machine& machine, const Action& action) {
     } else if (const auto* const force = std::get_if<action::Force>(&action)) {
         end_watchdog(machine);
         machine.supervisor->on_report(now, {Kind::Gone, 0, force->number});
+    } else if (const auto* const fencing = std::get_if<action::Fence>(&action)) {
+        if (Machine& lost = *std::ranges::find(machines, fencing->lost, &Machine::name);
+            lost.agent) {
+            cut_power(lost, seconds(8));
+        }
+        machine.supervisor->on_fence(now, "");
     } else if (machine.run && (std::holds_alternative<action::AskToEnd>(action) ||
                                std::holds_alternative<action::PassOn>(action))) {
         machine.run.reset();
@@ -201,7 +208,10 @@ void World::send(Machine& machine, const Transaction& transaction) {
         return;
     }
     machine.news.push_back({true, apply(transaction), "", {}, ""});
-    if (machine.has_drained && value_in(store.entries, lease_key(0)) == free_record(machine.name)) {
+    const bool has_released = value_in(store.entries, lease_key(0)) == free_record(machine.name);
+    machine.has_disk =
+        machine.has_disk && !(has_released && transaction.writes.contains(lease_key(0)));
+    if (machine.has_drained && has_released) {
         was_drained_ = std::exchange(machine.has_drained, false);
     }
 }
@@ -260,6 +270,7 @@ void World::start_supervisor(Machine& machine) {
     options.lease.run = "run" + std::to_string(++run_count_) + kRunMark;
     options.lease.store = scenario->store;
     options.lease.has_priority = true;
+    options.lease.fences = scenario->has_fence;
     options.lease.standbys = {StandbyRules::Takeover::InSync, seconds(3) + kCheckDelay};
     options.lease.standbys.lacks_check = scenario->lacks_check;
     options.is_hot = true;
@@ -296,6 +307,7 @@ void World::fence(Machine& machine) {
 
 void World::cut_power(Machine& machine, Duration lasts) {
     machine.run.reset();
+    machine.has_disk = false;
     end_supervisor(machine, lasts);
     machine.agent.reset();
 }
@@ -361,6 +373,7 @@ void World::start_hook(Machine& machine, const action::Start& start) {
             machine.data = {true};  // The operator has chosen this data.
         }
         check_promotion(machine);
+        machine.has_disk = scenario->shares_disk;
         was_drained_ = machine.has_drained = false;
         machine.failed_demotions = 0;
         follow_run(machine);
@@ -501,6 +514,7 @@ std::string World::describe() const {
                                           {run.is_promoted, " primary"},
                                           {run.is_demoted, " replica"},
                                           {has_address(machine), " address"},
+                                          {machine.has_disk, " disk"},
                                           {machine.data.is_stale, " stale"}}) {
             text += is_so ? word : "";
         }

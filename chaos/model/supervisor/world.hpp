@@ -7,6 +7,9 @@
 // A driver's program has its data in memory, so a kill destroys that. Its unit starts and stops
 // only outside a term, as the drop-in makes it.
 //
+// A shared disk is mounted with the promotion. Its unmount is as slow as can be: it ends only just
+// before its machine writes `free`, or with the machine's power.
+//
 // The store applies a transaction at once or never. failover_model covers writes that come late,
 // stale reads, clock drift, paused machines and dead disks.
 #pragma once
@@ -34,6 +37,8 @@ struct Scenario {
     bool is_unit = false;  // systemd says when it has started, and restarts it
     bool has_driver = false;
     bool lacks_check = false;  // No machine has a standby check, so none ever reports a failure.
+    bool shares_disk = false;
+    bool has_fence = false;  // It resets the holder's machine.
 };
 
 // One run of the program.
@@ -100,6 +105,7 @@ struct Machine {
     std::vector<Hook> hooks;
     int failed_demotions = 0;  // in a row
     bool is_ending = false;
+    bool has_disk = false;
     bool is_forced = false;    // by an operator's move that hasn't promoted it yet
     bool has_drained = false;  // and has not released the lease yet
     bool seen_fit = false;     // the latest results of its checks

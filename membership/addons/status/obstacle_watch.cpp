@@ -22,6 +22,12 @@ std::string obstacle_of_candidate(const CandidateReport& report, const LocalFact
                                               : report.obstacle;
 }
 
+// Most obstacles may pass by themselves, but a missing setting doesn't.
+Duration patience_with(const std::string& obstacle) {
+    return reason_code(ReasonField::Obstacle, obstacle) == ReasonCode::NeedsFence ? Duration::zero()
+                                                                                  : kTransitionMax;
+}
+
 }  // namespace
 
 std::vector<MemberFinding> ObstacleWatch::find(Instant now,
@@ -37,7 +43,7 @@ std::vector<MemberFinding> ObstacleWatch::find(Instant now,
             return now >= since + limit;
         };
         if (const std::string text = obstacle_of_candidate(report, facts);
-            !text.empty() && has_lasted(obstacle_kind::kBlocked, kTransitionMax)) {
+            !text.empty() && has_lasted(obstacle_kind::kBlocked, patience_with(text))) {
             found.push_back({report.has_ended ? obstacle_kind::kEnded : obstacle_kind::kBlocked,
                              report.service, text});
         }

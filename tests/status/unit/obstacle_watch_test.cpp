@@ -36,6 +36,13 @@ TEST(ObstacleWatch, AnnouncesAnObstacleAfterTenSecondsWithoutABreak) {
     EXPECT_TRUE(watch.find(Instant(12s), blocked, {}).empty());
 }
 
+TEST(ObstacleWatch, AnnouncesAMissingFenceAtOnce) {
+    ObstacleWatch watch;
+    const LocalFacts blocked{.candidates = {{"db", "its shared disk needs fencing. Add it"}}};
+
+    EXPECT_EQ(watch.find(Instant(0s), blocked, {}).size(), 1U);
+}
+
 TEST(ObstacleWatch, AnnouncesSurplusHoldersOnlyWhenNoListingCanBeThatStale) {
     ObstacleWatch watch;
     const LocalFacts facts{.supervised = {{"db", ""}},

@@ -154,9 +154,10 @@ void FakeMachine::work() {
     for (int round = 0; round < kRoundsMax; ++round) {
         hear();
         const std::string obstacle = has_interface ? "" : "no interface";
-        const Health health{obstacle,          lag,          weakness,
-                            failure,           is_healthy,   unfit,
-                            is_failure_shared, is_withdrawn, std::min(now(), measured_until)};
+        Health health{obstacle,          lag,          weakness,
+                      failure,           is_healthy,   unfit,
+                      is_failure_shared, is_withdrawn, std::min(now(), measured_until)};
+        health.shares_disk = shares_disk;
         for (const Action& action : supervisor_->work(now(), health)) {
             std::visit([this](const auto& one) { carry_out(one); }, action);
         }

@@ -31,6 +31,8 @@ struct Health {
     bool is_withdrawn = false;       // An operator has stopped this cold standby.
     Instant measured_at = {};        // when the command began that gave `preference`
     bool must_restart = false;       // The supervisor must exit, and leave its hot standby running.
+    // See LeaseMachine::set_shares_disk(). Nothing: unknown, which also needs fencing.
+    std::optional<bool> shares_disk = false;
 };
 
 // A signal that this process has received.

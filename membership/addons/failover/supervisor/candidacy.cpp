@@ -118,7 +118,8 @@ Instant Candidacy::wake_at(Instant now) const {
 
 void Candidacy::fence_lost_holder(Instant now, LeaseMachine& lease, Actions& out) {
     const std::string lost = now >= fence_at_ ? lease.find_fence_target(now) : "";
-    if (!lost.empty()) {
+    unfenced_ = lease.has_fence() ? "" : lost;
+    if (!lost.empty() && lease.has_fence()) {
         out.emplace_back(
             action::Say{lost + " no longer renews the lease, and is fenced by --fence"});
         out.emplace_back(action::Fence{lost});
@@ -137,6 +138,19 @@ void Candidacy::on_fence(Instant now,
         out.emplace_back(
             action::Say{"--fence failed, so this machine doesn't take over: " + problem});
     }
+}
+
+std::string Candidacy::explain_missing_fence(const Health& health,
+                                             const LeaseMachine& lease) const {
+    if (lease.has_fence() || !health.shares_disk.value_or(false)) {
+        return "";
+    }
+    return wording_of(ReasonCode::NeedsFence) +
+           (unfenced_.empty()
+                ? ". In its service file, add fence = \"COMMAND\", or fence = \"none\" if only one "
+                  "machine can attach the disk"
+                : ", and " + unfenced_ + " is silent. If that is switched off: memberctl move " +
+                      service_ + " --to " + member_ + " --lost " + unfenced_);
 }
 
 // Why this machine wouldn't take over although it could run the command. Empty: it would.
@@ -166,7 +180,7 @@ std::string Candidacy::explain_standing(Instant now,
         case Standing::Starting:
             break;
     }
-    return "";
+    return unfenced_.empty() ? "" : explain_missing_fence(health, lease);
 }
 
 void Candidacy::explain(Instant now,

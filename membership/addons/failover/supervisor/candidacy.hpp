@@ -20,6 +20,9 @@ class Candidacy {
     // Runs --fence against a holder that has stopped renewing, before this candidate takes over.
     void fence_lost_holder(Instant now, LeaseMachine& lease, Actions& out);
     void on_fence(Instant now, const std::string& problem, LeaseMachine& lease, Actions& out);
+    // What the operator must do if a takeover would need a fence command that this machine lacks.
+    [[nodiscard]] std::string explain_missing_fence(const Health& health,
+                                                    const LeaseMachine& lease) const;
     // Logs why this machine waits. Only `memberctl stop` takes precedence over an `obstacle`.
     void explain(Instant now,
                  const std::string& obstacle,
@@ -94,6 +97,7 @@ class Candidacy {
     Instant stays_until_;                 // the end of the wait after the latest takeover
     Instant fence_at_;                    // the earliest next --fence; kNever while one runs
     bool has_seen_other_holder_ = false;  // since the latest term
+    std::string unfenced_;  // a silent holder that only the lack of --fence keeps in place
     std::string waits_for_;
 };
 

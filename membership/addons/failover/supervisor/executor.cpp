@@ -46,7 +46,10 @@ class Executor {
     Supervisor::Outcome run() {
         while (true) {
             read_events();
-            const Health health = find_health();
+            Health health = find_health();
+            if (options_.shares_disk) {
+                health.shares_disk = options_.shares_disk();
+            }
             const Actions actions = supervisor_.work(os_now(), health);
             if (options_.note_wait && !supervisor_.is_waiting()) {
                 // A term's note precedes its address.

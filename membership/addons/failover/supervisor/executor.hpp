@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "membership/addons/failover/lease_client/links.hpp"
@@ -29,6 +30,8 @@ struct ExecutorOptions {
     std::function<std::string()> find_run;
     // Optional. Whether the systemd that runs the units has stopped answering.
     std::function<bool()> is_systemd_silent;
+    // Optional. Health::shares_disk.
+    std::function<std::optional<bool>()> shares_disk;
     // What else the user should know, once each. May be empty.
     std::function<std::string()> take_message;
 };

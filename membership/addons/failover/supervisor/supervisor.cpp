@@ -30,6 +30,7 @@ Supervisor::Supervisor(const SupervisorOptions& options, Instant now)
 
 Actions Supervisor::work(Instant now, const Health& health) {
     worked_at_ = now;
+    lease_.set_shares_disk(health.shares_disk.value_or(true));
     if (term_.in<Term::Releasing>() && now >= term_.in<Term::Releasing>()->until && !is_killing()) {
         release(now);
     }
@@ -141,7 +142,11 @@ std::string Supervisor::find_obstacle(const Health& health) const {
 // obstacle until it fails or times out.
 std::string Supervisor::obstacle(const Health& health) const {
     const std::string own = role_.is_demoting_in_order() ? health.obstacle : find_obstacle(health);
-    return !own.empty() ? own : !health.weakness.empty() ? health.weakness : lease_.obstacle();
+    const std::string fault = !own.empty()               ? own
+                              : !health.weakness.empty() ? health.weakness
+                                                         : lease_.obstacle();
+    return fault.empty() && runs_elsewhere() ? candidacy_.explain_missing_fence(health, lease_)
+                                             : fault;
 }
 
 void Supervisor::wait(Instant now, const Health& health) {

@@ -9,6 +9,7 @@
 #include <fmt/format.h>
 
 #include "membership/addons/failover/units/drop_ins.hpp"
+#include "membership/addons/failover/units/shared_disks.hpp"
 #include "membership/addons/services/checks/schedule.hpp"
 #include "membership/addons/services/files/listening.hpp"
 #include "membership/local_api/reason_codes.hpp"
@@ -179,6 +180,13 @@ std::string WaitingUnits::find_port_conflict(Instant now) {
                           owner.name, unit)
             : "";
     return port_conflict_;
+}
+
+std::optional<bool> WaitingUnits::find_shared_disk() {
+    if (const std::optional<bool> verdict = mounts_shared_disk(systemd_.unit_state())) {
+        shares_disk_ = verdict;
+    }
+    return shares_disk_;
 }
 
 std::string WaitingUnits::find_failure(Instant now) {

@@ -56,6 +56,9 @@ class WaitingUnits {
     // A holder keeps its lease and its program then, because it can't know what systemd has done.
     [[nodiscard]] bool is_systemd_silent(Instant now) const { return systemd_.is_silent(now); }
 
+    // The latest verdict of mounts_shared_disk(). Nothing: there has been none.
+    std::optional<bool> find_shared_disk();
+
     // Which unit has failed here, without a full stop; or empty. Call every second, in any role.
     std::string find_failure(Instant now);
 
@@ -111,6 +114,7 @@ class WaitingUnits {
     std::shared_ptr<Disks> disks_;
     Instant hangs_since_ = kNever;
     Instant mounted_since_ = kNever;  // without the lease
+    std::optional<bool> shares_disk_;
     std::string message_;
     Phase phase_ = Phase::Waiting;
     bool must_restart_ = false;

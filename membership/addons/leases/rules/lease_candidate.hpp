@@ -98,6 +98,7 @@ class LeaseCandidate {
     Duration backoff_ = Duration::zero();         // limit of the random wait after a lost race
     std::int64_t awaited_job_ = 0;    // begin of the job that another holder was seen to run
     std::uint64_t fence_target_ = 0;  // revision of the record that find_fence_target() found
+    Instant fence_target_since_;
     std::set<std::uint64_t> fenced_;  // revisions of records whose holders are fenced
 };
 

@@ -72,6 +72,12 @@ class LeaseMachine {
         must_write_note_ = view_.has_read && !view_.options.clock.empty();
     }
 
+    // Whether a holder has a disk mounted that this machine would mount too. This candidate then
+    // takes over from a silent holder only after on_fenced(), even if it has no --fence.
+    void set_shares_disk(bool shares_disk) { view_.shares_disk = shares_disk; }
+
+    [[nodiscard]] bool has_fence() const { return view_.options.fences; }
+
     // The holder that this candidate must fence before it can take over. Empty: none.
     std::string find_fence_target(Instant now) {
         return is_wanted_ && !is_held() && view_.has_read ? candidate_.find_fence_target(now, view_)

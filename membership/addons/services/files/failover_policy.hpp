@@ -12,13 +12,16 @@
 
 namespace memberd::services {
 
+// As FailoverPolicy::fence: the user accepts a takeover of a shared disk without fencing.
+inline constexpr const char* kNoFence = "none";
+
 struct FailoverPolicy {
     std::uint32_t active = 0;             // the number of leases; 0: the program needs no lease
     std::vector<std::string> units = {};  // of systemd, in the order of their start; or a command
     std::vector<std::string> vips = {};   // each ADDRESS/BITS@INTERFACE
     std::optional<std::int64_t> preference = {};  // the lowest takes over
     std::string prefer_command = {};              // for the shell; prints such a number
-    std::string fence = {};                       // for the shell
+    std::string fence = {};                       // for the shell, or kNoFence
     bool is_hot = false;         // The program runs on all machines, and only its role moves.
     std::string on_active = {};  // for the shell
     std::string on_standby = {};

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <iterator>
 #include <map>
 #include <set>
 #include <string_view>
@@ -90,15 +91,24 @@ std::vector<std::string> read_names(sd_bus_message* reply) {
 // a{sv}, with the properties of all interfaces
 Unit read_unit(sd_bus_message* reply) {
     Unit result;
-    const std::map<std::string, std::string*> texts{{"Id", &result.id},
-                                                    {"Restart", &result.restart},
-                                                    {"ActiveState", &result.active},
-                                                    {"LoadState", &result.load},
-                                                    {"Type", &result.type},
-                                                    {"Result", &result.result},
-                                                    {"ControlGroup", &result.control_group}};
+    const std::map<std::string, std::string*> texts{
+        {"Id", &result.id},
+        {"Restart", &result.restart},
+        {"ActiveState", &result.active},
+        {"LoadState", &result.load},
+        {"Type", &result.type},
+        {"What", &result.what},
+        {"Options", &result.options},
+        {"Result", &result.result},
+        {"ControlGroup", &result.control_group},
+    };
     const std::map<std::string, std::uint32_t*> numbers{{"MainPID", &result.main_pid},
                                                         {"NRestarts", &result.restarts}};
+    const std::map<std::string, std::uint64_t*> times{
+        {"ActiveEnterTimestampMonotonic", &result.active_since},
+        {"InactiveEnterTimestampMonotonic", &result.ended_at_us},
+        {"ConditionTimestampMonotonic", &result.tried_at_us},
+        {"InactiveExitTimestamp", &result.began_at_us}};
     std::set<std::string> started;
     std::map<std::string, std::vector<std::string>> ended;  // by relation
     sd_bus_message_enter_container(reply, 'a', "{sv}");
@@ -108,14 +118,8 @@ Unit read_unit(sd_bus_message* reply) {
         const std::string key = name == nullptr ? "" : name;
         if (const auto number = numbers.find(key); number != numbers.end()) {
             sd_bus_message_read(reply, "v", "u", number->second);
-        } else if (key == "ActiveEnterTimestampMonotonic") {
-            sd_bus_message_read(reply, "v", "t", &result.active_since);
-        } else if (key == "InactiveEnterTimestampMonotonic") {
-            sd_bus_message_read(reply, "v", "t", &result.ended_at_us);
-        } else if (key == "ConditionTimestampMonotonic") {
-            sd_bus_message_read(reply, "v", "t", &result.tried_at_us);
-        } else if (key == "InactiveExitTimestamp") {
-            sd_bus_message_read(reply, "v", "t", &result.began_at_us);
+        } else if (const auto time = times.find(key); time != times.end()) {
+            sd_bus_message_read(reply, "v", "t", time->second);
         } else if (is_one_of(kStarts, key)) {
             for (std::string& other : read_names(reply)) {
                 if ((key == "Requires" || key == "BindsTo") && may_fail(other)) {
@@ -123,6 +127,9 @@ Unit read_unit(sd_bus_message* reply) {
                 }
                 started.insert(std::move(other));
             }
+        } else if (key == "Triggers") {  // An automount needs its mount.
+            std::ranges::copy_if(read_names(reply), std::back_inserter(result.needs),
+                                 [](const std::string& unit) { return unit.ends_with(".mount"); });
         } else if (is_one_of(kEnds, key)) {
             ended[key] = read_names(reply);
         } else if (key == "RootDirectory" || key == "RootImage" || key == "TemporaryFileSystem") {

@@ -36,6 +36,10 @@ struct Unit {
     // On the monotonic clock: the unit's latest end, and the latest attempt to start it.
     std::uint64_t ended_at_us = 0;
     std::uint64_t tried_at_us = 0;
+    // What= and Options= of a mount or swap unit, and `type` is its file system. While the unit is
+    // active, systemd has all three from the kernel, which shows a bind mount as its device.
+    std::string what;
+    std::string options;
 
     [[nodiscard]] bool has_ended() const {
         return job == 0 && (active == "inactive" || active == "failed");

@@ -1,0 +1,111 @@
+"""A standby mounts the block device of a silent holder only after its fence has run, or by the user's choice.
+
+    disk_fence_test.py BIN
+
+Each disk is an ext4 image with a loop device for each machine, so that each has its own cache, as with iSCSI. Needs
+root and the Debian packages systemd-container, etcd-server, etcd-client, iproute2 and e2fsprogs.
+"""
+
+import os
+import pathlib
+import time
+
+from tests.support import unit_pair
+from tests.support.commands import must
+
+ADVICE = 'its shared disk needs fencing. In its service file, add fence = "COMMAND", or fence = "none"'
+MOUNTS = {
+    "plain": "What=/dev/plain\n",
+    "fenced": "What=/dev/fenced\n",
+    "chosen": "What=/dev/chosen\n",
+    "bound": "What=/mnt\nOptions=bind\n",
+}
+
+
+class DiskFence(unit_pair.UnitPair):
+    units = dict.fromkeys(MOUNTS, "")
+    settings = {"fenced": 'fence = "echo $MEMBERD_LOST >>/srv/fences"\n', "chosen": 'fence = "none"\n'}
+
+    @classmethod
+    def offer(cls, machine, names):
+        (machine.root / "etc/memberd/services").mkdir(exist_ok=True)
+        for name in names:
+            if machine is cls.ash or name != "plain":  # A standby may log in to its storage only later.
+                cls.attach(machine, name)
+            (machine.root / f"etc/systemd/system/srv-{name}.mount").write_text(
+                f"[Mount]\n{MOUNTS[name]}Where=/srv/{name}\n"
+            )
+            (machine.root / f"etc/memberd/services/{name}.toml").write_text(
+                f'service = "{name}"\nunit = ["srv-{name}.mount", "{name}"]\nactive = 1\n{cls.settings.get(name, "")}'
+            )
+        machine.must("systemctl", "daemon-reload")
+        machine.must("systemctl", "reload", "memberd")
+
+    @classmethod
+    def attach(cls, machine, name):
+        image = machine.root.parent.parent / f"{name}.image"
+        if not image.exists():
+            must("mkfs.ext4", "-q", image, "8M")
+        device = must("losetup", "--find", "--show", image).strip()
+        cls.addClassCleanup(os.close, os.open(device, os.O_RDONLY))
+        must("losetup", "--detach", device)  # It goes with its last user.
+        number = os.stat(device).st_rdev
+        machine.must("mknod", f"/dev/{name}", "b", str(os.major(number)), str(os.minor(number)))
+
+    @staticmethod
+    def is_mounted(machine, name):
+        return f" /srv/{name} " in pathlib.Path(f"/proc/{machine.init}/mountinfo").read_text()
+
+    def status(self):
+        return " ".join(self.elm.run("memberctl")[1].split())
+
+    def step_the_status_names_the_missing_line_before_anything_fails(self):
+        self.expect("plain", "the status warns", lambda: f"plain can't fail over to elm: {ADVICE}" in self.status(), 8)
+
+        self.assertEqual(self.status().count("needs fencing"), 1)
+        self.assertNotEqual(self.elm.run("memberctl")[0], 0)
+
+    def step_a_planned_move_needs_no_fence(self):
+        self.attach(self.elm, "plain")
+
+        for machine, other in (self.elm, self.ash), (self.ash, self.elm):
+            for name in "plain", "fenced":
+                self.elm.must("memberctl", "move", name, "--to", machine.name)
+                self.expect_standby(other, name)
+
+        self.assertFalse((self.elm.root / "srv/fences").exists())
+
+    def step_a_silent_holder_loses_its_disk_only_by_a_fence_or_by_choice(self):
+        self.ash.must("ip", "link", "set", "host0", "down")
+
+        for name in "fenced", "chosen", "bound":
+            self.expect_on(self.elm, name)
+        self.assertEqual((self.elm.root / "srv/fences").read_text(), "ash\n")
+        time.sleep(3)
+        self.assertFalse(self.is_mounted(self.elm, "plain"))
+        remedy = "memberctl move plain --to elm --lost ash"
+        self.expect("plain", "the status names the remedy", lambda: remedy in self.status(), 30)
+
+    def step_a_holder_that_returns_confirms_its_unmount(self):
+        self.ash.must("ip", "link", "set", "host0", "up")
+
+        self.expect(
+            "plain", "it serves", lambda: self.is_mounted(self.ash, "plain") or self.is_mounted(self.elm, "plain")
+        )
+
+    def step_an_operator_moves_the_disk_of_a_machine_that_is_off(self):
+        def move(*words):
+            return self.elm.run("memberctl", "move", "plain", "--to", *words)[0] == 0
+
+        self.expect("plain", "ash has it", lambda: self.holder("plain") == "ash" or move("ash"))
+        self.expect_on(self.ash, "plain")
+        self.expect_standby(self.elm, "plain")
+
+        self.ash.power_off()
+
+        self.expect("plain", "it moves", lambda: move("elm", "--lost", "ash"))
+        self.assertTrue(self.is_mounted(self.elm, "plain"))
+
+
+if __name__ == "__main__":
+    unit_pair.main()

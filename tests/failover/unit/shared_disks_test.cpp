@@ -1,0 +1,168 @@
+// Which units have a disk that needs fencing, and when a standby takes such a disk over.
+#include "membership/addons/failover/units/shared_disks.hpp"
+
+#include <chrono>
+#include <csignal>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "tests/support/unit/failover_cluster.hpp"
+#include "tests/support/unit/pictures.hpp"
+
+namespace memberd::units {
+namespace {
+
+Unit disk_unit(const std::string& id,
+               const std::string& what,
+               const std::string& type = "",
+               const std::string& options = "") {
+    Unit result = unit_in(id, "inactive");
+    result.what = what;
+    result.type = type;
+    result.options = options;
+    return result;
+}
+
+TEST(SharedDisks, ADiskNeedsFencingUnlessItIsKnownToBeSafe) {
+    for (const Unit& unit :
+         {disk_unit("a.mount", "/dev/disk/by-label/db"),
+          disk_unit("a.mount", "/dev/disk/by-path/ip-10.0.0.5:3260-lun-0"),
+          disk_unit("a.mount", "/dev/drbd0", "xfs", "x-bind"), disk_unit("a.mount", "LABEL=a:b"),
+          disk_unit("a.mount", "/nfs/image", "ext4", "loop"),
+          disk_unit("a.mount", "pool/db", "zfs"),
+          disk_unit("a.mount", "s3://bucket", "fuse.unknown"),
+          disk_unit("a.mount", "/dev/sdb", "gfs2", "lockproto=lock_nolock"),
+          disk_unit("dev-sdb2.swap", "/dev/sdb2")}) {
+        EXPECT_EQ(mounts_shared_disk(unit_state_of({unit})), true) << unit.what;
+    }
+    for (const Unit& unit :
+         {disk_unit("a.mount", "nas:/db"), disk_unit("a.mount", "//nas/db"),
+          disk_unit("a.mount", "oak:/volume", "fuse.glusterfs"),
+          disk_unit("a.mount", "/dev/sdc", "ocfs2"), disk_unit("a.mount", "memory", "tmpfs"),
+          disk_unit("a.mount", "/data", "none", "ro,bind"), disk_unit("srv-file.swap", "/srv/file"),
+          disk_unit("db.service", "", "simple")}) {
+        EXPECT_EQ(mounts_shared_disk(unit_state_of({unit})), false) << unit.what;
+    }
+}
+
+TEST(SharedDisks, ADependencyCountsUnlessTheStandbyHasItMounted) {
+    UnitState state = unit_state_of({unit_in("db.service", "inactive")});
+    state.units["db.service"].needs = {"var.mount"};
+    EXPECT_EQ(mounts_shared_disk(state), std::nullopt);
+
+    state.units["var.mount"] = disk_unit("var.mount", "/dev/sdb");
+    EXPECT_EQ(mounts_shared_disk(state), true);
+
+    state.units["var.mount"].active = "active";
+    EXPECT_EQ(mounts_shared_disk(state), false);
+}
+
+TEST(SharedDisks, AMountedDeviceMayBeABindMount) {
+    UnitState state = unit_state_of({disk_unit("a.mount", "/dev/sda1", "ext4")});
+    state.units["a.mount"].active = "active";
+
+    EXPECT_EQ(mounts_shared_disk(state), std::nullopt);
+}
+
+}  // namespace
+}  // namespace memberd::units
+
+namespace memberd::failover {
+namespace {
+
+using namespace std::chrono_literals;
+
+class SharedDisk : public testing::Test {
+  protected:
+    // ash serves, and elm waits.
+    void start() {
+        options.service = "db";
+        ash = &cluster.add("ash", options);
+        ash->shares_disk = true;
+        cluster.pass(1s);
+        elm = &cluster.add("elm", options);
+        elm->shares_disk = true;
+        cluster.pass(5s);
+        ASSERT_TRUE(ash->serves());
+    }
+
+    SupervisorOptions options;
+    FailoverCluster cluster;
+    FakeMachine* ash = nullptr;
+    FakeMachine* elm = nullptr;
+};
+
+TEST_F(SharedDisk, WithoutAFenceTheStandbyWaitsForAPausedHolder) {
+    start();
+
+    ash->is_paused = true;
+    cluster.pass(1min);
+    EXPECT_FALSE(elm->serves());
+    EXPECT_THAT(elm->said,
+                testing::Contains(testing::HasSubstr("memberctl move db --to elm --lost ash")));
+
+    ash->is_paused = false;
+    cluster.pass(15s);
+    EXPECT_TRUE(ash->serves() || elm->serves());
+}
+
+TEST_F(SharedDisk, AnUnknownDiskCountsAsShared) {
+    start();
+    elm->shares_disk = std::nullopt;
+
+    ash->power_off();
+    cluster.pass(1min);
+
+    EXPECT_FALSE(elm->serves());
+}
+
+TEST_F(SharedDisk, ACleanStopNeedsNoFence) {
+    start();
+
+    ash->receives({SIGTERM, false});
+    cluster.pass(1s);
+
+    EXPECT_TRUE(elm->serves());
+}
+
+TEST_F(SharedDisk, AHolderThatHasRebootedNeedsNoFence) {
+    start();
+
+    ash->boot_again();
+    cluster.pass(20s);
+
+    EXPECT_TRUE(ash->serves());
+}
+
+TEST_F(SharedDisk, AHolderWhoseAgentAnswersIsFencedUnlessItConfirmsItsUnmountSoon) {
+    options.lease.fences = true;
+    start();
+
+    ash->is_frozen = true;
+    cluster.pass(15s);
+    EXPECT_EQ(elm->fenced_member, "");
+    EXPECT_FALSE(elm->serves());
+
+    cluster.pass(5s);
+    EXPECT_EQ(elm->fenced_member, "ash");
+    EXPECT_TRUE(elm->serves());
+}
+
+TEST_F(SharedDisk, AMachineWithTheHoldersNameLeavesItsDiskAlone) {
+    ash = &cluster.add("ash");
+    cluster.pass(1s);
+    FakeMachine& clone = cluster.add("ash");
+    clone.shares_disk = true;
+
+    ash->is_paused = true;
+    cluster.pass(1min);
+
+    EXPECT_FALSE(clone.serves());
+}
+
+}  // namespace
+}  // namespace memberd::failover
