@@ -28,7 +28,7 @@ class BoltFile {
     static Result<BoltFile> open(OwnedFd file);
 
     // In the order of the keys. A missing bucket is empty.
-    Status for_each(const std::string& bucket, const Visit& visit) const;
+    [[nodiscard]] Status for_each(const std::string& bucket, const Visit& visit) const;
 
     // Adds or replaces these keys, and creates the bucket if it is missing.
     Status put(const std::string& bucket, const std::map<std::string, std::string>& values);
