@@ -96,7 +96,7 @@ class Joining {
     };
 
     void send_join(const Endpoint& seed);
-    [[nodiscard]] bool must_refuse_version(const Update& newcomer) const;
+    [[nodiscard]] bool must_refuse_version(const Join& join, const Update& newcomer) const;
     void refuse_version(const Update& newcomer, ReplyToken token);
     // Returns true if the newcomer may use its name. Otherwise this seed answers with a refuse,
     // unless the join is its own.

@@ -148,11 +148,17 @@ TEST_F(OldestVersion, SplitsNoRunningCluster) {
 
     rig.hear_ping(old, 1, 9);
     EXPECT_EQ(rig.count<Ack>(), 1U);
-    EXPECT_TRUE(admits(old)) << "a member sends joins too, as after a partition";
+}
 
-    ++old.generation;
-    ++old.metadata.instance;
-    EXPECT_FALSE(admits(old)) << "its next run is a newcomer";
+// A seed that has left and started again knows none of the members that ask it to merge.
+TEST_F(OldestVersion, IsNotCheckedForASenderThatKnowsAnotherMember) {
+    for (const char* version : {"0.12.0", ""}) {
+        Peer& old = newcomer(version);
+        EXPECT_FALSE(admits(old)) << version;
+
+        old.record_count = 2;
+        EXPECT_TRUE(admits(old)) << version;
+    }
 }
 
 TEST_F(OldestVersion, ARefusedMemberReportsTheReasonAndRunsOn) {

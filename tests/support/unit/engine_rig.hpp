@@ -46,6 +46,7 @@ struct Peer {
     bool knows_of_removal = true;  // see EngineRig::removed_at
     // Its acks say that it has listed the engine as live since then.
     Instant lists_since = kRigStart - std::chrono::minutes(10);
+    std::uint32_t record_count = 1;  // in the summary of its joins
 
     [[nodiscard]] Claim claim(MemberState state = MemberState::Alive,
                               std::uint32_t raised_by = 0) const {
