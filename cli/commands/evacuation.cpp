@@ -288,6 +288,14 @@ class Evacuation {
         if (!around || !jobs_) {
             return {around ? "" : around.error().text};
         }
+        if (!is_here_ && !held_at_first_) {
+            Result<std::set<std::string>> held = jobs_->find_held(around->services);
+            if (!held) {
+                return {held.error().text};
+            }
+            std::erase_if(*held, [&](const auto& name) { return around->followed.contains(name); });
+            held_at_first_ = *std::move(held);
+        }
         if (std::string job =
                 jobs_->work(around->services, around->followed, around->others, limit);
             !job.empty()) {
@@ -300,8 +308,11 @@ class Evacuation {
         if (has_ended_) {
             return {};
         }
-        // A cordoned member may be faulty, so nothing but its leases is waited for there.
-        if (std::string rest = is_here_ ? find_rest() : ""; !rest.empty()) {
+        if (held_at_first_) {
+            // A cordoned member may be faulty. So nothing but its leases is waited for there, and
+            // a lease that has expired counts as moved.
+            all_moved_.insert(held_at_first_->begin(), held_at_first_->end());
+        } else if (std::string rest = find_rest(); !rest.empty()) {
             return {rest};
         }
         if (std::string unserved = awaits_starts_ ? jobs_->find_unserved(all_moved_) : "";
@@ -375,6 +386,7 @@ class Evacuation {
     bool has_ended_ = false;  // the maintenance
     bool is_http_public_ = false;
     std::set<std::string> all_moved_;  // by this call, or an earlier one of the same maintenance
+    std::optional<std::set<std::string>> held_at_first_;  // by a cordoned member
     std::optional<JobMover> jobs_;
     std::set<std::string> said_;
     bool has_named_clients_ = false;

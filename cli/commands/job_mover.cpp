@@ -76,6 +76,24 @@ std::string JobMover::work(const std::set<std::string>& services,
     return "";
 }
 
+Result<std::set<std::string>> JobMover::find_held(const std::set<std::string>& services) {
+    std::set<std::string> held;
+    for (const std::string& service : services) {
+        const auto entries = failover::ask_store(*job_of(service).store, {}, timeout_);
+        if (!entries) {
+            return entries.error();
+        }
+        for (const auto& [key, entry] : *entries) {
+            const failover::LeaseRecord record = failover::parse_record(entry.value);
+            if (failover::is_lease_key(key) && record.state == failover::RecordState::Held &&
+                record.member == member_) {
+                held.insert(service);
+            }
+        }
+    }
+    return held;
+}
+
 JobMover::Job& JobMover::job_of(const std::string& service) {
     Job& job = jobs_[service];
     if (job.store == nullptr) {

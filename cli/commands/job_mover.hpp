@@ -45,6 +45,10 @@ class JobMover {
                      const std::vector<std::string>& others,
                      Instant limit);
 
+    // Those of `services` whose records name the machine as a holder, even if it has stopped
+    // renewing. Unlike work(), this doesn't wait until such a lease has expired.
+    Result<std::set<std::string>> find_held(const std::set<std::string>& services);
+
     // Returns, like work(), which of these moved services needs a start on another machine.
     std::string find_unserved(const std::set<std::string>& services);
 

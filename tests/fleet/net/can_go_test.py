@@ -4,6 +4,7 @@ can_go_test.py MEMBERCTL MEMBERD [TEST]...
 """
 
 import concurrent.futures
+import signal
 import time
 
 from tests.support.lease_cluster import LeaseCluster, run_tests
@@ -101,6 +102,13 @@ class CanGo(LeaseCluster):
         self.assertIn("`memberctl maintenance off --member ash`", said)
         self.assertEqual(self.cedar.member("ash")["health"], "draining")
         self.expect(self.on(wait="20s"), 0, "ash can go")
+
+    def test_a_failed_start_fails_a_cordon_also_if_the_lease_has_expired(self):
+        self.stand_by(self.birch, "exit 1")
+        (holder,) = self.ash.programs
+        holder.send_signal(signal.SIGSTOP)
+        self.addCleanup(holder.send_signal, signal.SIGCONT)
+        self.expect(self.cordon(wait="15s"), 1, "db has stopped on ash")
 
     def test_a_cordon_succeeds_once_the_service_runs_elsewhere(self):
         self.stand_by(self.birch)
