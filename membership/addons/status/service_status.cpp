@@ -510,6 +510,9 @@ std::vector<Fault> find_degradation(const std::string& service,
         if (!service_status.is_switched_off) {
             find_unfit_standbys(service, service_status, faults);
         }
+        if (!service_status.drains.empty()) {  // An obstacle may be why the holder still has it.
+            find_blocked_standbys(service, service_status, faults);
+        }
         return faults;
     }
     const std::string next = "memberctl services " + shell_word(service);

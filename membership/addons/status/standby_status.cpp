@@ -55,7 +55,8 @@ void add_candidate(const std::string& member, const StatusTags& facts, ServiceSt
 
 // During a move, both machines may be listed as holders. One of them is the next standby.
 bool has_fit_standby(const ServiceStatus& status) {
-    return status.able_count > std::min(status.runs.size(), status.holders.size());
+    const std::size_t serving_count = status.runs.size() + status.drains.size();
+    return status.able_count > std::min(serving_count, status.holders.size());
 }
 
 // A candidate that a service file declares is missed even beside a fit standby.
