@@ -118,7 +118,9 @@ Instant Candidacy::wake_at(Instant now) const {
 
 void Candidacy::fence_lost_holder(Instant now, LeaseMachine& lease, Actions& out) {
     const std::string lost = now >= fence_at_ ? lease.find_fence_target(now) : "";
-    unfenced_ = lease.has_fence() ? "" : lost;
+    if (!lease.has_fence() && lease.has_read()) {  // A gap in the watch changes no message.
+        unfenced_ = lost;
+    }
     if (!lost.empty() && lease.has_fence()) {
         out.emplace_back(
             action::Say{lost + " no longer renews the lease, and is fenced by --fence"});
