@@ -1,6 +1,7 @@
 #include "cli/commands/evacuation.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <optional>
 #include <set>
 #include <thread>
@@ -265,6 +266,18 @@ class Evacuation {
         return around ? "" : around.error().text;
     }
 
+    // A lease that a cordoned member has lost counts as moved, unless the member has released it,
+    // as after a finished job. Returns why the store can't tell. Empty: it has.
+    std::string note_expired_leases() {
+        const std::set<std::string>& held = held_at_first_.value();
+        const auto released = jobs_->find_recorded(held, failover::RecordState::Free);
+        if (!released) {
+            return released.error().text;
+        }
+        std::ranges::set_difference(held, *released, std::inserter(all_moved_, all_moved_.end()));
+        return "";
+    }
+
     [[nodiscard]] std::set<std::string> primaries() const {
         return jobs_ ? jobs_->primaries() : std::set<std::string>();
     }
@@ -289,7 +302,7 @@ class Evacuation {
             return {around ? "" : around.error().text};
         }
         if (!is_here_ && !held_at_first_) {
-            Result<std::set<std::string>> held = jobs_->find_held(around->services);
+            auto held = jobs_->find_recorded(around->services, failover::RecordState::Held);
             if (!held) {
                 return {held.error().text};
             }
@@ -308,11 +321,8 @@ class Evacuation {
         if (has_ended_) {
             return {};
         }
-        if (held_at_first_) {
-            // A cordoned member may be faulty. So nothing but its leases is waited for there, and
-            // a lease that has expired counts as moved.
-            all_moved_.insert(held_at_first_->begin(), held_at_first_->end());
-        } else if (std::string rest = find_rest(); !rest.empty()) {
+        // A cordoned member may be faulty, so nothing but its leases is waited for there.
+        if (std::string rest = is_here_ ? find_rest() : note_expired_leases(); !rest.empty()) {
             return {rest};
         }
         if (std::string unserved = awaits_starts_ ? jobs_->find_unserved(all_moved_) : "";

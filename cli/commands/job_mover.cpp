@@ -76,8 +76,9 @@ std::string JobMover::work(const std::set<std::string>& services,
     return "";
 }
 
-Result<std::set<std::string>> JobMover::find_held(const std::set<std::string>& services) {
-    std::set<std::string> held;
+Result<std::set<std::string>> JobMover::find_recorded(const std::set<std::string>& services,
+                                                      failover::RecordState state) {
+    std::set<std::string> found;
     for (const std::string& service : services) {
         const auto entries = failover::ask_store(*job_of(service).store, {}, timeout_);
         if (!entries) {
@@ -85,13 +86,12 @@ Result<std::set<std::string>> JobMover::find_held(const std::set<std::string>& s
         }
         for (const auto& [key, entry] : *entries) {
             const failover::LeaseRecord record = failover::parse_record(entry.value);
-            if (failover::is_lease_key(key) && record.state == failover::RecordState::Held &&
-                record.member == member_) {
-                held.insert(service);
+            if (failover::is_lease_key(key) && record.state == state && record.member == member_) {
+                found.insert(service);
             }
         }
     }
-    return held;
+    return found;
 }
 
 JobMover::Job& JobMover::job_of(const std::string& service) {

@@ -14,6 +14,7 @@
 #include "membership/addons/failover/lease_client/switchover.hpp"
 #include "membership/addons/failover/store/store_address.hpp"
 #include "membership/addons/failover/store/store_client.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
 
 namespace memberd::ctl {
 
@@ -45,9 +46,10 @@ class JobMover {
                      const std::vector<std::string>& others,
                      Instant limit);
 
-    // Those of `services` whose records name the machine as a holder, even if it has stopped
-    // renewing. Unlike work(), this doesn't wait until such a lease has expired.
-    Result<std::set<std::string>> find_held(const std::set<std::string>& services);
+    // Those of `services` that have a record of the machine in this state. Unlike work(), this
+    // doesn't wait to see whether a holder still renews.
+    Result<std::set<std::string>> find_recorded(const std::set<std::string>& services,
+                                                failover::RecordState state);
 
     // Returns, like work(), which of these moved services needs a start on another machine.
     std::string find_unserved(const std::set<std::string>& services);

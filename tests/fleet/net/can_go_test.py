@@ -110,6 +110,12 @@ class CanGo(LeaseCluster):
         self.addCleanup(holder.send_signal, signal.SIGCONT)
         self.expect(self.cordon(wait="15s"), 1, "db has stopped on ash")
 
+    def test_a_cordon_needs_no_start_of_a_job_that_finishes_meanwhile(self):
+        self.ash.end_programs()
+        wait_until(lambda: not self.cedar.states("db"), "the first holder has ended")
+        self.hold(self.ash, "sleep 4")
+        self.expect(self.cordon(wait="30s"), 0, "ash is out of service")
+
     def test_a_cordon_succeeds_once_the_service_runs_elsewhere(self):
         self.stand_by(self.birch)
         self.expect(self.cordon(wait="30s"), 0, "db runs on birch now. ash is out of service")
