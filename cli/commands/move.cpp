@@ -238,6 +238,13 @@ int move_at_start(Session& session,
                   const failover::Entries& entries) {
     const std::string& name = session.options().run.offer.service;
     const std::string& to = session.options().run.to;
+    if (!failover::fitness_in(entries, failover::name_in_store(to))) {
+        const auto members = session.members_quietly();
+        if (members && members->find(to) == nullptr) {
+            return session.refuse(
+                fmt::format("there is no member {}{}", to, suggestion_for(to, members->names())));
+        }
+    }
     const Status chosen = failover::choose_next_holder(store, entries, failover::name_in_store(to),
                                                        session.options().timeout);
     if (!chosen) {

@@ -1,14 +1,28 @@
 #include "cli/commands/switch_service.hpp"
 
 #include <algorithm>
+#include <set>
 
 #include <fmt/format.h>
 
 #include "cli/commands/store_admin/run_store.hpp"
 #include "cli/commands/witnessed_leases.hpp"
 #include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/addons/leases/rules/standbys.hpp"
+#include "membership/config/words.hpp"
 
 namespace memberd::ctl {
+namespace {
+
+// True if no other machine can have the service's data.
+bool is_only_machine(Session& session, const failover::Entries& entries) {
+    const auto members = session.members_quietly();
+    const auto set = failover::in_sync_set(entries, failover::lease_key(0));
+    return members && set && members->names().size() == 1 &&
+           set->members == std::set{failover::name_in_store(members->names().front())};
+}
+
+}  // namespace
 
 int change_switch(Session& session,
                   const failover::Transaction& change,
@@ -25,6 +39,13 @@ int change_switch(Session& session,
             fmt::format("the lease store knows no service {}: only one with `active` can be "
                         "switched off and on",
                         options.offer.service));
+    }
+    if (entries && std::ranges::count(change.removed, failover::keys::kOff) > 0 &&
+        failover::needs_next_holder(*entries) && !is_only_machine(session, *entries)) {
+        return session.refuse(fmt::format(
+            "the lease store was restored, so it doesn't know which machine has the newest data of "
+            "{}. Choose that machine first: memberctl move {} --to MEMBER --force",
+            options.offer.service, shell_word(options.offer.service)));
     }
     entries = entries ? failover::ask_store(*store, change, session.options().timeout) : entries;
     if (!entries) {

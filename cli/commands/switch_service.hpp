@@ -32,7 +32,8 @@ struct Switch {
     }
 };
 
-// Switches a service on or off in the lease store, then calls `await`. Refuses an unknown service.
+// Switches a service on or off in the lease store, then calls `await`. Refuses an unknown service,
+// and the start of a restored one until the operator has chosen the machine that has its data.
 int change_switch(Session& session,
                   const failover::Transaction& change,
                   const std::function<int(Switch&)>& await);

@@ -174,6 +174,9 @@ inline constexpr CommandHelp kStartHelp{
 Switches a service on again after `memberctl stop`. Exit code 1 if no machine has acquired its lease
 after 30 s. To start the agent, see `memberctl help setup`.
 
+After `memberctl store restore`, a service whose hot standbys keep state starts only once you have
+chosen the machine that has its data, with `memberctl move SERVICE --to MEMBER --force`.
+
 {start}
 
 Examples

@@ -59,6 +59,7 @@ memberd_add_system_test(lock-once 100 system/lock_once_test.py ${memberd} ${memb
 memberd_add_system_test(logins 50 net/run_test.py ${memberctl} --logins)
 memberd_add_ci_system_test(store-setup 150 system/store_test.py ${programs} --only Setup)
 memberd_add_system_test(store-restore 320 system/store_test.py ${programs} --only Restore)
+memberd_add_system_test(store-hot-restore 180 system/store_test.py ${programs} --only HotRestore)
 memberd_add_system_test(store-files 30 system/store_files_test.py ${memberctl})
 memberd_add_system_test(run-as-root 60 system/run_as_root_test.py ${memberctl})
 memberd_add_system_test(redis 130 system/redis_test.py ${programs})

@@ -47,10 +47,10 @@ replaces a machine that is lost for good.
 
 backup copies all data of the lease store to FILE. restore creates a new store on this machine from
 FILE. Without FILE, restore uses this machine's own copy of the data: do that if the store has lost
-its quorum for good. An empty FILE, such as /dev/null, gives an empty store. Before a restore, stop
+its quorum for good. With /dev/null as FILE, it restores no backup. Before a restore, stop
 everything that runs with --active, and stop the store on all other machines. Afterwards, run
-`memberctl setup --store` on those machines again. The services that the data name stay switched off
-until `memberctl start`. The new store's fencing tokens exceed those of the old one.
+`memberctl setup --store` on those machines again. The services that FILE or this machine's own copy
+name stay switched off until `memberctl start`. The new store's fencing tokens exceed the old ones.
 
 check and may-start are internal. The agent runs check every 30 s. systemd runs may-start before
 etcd: its exit code is 1 on a clone of a machine whose etcd answers.

@@ -7,6 +7,7 @@
 
 #include "membership/addons/failover/store/etcd_gateway.hpp"
 #include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/addons/leases/rules/standbys.hpp"
 
 namespace memberd::store {
 namespace {
@@ -128,23 +129,62 @@ Result<std::map<std::string, KeyValues>> read_lease_keys(const BoltFile& file) {
     return result;
 }
 
-// The writes for one service. A supervisor that found its own run in a held record would resume
-// that lease, with the old token. So each run gets a new name, also in the in-sync set that must
-// match it, and the former holder acquires the lease anew like any candidate.
-std::map<std::string, std::string> writes_for_service(const KeyValues& keys) {
-    const std::string mark = "restored-";
-    std::map<std::string, std::string> result{{failover::keys::kOff, "by store restore"}};
+failover::Entries entries_of(const KeyValues& keys) {
+    failover::Entries result;
     for (const auto& [key, entry] : keys) {
-        failover::LeaseRecord record = failover::parse_record(entry.value);
-        if (!failover::is_lease_key(key) || record.state != failover::RecordState::Held) {
-            continue;
+        result[key] = {entry.value, entry.modified};
+    }
+    return result;
+}
+
+// An outdated in-sync set stays behind: at the revision of its record, it would count again.
+failover::Transaction copy_of_service(const failover::Entries& entries) {
+    failover::Transaction result;
+    for (const auto& [key, entry] : entries) {
+        if (!key.starts_with(failover::keys::kInSyncPrefix)) {
+            result.writes[key] = entry.value;
         }
-        const auto set = keys.find(failover::keys::kInSyncPrefix + failover::lease_number(key));
-        if (set != keys.end() && set->second.value.starts_with(record.run + ' ')) {
-            result[set->first] = mark + set->second.value;
+        if (failover::is_lease_key(key)) {
+            failover::keep_in_sync_set(entries, key, result);
         }
-        record.run.insert(0, mark);
-        result[key] = failover::to_text(record);
+    }
+    return result;
+}
+
+void add_switch_off(const failover::Entries& entries, failover::Transaction& to) {
+    to.writes[failover::keys::kOff] = "by store restore";
+    for (const auto& [key, entry] : entries) {
+        if (failover::is_lease_key(key)) {
+            failover::mark_as_restored(entries, key, to);
+        }
+    }
+    // An operator's choice from before the backup is as outdated as the rest.
+    failover::MoveRequest move =
+        failover::parse_move(failover::value_in(entries, failover::keys::kMove));
+    if (std::exchange(move.is_forced, false)) {
+        to.writes[failover::keys::kMove] = failover::to_text(move);
+    }
+}
+
+// By service.
+std::map<std::string, failover::Transaction> changes_of_services(
+    const std::map<std::string, KeyValues>& restored, const Result<BoltFile>& old) {
+    std::map<std::string, failover::Transaction> result;
+    for (const auto& [name, keys] : restored) {
+        if (keys.contains(failover::keys::kService)) {
+            add_switch_off(entries_of(keys), result[name]);
+        }
+    }
+    const auto own = old ? read_lease_keys(*old) : old.error();
+    if (!own) {
+        return result;
+    }
+    for (const auto& [name, keys] : *own) {
+        if (keys.contains(failover::keys::kService) && !result.contains(name)) {
+            const failover::Entries entries = entries_of(keys);
+            result[name] = copy_of_service(entries);
+            add_switch_off(entries, result[name]);
+        }
     }
     return result;
 }
@@ -170,26 +210,26 @@ Result<std::uint64_t> newest_revision(const BoltFile& file) {
     return read ? Result<std::uint64_t>(result) : read.error();
 }
 
-Result<FirstData> prepare_first_data(BoltFile& file, std::uint64_t revision_min) {
+Result<FirstData> prepare_first_data(BoltFile& file,
+                                     std::uint64_t revision_min,
+                                     const Result<BoltFile>& old) {
     const Result<std::uint64_t> newest = newest_revision(file);
     auto leases = newest ? read_lease_keys(file) : newest.error();
     if (!leases) {
         return leases.error();
     }
-    FirstData result{std::max(revision_min, *newest + 1), {}};
+    const Result<std::uint64_t> own = old ? newest_revision(*old) : old.error();
+    FirstData result{std::max({revision_min, *newest + 1, own ? *own + 1 : 0}), {}};
     std::map<std::string, std::string> history;
-    for (auto& [name, keys] : *leases) {
-        if (!keys.contains(failover::keys::kService)) {
-            continue;
-        }
+    for (const auto& [name, change] : changes_of_services(*leases, old)) {
         result.services.push_back(name);
         const std::string prefix = failover::kEtcdPrefix + name + '/';
-        for (const auto& [key, value] : writes_for_service(keys)) {
-            const KeyValue& old = keys[key];
+        for (const auto& [key, value] : change.writes) {
+            const KeyValue& last = (*leases)[name][key];
             const std::string revision = revision_key(result.revision, history.size());
             history[revision] =
-                to_message({prefix + key, old.created == 0 ? result.revision : old.created,
-                            result.revision, old.version + 1, value});
+                to_message({prefix + key, last.created == 0 ? result.revision : last.created,
+                            result.revision, last.version + 1, value});
         }
     }
     // The compaction also tells the watchers of other programs to read their keys again.

@@ -33,6 +33,12 @@ Result<std::uint64_t> newest_revision(const BoltFile& file);
 
 // Raises the revision to at least `revision_min`, and switches all services off: the file's records
 // of holders and fit standbys may be out of date. Other programs' keys stay as they are.
-Result<FirstData> prepare_first_data(BoltFile& file, std::uint64_t revision_min);
+//
+// `old` is this machine's copy of the old store; it may be missing or damaged. The revision exceeds
+// its newest, and the services that only `old` names are taken over. Otherwise their supervisors
+// would start them at once, on any machine.
+Result<FirstData> prepare_first_data(BoltFile& file,
+                                     std::uint64_t revision_min,
+                                     const Result<BoltFile>& old);
 
 }  // namespace memberd::store

@@ -116,6 +116,28 @@ enum class Source {
     DataFile,  // It lacks the hash at the end of a backup.
 };
 
+// etcd's own words for a bad checksum suggest skipping the check, or list two hashes byte by byte.
+std::string why_not_restored(const std::string& name, const std::string& output) {
+    std::istringstream lines(output);
+    std::string reason;
+    for (std::string line; std::getline(lines, line);) {
+        reason = line.empty() ? reason : line;
+        if (line.starts_with("Error: ") || line.starts_with("panic: ")) {
+            reason = line.substr(line.find(' ') + 1);
+            break;
+        }
+    }
+    // etcd seeks to the checksum at the file's end.
+    const bool lacks_hash =
+        reason.starts_with("snapshot missing hash") || reason.starts_with("seek ");
+    if (lacks_hash || reason.starts_with("expected sha256")) {
+        return fmt::format(
+            "{} is truncated or damaged, or is no backup of etcd: its checksum is {}", name,
+            lacks_hash ? "missing" : "wrong");
+    }
+    return fmt::format("etcd can't restore {}: {}", name, reason);
+}
+
 Status restore_snapshot(Source kind,
                         const std::string& source,
                         const std::string& draft,
@@ -123,7 +145,7 @@ Status restore_snapshot(Source kind,
                         const std::string& id) {
     std::error_code ignored;
     // etcd 3.6 has `snapshot restore` only in etcdutl, and 3.4 only in etcdctl.
-    return do_command(
+    const Ran ran = run_to_end(
         {"env", "ETCDCTL_API=3",
          etcd_program(files::exists(etcd_program("etcdutl"), ignored) ? "etcdutl" : "etcdctl"),
          "snapshot", "restore", source, "--name=" + machine.name,
@@ -131,6 +153,34 @@ Status restore_snapshot(Source kind,
          "--initial-advertise-peer-urls=" + machine.peer_url(), "--initial-cluster-token=" + id,
          "--data-dir=" + draft, fmt::format("--skip-hash-check={}", kind == Source::DataFile)},
         kInstallLimit);
+    if (ran.exit_code == 0) {
+        return {};
+    }
+    return Error{ErrorCode::System,
+                 why_not_restored(kind == Source::Backup ? source : "the data", ran.output)};
+}
+
+// `backup` is as for restore_data().
+Status check_source(const std::string& backup) {
+    std::error_code ignored;
+    if (!files::exists(backup.empty() ? kDataFolder + std::string(kDataFile) : backup, ignored)) {
+        return Error{ErrorCode::NotFound, backup.empty()
+                                              ? "this machine has no data of a store: name a backup"
+                                              : fmt::format("there is no file {}", backup)};
+    }
+    if (backup.empty() || backup == kNoBackup) {
+        return {};
+    }
+    if (!files::is_regular_file(backup, ignored)) {
+        return Error{ErrorCode::Conflict, backup + " is no regular file"};
+    }
+    if (files::file_size(backup, ignored) == 0) {
+        return Error{ErrorCode::Conflict,
+                     fmt::format("{} is empty, as after a failed copy. To begin without a backup, "
+                                 "name {}",
+                                 backup, kNoBackup)};
+    }
+    return {};
 }
 
 // Makes the data folder `draft`, in a private folder. `backup` is as for restore_data().
@@ -146,7 +196,7 @@ Status make_draft(const std::string& backup,
                    ? restore_snapshot(Source::DataFile, descriptor_path(*own), draft, machine, id)
                    : stopped;
     }
-    if (!files::is_character_file(backup, ignored) && files::file_size(backup, ignored) != 0) {
+    if (backup != kNoBackup) {
         return restore_snapshot(Source::Backup, backup, draft, machine, id);
     }
     // An empty store begins with a snapshot too. Otherwise a new etcd member would replay the log
@@ -159,15 +209,19 @@ Status make_draft(const std::string& backup,
     return made;
 }
 
-// 0 if this machine has no data, or damaged ones. Requires that etcd is stopped.
-std::uint64_t own_revision() {
+// Requires that etcd is stopped.
+Result<BoltFile> open_own_data() {
     Result<OwnedFd> own = open_store_path(kDataFolder, kDataFile, O_RDONLY);
-    const Result<BoltFile> file = own ? BoltFile::open(*std::move(own)) : own.error();
-    const Result<std::uint64_t> newest = file ? newest_revision(*file) : file.error();
-    return newest ? *newest : 0;
+    return own ? BoltFile::open(*std::move(own)) : own.error();
 }
 
 }  // namespace
+
+std::uint64_t own_revision() {
+    const Result<BoltFile> file = open_own_data();
+    const Result<std::uint64_t> newest = file ? newest_revision(*file) : file.error();
+    return newest ? *newest : 0;
+}
 
 Status check_etcd_available() {
     std::error_code ignored;
@@ -342,13 +396,12 @@ Status set_data_aside() {
 Result<FirstData> restore_data(const std::string& backup,
                                const StoreMachine& machine,
                                const std::string& id,
-                               std::uint64_t revision_min) {
-    std::error_code error;
-    if (!files::exists(backup.empty() ? kDataFolder + std::string(kDataFile) : backup, error)) {
-        return Error{ErrorCode::NotFound, backup.empty()
-                                              ? "this machine has no data of a store: name a backup"
-                                              : fmt::format("there is no file {}", backup)};
+                               std::uint64_t revision_min,
+                               const std::function<Status()>& confirm) {
+    if (Status usable = check_source(backup); !usable) {
+        return usable.error();
     }
+    std::error_code error;
     // If a link of another user hides the old data, their revision would be missed.
     const Result<OwnedFd> old = files::exists(kDataFolder, error)
                                     ? open_store_path(kDataFolder, "", O_DIRECTORY)
@@ -360,9 +413,10 @@ Result<FirstData> restore_data(const std::string& backup,
     const std::string draft = descriptor_path(*drafts) + "/data";
     Status made = make_draft(backup, draft, machine, id);
     made = made ? stop() : made;
+    made = made ? confirm() : made;
     Result<BoltFile> file = made ? open_draft(draft + kDataFile) : made.error();
     Result<FirstData> first =
-        file ? prepare_first_data(*file, std::max(revision_min, own_revision() + 1)) : file.error();
+        file ? prepare_first_data(*file, revision_min, open_own_data()) : file.error();
     if (Status empty = first ? set_data_aside() : first.error(); !empty) {
         return empty.error();
     }

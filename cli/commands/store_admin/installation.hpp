@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <sys/types.h>
 
@@ -57,13 +58,20 @@ struct Before {
 Before before();
 Status roll_back(const Before& before);
 
+inline constexpr const char* kNoBackup = "/dev/null";
+
 // Replaces etcd's data by the file `backup`, as a new lease store with this id. An empty path
-// restores from this machine's own data; an empty file gives an empty store. Every store begins
-// here, above `revision_min` and the revisions of this machine's old data: see first_data.hpp.
+// restores from this machine's own data, and kNoBackup restores none. Every store begins here,
+// above `revision_min` and the revisions of this machine's old data: see first_data.hpp.
+// `confirm` runs once the old etcd has stopped, and may still prevent the replacement.
 Result<FirstData> restore_data(const std::string& backup,
                                const StoreMachine& machine,
                                const std::string& id,
-                               std::uint64_t revision_min);
+                               std::uint64_t revision_min,
+                               const std::function<Status()>& confirm);
+
+// 0 if this machine has no data, or damaged ones. Requires that etcd is stopped.
+std::uint64_t own_revision();
 
 // Whether etcd has just refused to start because its log is older than what it has acknowledged:
 // the machine was restored from a backup.

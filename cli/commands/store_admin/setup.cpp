@@ -139,16 +139,13 @@ class StoreSetup {
         }
         id_ = new_store_id(std::max(facts_.found.id, facts_.own.id));
         say("restoring the data ...");
-        const installation::Before before = installation::before();
-        Status done = start_alone(session_.options().store.backup_file);
-        const auto limit = SetupClock::now() + kReturnTimeout;
-        bool is_late = false;
-        while (done && !is_late) {
-            std::this_thread::sleep_for(kStepPause);
-            is_late = SetupClock::now() > limit;
-            done = check_none_runs(others);
+        Status done = start_alone(session_.options().store.backup_file, others);
+        for (const DiscoveredStore::Host& host : others) {
+            if (done && is_listening(host.endpoint)) {
+                returned_.insert(host.member);
+            }
         }
-        return done ? done : roll_back(before, done.error());
+        return done;
     }
 
     // Lets the cluster find the store here.
@@ -264,6 +261,17 @@ class StoreSetup {
         return {};
     }
 
+    static Status check_none_returns(const std::vector<DiscoveredStore::Host>& hosts) {
+        const auto limit = SetupClock::now() + kReturnTimeout;
+        Status alone;
+        for (bool is_late = hosts.empty(); alone && !is_late;) {
+            std::this_thread::sleep_for(kStepPause);
+            is_late = SetupClock::now() > limit;
+            alone = check_none_runs(hosts);
+        }
+        return alone;
+    }
+
     [[nodiscard]] DiscoveredStore::Host own_host() const {
         return {facts_.member, fmt::format("{}:{}", facts_.self.host, kClientPort)};
     }
@@ -276,9 +284,7 @@ class StoreSetup {
                          "good with `memberctl forget NAME`"};
         }
         id_ = new_store_id("");
-        const installation::Before before = installation::before();
-        Status started = start_alone("/dev/null");
-        return started ? started : roll_back(before, started.error());
+        return start_alone(installation::kNoBackup, {});
     }
 
     static Error roll_back(const installation::Before& before, const Error& cause) {
@@ -289,24 +295,49 @@ class StoreSetup {
                                    : "The store is not as it was: " + undone.error().text)};
     }
 
-    // Starts a store of this one machine. `backup` is as for installation::restore_data().
-    Status start_alone(const std::string& backup) {
+    // Starts a store of this one machine, unless one of `others` returns first. `backup` is as for
+    // installation::restore_data().
+    //
+    // A store that has accepted a write is never rolled back: it may have issued a fencing token,
+    // and those of the old store are lower.
+    Status start_alone(const std::string& backup,
+                       const std::vector<DiscoveredStore::Host>& others) {
+        const installation::Before before = installation::before();
         const Duration behind = std::max(facts_.clock_behind, Duration::zero());
         const std::int64_t now_ms = unix_milliseconds(os_wall_time()) +
                                     std::chrono::ceil<std::chrono::milliseconds>(behind).count();
         const Result<FirstData> first = installation::restore_data(
-            backup, facts_.self, id_,
-            static_cast<std::uint64_t>(std::max<std::int64_t>(now_ms, 0)));
-        if (Status started = first ? start_with({}) : first.error(); !started) {
-            return started;
+            backup, facts_.self, id_, static_cast<std::uint64_t>(std::max<std::int64_t>(now_ms, 0)),
+            [&others] { return check_none_returns(others); });
+        if (!first) {
+            return roll_back(before, first.error());
         }
         switched_off_ = first->services;
+        Status started = start_first_data(*first);
+        if (started) {
+            return started;
+        }
+        if (installation::stop() && installation::own_revision() <= first->revision) {
+            return roll_back(before, started.error());
+        }
+        Status kept = installation::write_service_file(id_, facts_.self.has_tls);
+        kept = kept ? installation::start() : kept;
+        return Error{started.error().code,
+                     fmt::format("{}. The new store stays, because it may have issued fencing "
+                                 "tokens: look at `memberctl store`{}",
+                                 started.error().text, kept ? "" : ". " + kept.error().text)};
+    }
+
+    Status start_first_data(const FirstData& first) {
+        if (Status started = start_with({}); !started) {
+            return started;
+        }
         say("starting the store ...");
         facts_.found = {id_, facts_.self.has_tls, {own_host()}};
         const Status works = wait_until_it_works();
         const Result<Health> health =
             works ? ask_health(own_host().endpoint, facts_) : works.error();
-        if (health && health->revision < first->revision) {
+        if (health && health->revision < first.revision) {
             return Error{ErrorCode::Unsupported,
                          fmt::format("etcd {} ignores the revision in its data file, so the store "
                                      "would issue old fencing tokens",
@@ -467,15 +498,21 @@ class StoreSetup {
                 "memberd.toml names another store, and that one counts: STORE.md says how to "
                 "move.\n";
         }
+        for (const std::string& member : returned_) {
+            text +=
+                fmt::format("{} runs the old store again: run `memberctl setup --store` there.\n",
+                            ctl::printable(member));
+        }
         if (!switched_off_.empty()) {
-            text += ctl::wrapped(
-                        fmt::format(
-                            "Switched off: {}. `memberctl start NAME` switches a service on. If it "
-                            "has hot standbys, first choose the machine that has its data: "
-                            "`memberctl move NAME --to MEMBER --force`.",
-                            ctl::printable(enumeration(switched_off_))),
-                        0, session_.console().look().columns) +
-                    '\n';
+            text +=
+                ctl::wrapped(
+                    fmt::format(
+                        "Switched off: {}. `memberctl start NAME` switches a service on. If its "
+                        "hot standbys keep state, first choose the machine that has its data: "
+                        "`memberctl move NAME --to MEMBER --force`.",
+                        ctl::printable(enumeration(switched_off_))),
+                    0, session_.console().look().columns) +
+                '\n';
         }
         Document document = report_document(report);
         document["switched_off"] = switched_off_;
@@ -492,6 +529,7 @@ class StoreSetup {
     std::vector<EtcdMember> etcd_members_;
     std::string replaced_;
     std::vector<std::string> switched_off_;  // the services of a restored store
+    std::set<std::string> returned_;         // machines of the old store, too late to end a restore
     bool has_changed_ = false;
     bool made_certificates_ = false;
     bool is_started_ = false;    // with its present settings

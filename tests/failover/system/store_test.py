@@ -34,6 +34,10 @@ echo "working with token $MEMBERD_TOKEN"
 exec sleep 100000
 """
 UNIT = re.search("```ini\n(.*?)```", GUIDE, re.DOTALL)[1]
+HOT_SERVICE = """#!/bin/sh
+exec memberctl run --service db --active 1 --standby hot --standby-check true --on-standby true \\
+    --on-active 'echo promoted >>/root/events' --fence 'echo fenced $MEMBERD_LOST >>/root/events' -- sleep 100000
+"""
 PATRONI = """
 scope: demo
 name: {name}
@@ -419,12 +423,11 @@ class Restore(StoreWithSpare):
         voters = [each["name"] for each in self.state(self.dogwood)["machines"] if each["role"] != "has a copy"]
         for machine in others:
             machine.must("systemctl", "stop", "memberd-store")
-        folder = "stat", "--format=%i", "/var/lib/memberd-store/data"
-        old, said = self.dogwood.must(*folder), []
+        said = []
         command = "memberctl store restore & echo $! >/run/restore.pid; wait"
         restore = threading.Thread(target=lambda: said.append(self.dogwood.run("sh", "-c", command)[1]))
         restore.start()
-        until(lambda: self.dogwood.run(*folder)[1] != old, "the data are replaced", 90)
+        until(lambda: self.dogwood.run("systemctl", "is-active", "memberd-store")[0] != 0, "etcd is stopped", 90)
         # The restore watches the other machines for 5 s. On a busy machine they need longer to return, so it is paused
         # until they have.
         self.dogwood.must("sh", "-c", "kill -STOP $(cat /run/restore.pid)")
@@ -546,6 +549,111 @@ class Restore(StoreWithSpare):
             machine.must("systemctl", "start", "memberd-store")
             self.expect_works(self.dogwood, "ash", "birch", "dogwood")
         self.assertEqual({each["version"] for each in self.state(self.birch)["machines"]}, {LATER_VERSION})
+
+
+class HotRestore(Store):
+    """A service with hot standbys, whose holder changes after the backup. ash has the store."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.all = cls.ash, cls.birch = cls.enterClassContext(Machines(BIN, ["ash", "birch"], ETCD, SYSTEM))
+        form_cluster(*cls.all)
+        for machine in cls.all:
+            (machine.root / "usr/bin/db").write_text(HOT_SERVICE)
+            (machine.root / "usr/bin/db").chmod(0o755)
+            (machine.root / "root/events").touch()
+        cls.ash.must("memberctl", "setup", "--store")
+
+    def events(self, machine):
+        return (machine.root / "root/events").read_text().splitlines()
+
+    def refusal(self, *words):
+        code, said = self.ash.run("memberctl", *words)
+        self.assertEqual(code, 1, said)
+        return " ".join(said.split())
+
+    def begin_restore(self):
+        command = self.ash.inside("memberctl", "store", "restore")
+        return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+    def step_an_empty_or_damaged_backup_changes_nothing(self):
+        self.ash.must("sh", "-c", self.etcdctl("put /kept x"))
+        self.ash.must("memberctl", "store", "backup", "/root/early")
+        whole = (self.ash.root / "root/early").read_bytes()
+        damaged = "/root/bad is truncated or damaged, or is no backup of etcd: its checksum is"
+        for content, cause in (
+            (b"", "/root/bad is empty, as after a failed copy. To begin without a backup, name /dev/null"),
+            (whole[:10], f"{damaged} missing"),
+            (whole[:8192], f"{damaged} missing"),
+            (whole[:-32] + bytes(32), f"{damaged} wrong"),
+        ):
+            (self.ash.root / "root/bad").write_bytes(content)
+            self.assertEqual(self.refusal("store", "restore", "/root/bad"), f"memberctl: {cause}. Nothing was changed.")
+        self.assertIn("/kept", self.ash.must("sh", "-c", self.etcdctl("get /kept")))
+
+    def step_a_store_that_has_accepted_a_write_is_not_rolled_back(self):
+        """memberctl can't reach the new etcd at the machine's address, but a client on loopback does."""
+        rules = (
+            "add table inet deaf; add chain inet deaf in { type filter hook input priority 0; }; "
+            "add rule inet deaf in ip daddr != 127.0.0.1 tcp dport 7749 reject"
+        )
+        self.ash.must("nft", rules)
+        restore = self.begin_restore()
+        while restore.poll() is None:
+            self.ash.run("sh", "-c", self.etcdctl("--command-timeout 1s put /accepted x"))
+            time.sleep(1)
+        self.ash.must("nft", "delete table inet deaf")
+        self.assertIn("The new store stays", restore.communicate()[0])
+        self.expect_works(self.ash, "ash")
+
+    def step_no_store_runs_while_a_restore_waits_for_the_other_machines(self):
+        """The tokens of a new store would fall when the restore goes back to the old one."""
+        self.birch.must("memberctl", "setup", "--store")
+        self.birch.must("systemctl", "stop", "memberd-store")
+        restore = self.begin_restore()
+        until(lambda: self.ash.run("systemctl", "is-active", "memberd-store")[1] == "inactive\n", "etcd has ended", 60)
+        time.sleep(1.5)
+        self.assertEqual(self.ash.run("systemctl", "is-active", "memberd-store")[1], "inactive\n")
+        self.birch.must("systemctl", "start", "memberd-store")
+        # On a busy machine, birch may return too late to end the restore.
+        self.assertRegex(restore.communicate()[0], "birch still has the store.*Nothing was|birch runs the old store")
+        self.birch.must("systemctl", "stop", "memberd-store")
+        self.expect_works(self.ash, "ash")
+
+    def step_a_service_starts_only_on_the_chosen_machine_although_the_backup_names_another_holder(self):
+        self.ash.must("systemd-run", "--collect", "--unit=db", "db")
+        until(lambda: self.events(self.ash) == ["promoted"], "ash leads", 60)
+        self.birch.must("systemd-run", "--collect", "--unit=db", "db")
+        in_sync = self.etcdctl("get memberd/failover/db/insync/000")
+        until(lambda: "healthy birch" in self.ash.must("sh", "-c", in_sync), "birch is fit", 60)
+        self.ash.must("memberctl", "store", "backup", "/root/backup")
+        self.ash.must("memberctl", "move", "db", "--to", "birch")
+        for machine in self.all:
+            machine.must("systemctl", "stop", "db")
+        self.ash.must("memberctl", "store", "restore", "/root/backup")
+
+        self.assertIn("memberctl move db --to MEMBER --force", self.refusal("start", "db"))
+        self.assertIn("there is no member brich", self.refusal("move", "db", "--to", "brich", "--force"))
+        self.ash.must("memberctl", "move", "db", "--to", "birch", "--force")
+        # Other candidates leave a lease to the target of an ordinary move for 10 s.
+        self.ash.must("systemd-run", "--collect", "--unit=db", "db")
+        start = subprocess.Popen(self.ash.inside("memberctl", "start", "db"), stdout=subprocess.PIPE, text=True)
+        time.sleep(18)
+        self.assertEqual(self.events(self.ash), ["promoted"], "the stale machine waits")
+        self.birch.must("systemd-run", "--collect", "--unit=db", "db")
+        self.assertNotIn("starts on ash", start.communicate()[0])
+        until(lambda: self.events(self.birch).count("promoted") == 2, lambda: self.birch.log("db"), 60)
+
+    def step_a_service_that_is_newer_than_the_backup_stays_off_and_its_dead_holder_is_fenced(self):
+        self.birch.power_off()
+        self.ash.must("systemctl", "stop", "db")
+        self.assertIn("Switched off: db.", self.ash.must("memberctl", "store", "restore", "/root/early"))
+        self.ash.must("systemd-run", "--collect", "--unit=db", "db")
+
+        self.assertIn("--force", self.refusal("start", "db"))
+        self.ash.must("memberctl", "move", "db", "--to", "ash", "--force")
+        self.assertIn("starts on ash", self.ash.must("memberctl", "start", "db"))
+        until(lambda: self.events(self.ash) == ["promoted", "fenced birch", "promoted"], lambda: self.ash.log("db"), 30)
 
 
 if __name__ == "__main__":

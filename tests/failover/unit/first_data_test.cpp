@@ -4,6 +4,7 @@
 #include <string>
 #include <sys/mman.h>
 #include <unistd.h>
+#include <utility>
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -39,7 +40,7 @@ class FirstDataTest : public ::testing::Test {
 
     [[nodiscard]] FirstData prepare(std::uint64_t revision_min) const {
         BoltFile file = *reopen();
-        return *prepare_first_data(file, revision_min);
+        return *prepare_first_data(file, revision_min, BoltFile::open(OwnedFd(dup(old_.get()))));
     }
 
     // The message of the key's latest change.
@@ -52,6 +53,7 @@ class FirstDataTest : public ::testing::Test {
     }
 
     OwnedFd fd_{memfd_create("db", MFD_CLOEXEC)};
+    OwnedFd old_{memfd_create("old", MFD_CLOEXEC)};  // the machine's own copy
     char revision_ = 1;
 };
 
@@ -87,7 +89,39 @@ TEST_F(FirstDataTest, NoSupervisorResumesItsLeaseWithTheOldTokenButItsStandbysSt
     EXPECT_EQ(prepare(100).revision, 100U);
 
     EXPECT_THAT(latest("db/slot/000"), EndsWith("held ash restored-5f@77+ 17 4 ash:1,elm:2"));
-    EXPECT_THAT(latest("db/insync/000"), EndsWith("restored-5f@77+ healthy elm"));
+    EXPECT_THAT(latest("db/insync/000"), EndsWith("restored-5f@77+ healthy ash,elm"));
+}
+
+TEST_F(FirstDataTest, AForcedMoveInTheBackupPromotesNoMachineByForce) {
+    put("db/service", "run --active");
+    put("db/move", "ready elm slot/000 force");
+
+    EXPECT_EQ(prepare(100).revision, 100U);
+
+    EXPECT_THAT(latest("db/move"), EndsWith("ready elm slot/000"));
+}
+
+TEST_F(FirstDataTest, AServiceThatIsNewerThanTheBackupIsSwitchedOffToo) {
+    put("db/service", "run --active");
+    put("db/slot/000", "free elm");
+    put("web/service", "run --active");
+    put("web/insync/000", "5f+ healthy elm");
+    put("web/slot/000", "free ash");
+    put("job/count", "1");
+    std::swap(fd_, old_);
+    revision_ = 1;
+    put("db/service", "run --active");
+    put("db/slot/000", "free ash");
+
+    const FirstData first = prepare(1);
+
+    EXPECT_THAT(first.services, ElementsAre("db", "web"));
+    EXPECT_EQ(first.revision, 8U);
+    EXPECT_THAT(latest("web/off"), EndsWith("by store restore"));
+    EXPECT_THAT(latest("web/slot/000"), EndsWith("free ash"));
+    EXPECT_EQ(latest("web/insync/000"), "") << "an outdated set doesn't count again";
+    EXPECT_THAT(latest("db/slot/000"), EndsWith("free ash"));
+    EXPECT_EQ(latest("job/count"), "");
 }
 
 TEST_F(FirstDataTest, ADamagedFileCausesNoCrash) {

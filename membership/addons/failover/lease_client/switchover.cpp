@@ -9,6 +9,7 @@
 
 #include "membership/addons/leases/rules/lease_machine.hpp"
 #include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/addons/leases/rules/standbys.hpp"
 #include "membership/config/words.hpp"
 #include "membership/os/os_clock.hpp"
 
@@ -50,7 +51,7 @@ Status Holders::poll(Instant now, const Entries& entries) {
             seen = {entry.revision, now, true};
         }
         const LeaseRecord value = parse_record(entry.value);
-        if (value.state != RecordState::Held) {
+        if (value.state != RecordState::Held || is_restored(value.run)) {
             continue;
         }
         const bool is_silent = now >= seen.first_at + silence_;
@@ -160,20 +161,25 @@ Status choose_next_holder(StoreClient& store,
                           const std::string& member,
                           Duration timeout) {
     const std::string lease = lease_key(0);
-    if (count_in(entries) != "1" || !fitness_in(entries, member)) {
+    const bool was_restored = has_restored_set(entries, lease);
+    if (count_in(entries) != "1" || !(was_restored || fitness_in(entries, member))) {
         return Error{ErrorCode::NotFound,
                      name_from_store(member) +
                          " has never been a hot standby of it, or it has several leases"};
     }
     const LeaseRecord record = parse_record(value_in(entries, lease));
-    if (record.state != RecordState::Free) {
+    if (record.state != RecordState::Free && !was_restored) {
         return Error{ErrorCode::Conflict,
                      name_from_store(record.member) + " has not released the lease yet"};
     }
     Transaction request;
     request.conditions = {{lease, entries.at(lease).revision},
                           {keys::kOff, entries.at(keys::kOff).revision}};
-    reserve_lease(lease, member, request);
+    if (was_restored) {
+        reserve_restored_lease(entries, lease, member, request);
+    } else {
+        reserve_lease(lease, member, request);
+    }
     const std::string move = to_text(MoveRequest{MoveState::Ready, member, lease, true});
     request.writes[keys::kMove] = move;
     const auto written = ask_store(store, request, timeout);
@@ -181,6 +187,13 @@ Status choose_next_holder(StoreClient& store,
         return Error{ErrorCode::Conflict, "the lease has changed meanwhile"};
     }
     return written ? Status() : written.error();
+}
+
+bool needs_next_holder(const Entries& entries) {
+    const MoveRequest move = parse_move(value_in(entries, keys::kMove));
+    return entries.contains(keys::kOff) && count_in(entries) == "1" &&
+           has_restored_set(entries, lease_key(0)) && !are_all_stateless(entries) &&
+           !(move.state == MoveState::Ready && move.is_forced);
 }
 
 std::string unfit_text(const std::string& service, const Entries& entries, const LeaseMove& move) {

@@ -112,9 +112,14 @@ Result<bool> finish_move(StoreClient& store,
 
 // For a service with hot standbys that is switched off: after `memberctl start`, only `member` may
 // acquire the lease, and is promoted by force. So the others replace their data with its data.
+// After a restore, any name will do: a standby may be newer than the backup.
 Status choose_next_holder(StoreClient& store,
                           const Entries& entries,
                           const std::string& member,
                           Duration timeout);
+
+// True if the service is switched off, and choose_next_holder() must come before its start: its hot
+// standbys keep state, and only a restored record says which of them have the newest.
+bool needs_next_holder(const Entries& entries);
 
 }  // namespace memberd::failover

@@ -30,8 +30,12 @@ constexpr Duration kReportOverdue = kAfterBurst + std::chrono::seconds(1);
 // fails for this long while that holder lives must assume that its own data has fallen behind.
 constexpr Duration kBehindAfter = std::chrono::seconds(10);
 
-std::string word_of(Fitness fitness) {
-    return std::string(kFitnessWords.at(static_cast<std::size_t>(fitness)));
+constexpr const char* kStatelessSuffix = " stateless";  // of a report
+constexpr const char* kRestoredPrefix = "restored-";    // of a run
+
+std::string report_text(Fitness fitness, const StandbyRules& rules) {
+    return std::string(kFitnessWords.at(static_cast<std::size_t>(fitness))) +
+           (rules.takeover == Takeover::InSyncOrFit ? kStatelessSuffix : "");
 }
 
 std::string set_key(const std::string& lease) {
@@ -56,6 +60,13 @@ std::optional<Fitness> fitness_in(const Entries& entries, const std::string& mem
         std::find(kFitnessWords.begin(), kFitnessWords.end(), text.substr(0, text.find(' ')));
     return word == kFitnessWords.end() ? Fitness::Unfit
                                        : static_cast<Fitness>(word - kFitnessWords.begin());
+}
+
+bool are_all_stateless(const Entries& entries) {
+    return std::all_of(entries.begin(), entries.end(), [](const auto& entry) {
+        return !entry.first.starts_with(keys::kStandbyPrefix) ||
+               entry.second.value.ends_with(kStatelessSuffix);
+    });
 }
 
 std::optional<InSyncSet> in_sync_set(const Entries& entries, const std::string& lease) {
@@ -89,6 +100,42 @@ void reserve_lease(const std::string& lease, const std::string& member, Transact
 void keep_in_sync_set(const Entries& entries, const std::string& lease, Transaction& transaction) {
     if (const auto set = in_sync_set(entries, lease)) {
         transaction.writes[set_key(lease)] = set_text(*set);
+    }
+}
+
+void mark_as_restored(const Entries& entries, const std::string& lease, Transaction& transaction) {
+    LeaseRecord record = parse_record(value_in(entries, lease));
+    if (record.state != RecordState::Held && record.state != RecordState::Stuck &&
+        record.state != RecordState::Free) {
+        return;
+    }
+    if (auto set = in_sync_set(entries, lease)) {
+        set->run.insert(0, kRestoredPrefix);
+        set->members.insert(record.member);
+        transaction.writes[set_key(lease)] = set_text(*set);
+    }
+    record.run.insert(0, kRestoredPrefix);
+    transaction.writes[lease] = to_text(record);
+}
+
+bool is_restored(const std::string& run) {
+    return run.starts_with(kRestoredPrefix);
+}
+
+bool has_restored_set(const Entries& entries, const std::string& lease) {
+    const auto set = in_sync_set(entries, lease);
+    return set && is_restored(set->run);
+}
+
+void reserve_restored_lease(const Entries& entries,
+                            const std::string& lease,
+                            const std::string& member,
+                            Transaction& transaction) {
+    if (const auto set = in_sync_set(entries, lease)) {
+        transaction.writes[set_key(lease)] = set_text({set->run, HolderState::Changing, {member}});
+    }
+    if (parse_record(value_in(entries, lease)).state == RecordState::Free) {
+        transaction.writes[lease] = free_record(member);
     }
 }
 
@@ -196,7 +243,7 @@ bool Standbys::is_report_overdue(Instant now, const Entries& entries) const {
 
 void Standbys::add_report(Instant now, Transaction& transaction) {
     if (fitness_) {
-        transaction.writes[keys::kStandbyPrefix + member_] = word_of(*fitness_);
+        transaction.writes[keys::kStandbyPrefix + member_] = report_text(*fitness_, rules_);
         reported_at_ = now;
     }
 }
@@ -218,7 +265,8 @@ bool Standbys::may_take(const Entries& entries, const std::string& lease) const 
             is_lease_key(entry.first) ? in_sync_set(entries, entry.first) : std::nullopt;
         return set && set->members.contains(member_);
     };
-    return parse_record(value_in(entries, lease)).member == member_ ||
+    return (parse_record(value_in(entries, lease)).member == member_ &&
+            !has_restored_set(entries, lease)) ||
            std::any_of(entries.begin(), entries.end(), names_member) ||
            (!in_sync_set(entries, lease) && !has_fallen_behind_);
 }
@@ -275,9 +323,11 @@ void Standbys::add_to_acquisition(const Entries& entries,
     if (rules_.takeover == Takeover::Any) {
         return;
     }
-    to.writes[keys::kStandbyPrefix + member_] = word_of(Fitness::Active);
+    to.writes[keys::kStandbyPrefix + member_] = report_text(Fitness::Active, rules_);
     if (auto set = in_sync_set(entries, lease); set && rules_.takeover != Takeover::Fit) {
-        set->members.insert(parse_record(value_in(entries, lease)).member);
+        if (!is_restored(set->run)) {
+            set->members.insert(parse_record(value_in(entries, lease)).member);
+        }
         set->members.erase(member_);
         to.writes[set_key(lease)] = set_text({run_, HolderState::Changing, set->members});
     } else if (entries.contains(set_key(lease))) {

@@ -37,6 +37,9 @@ enum class Fitness : std::uint8_t {
 // The member's last report. Nothing for a cold standby, which writes none.
 std::optional<Fitness> fitness_in(const Entries& entries, const std::string& member);
 
+// True if each hot standby that has ever reported says that it keeps no state.
+bool are_all_stateless(const Entries& entries);
+
 // What a holder says about its own program.
 enum class HolderState : std::uint8_t {
     Changing,  // It is being promoted or stopped.
@@ -63,6 +66,23 @@ void reserve_lease(const std::string& lease, const std::string& member, Transact
 // Rewrites the in-sync set. A transaction that writes `free` must do so: such a record names no
 // run, so in_sync_set() accepts only a set of the same revision.
 void keep_in_sync_set(const Entries& entries, const std::string& lease, Transaction& transaction);
+
+// `memberctl store restore` renames the runs in a lease's record and in its in-sync set. Otherwise
+// a supervisor that found its own run there would resume the lease, with the old fencing token.
+//
+// The last holder of a restored record may be stale, so it has no right of its own to the lease. It
+// becomes a member of the set instead, from which reserve_restored_lease() can remove it.
+void mark_as_restored(const Entries& entries, const std::string& lease, Transaction& transaction);
+bool is_restored(const std::string& run);
+// True from a restore until the next acquisition, for a service with hot standbys.
+bool has_restored_set(const Entries& entries, const std::string& lease);
+
+// As reserve_lease(), if has_restored_set(). A record that isn't free stays as it is, so `member`
+// still has to wait out its holder, or to fence it.
+void reserve_restored_lease(const Entries& entries,
+                            const std::string& lease,
+                            const std::string& member,
+                            Transaction& transaction);
 
 struct StandbyRules {
     // Which candidates take over by themselves.
