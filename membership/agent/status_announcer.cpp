@@ -218,6 +218,9 @@ StatusTags StatusAnnouncer::facts() const {
                                        std::ranges::count(facts.waits, report.service) > 0)) {
             facts.renews_in_store = true;
         }
+        if (report.needs_force) {
+            facts.needs_force.push_back(report.service);
+        }
     }
     facts.unfit = parts_.requests.services_as("unfit");
     facts.stale = parts_.requests.services_as("stale");

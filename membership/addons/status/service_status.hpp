@@ -56,7 +56,7 @@ struct ServiceStatus {
     std::vector<Trouble> hung;           // instances whose process doesn't exit after a stop
     std::vector<Trouble> obstacles;      // candidates that couldn't take over
     std::vector<Trouble> without_store;  // the same, where the lease store's fault says why
-    std::size_t able_count = 0;          // holders and candidates that are in neither list
+    std::size_t able_count = 0;          // holders, and candidates that could take over unforced
     std::size_t exceeded_places = 0;     // its --active, if it has had more holders for too long
 
     struct Failure : FailureTag {

@@ -38,7 +38,10 @@ void add_obstacle(const std::string& member, const MemberFinding& obstacle, Serv
     }
 }
 
-void add_candidate(const std::string& member, const StatusTags& facts, ServiceStatus& status) {
+void add_candidate(const std::string& member,
+                   const std::string& service,
+                   const StatusTags& facts,
+                   ServiceStatus& status) {
     if (has_entry_of(status.obstacles, member)) {
         return;
     }
@@ -46,10 +49,10 @@ void add_candidate(const std::string& member, const StatusTags& facts, ServiceSt
     if (has_entry_of(status.without_store, member)) {
         return;
     }
-    if (facts.store_silent_since.empty()) {
-        ++status.able_count;
-    } else {
+    if (!facts.store_silent_since.empty()) {
         status.without_store.push_back({member, "the lease store doesn't answer it"});
+    } else if (std::ranges::count(facts.needs_force, service) == 0) {
+        ++status.able_count;
     }
 }
 
@@ -127,7 +130,7 @@ void add_standbys(const MemberInfo& member, const StatusTags& facts, ServiceStat
         ++status_of(service).able_count;
     }
     for (const std::string& service : facts.waits) {
-        add_candidate(member.name, facts, status_of(service));
+        add_candidate(member.name, service, facts, status_of(service));
     }
     for (const std::string& service : facts.unfit) {
         status_of(service).unfit.push_back(member.name);

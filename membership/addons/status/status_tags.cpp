@@ -22,6 +22,7 @@ constexpr std::string_view kWaitsTag = "memberd-waits";
 constexpr std::string_view kUnfitTag = "memberd-unfit";
 constexpr std::string_view kStaleTag = "memberd-stale";
 constexpr std::string_view kOffTag = "memberd-off";
+constexpr std::string_view kNeedsForceTag = "memberd-needs-force";
 constexpr std::string_view kVipsTag = "memberd-vips-";  // in pieces
 constexpr std::string_view kStoreTag = "memberd-store-silent-since";
 constexpr std::string_view kObstaclesTag = "memberd-obstacles-";  // in pieces
@@ -96,6 +97,7 @@ TagList tags_of(const StatusTags& facts) {
     add_names(kUnfitTag, facts.unfit, tags);
     add_names(kStaleTag, facts.stale, tags);
     add_names(kOffTag, facts.off, tags);
+    add_names(kNeedsForceTag, facts.needs_force, tags);
     add_names(kFollowsTag, facts.follows, tags);
     if (!facts.vips.empty()) {
         Document list = Document::array();
@@ -172,6 +174,8 @@ StatusTags status_tags_in(const std::map<std::string, std::string>& tags) {
             facts.stale = names_in(value);
         } else if (key == kOffTag) {
             facts.off = names_in(value);
+        } else if (key == kNeedsForceTag) {
+            facts.needs_force = names_in(value);
         } else if (key == kFollowsTag) {
             facts.follows = names_in(value);
         } else if (key == kRenewsTag) {

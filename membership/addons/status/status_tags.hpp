@@ -52,6 +52,7 @@ struct StatusTags {
     std::vector<MemberFinding> obstacles = {};
     // A holder or a candidate here would notice an outage of the store at once, as with etcd.
     bool renews_in_store = false;
+    std::vector<std::string> needs_force = {};  // the services that have that setting here
 
     bool operator==(const StatusTags&) const = default;
 };

@@ -143,6 +143,20 @@ def check_a_hot_standby_without_a_standby_check(site):
     ash.expect("", "db ash, then birch exit 0")
 
 
+def check_a_standby_that_needs_force_hides_no_obstacle(site):
+    hooks = "--standby", "hot", "--on-active", "true", "--on-standby", "true"
+    ash, birch, cedar = with_holder(site, *hooks)
+    supervise(cedar, *hooks, "--needs-force")
+    assert "can't" not in ash.expect("", "All is well", "db ash, then cedar exit 0")
+    supervise(birch, *hooks)
+    ash.expect("", "db can't fail over to birch: it has no standby check", "exit 1")
+    ash.expect("maintenance on --wait 2s --drain-timeout 1s", "exit 1")
+    cedar.expect("", "db can't fail over to birch: it has no standby check", "(draining)", "exit 1")
+    ash.expect("maintenance off", "exit 0")
+    birch.end_programs()
+    assert "can't" not in ash.expect("", "All is well", "db ash, then cedar exit 0")
+
+
 def check_a_slow_demotion_is_no_obstacle(site):
     hot = "--standby", "hot", "--stateless", "--on-active", "true", "--on-standby"
     ash, birch = with_holder(site, *hot, "true", count=2)

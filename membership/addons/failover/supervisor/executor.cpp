@@ -177,6 +177,7 @@ class Executor {
         report.is_systemd_silent = (!supervisor_.is_waiting() || supervisor_.is_hot_standby()) &&
                                    options_.is_systemd_silent && options_.is_systemd_silent();
         report.places = options.lease.count;
+        report.needs_force = options.lease.standbys.needs_force;
         report.reports_role = supervisor_.reports_role();
         report.renews_in_store = options.lease.store.allows_frequent_writes();
         report.has_slow_writes = report.renews_in_store && slow_writes_.is_lasting(os_now());

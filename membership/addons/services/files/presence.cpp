@@ -425,7 +425,8 @@ void Presence::send_report() {
             {"reports_role", candidacy_.reports_role},
             {"renews_in_store", candidacy_.renews_in_store},
             {"systemd_silent", candidacy_.is_systemd_silent},
-            {"slow_writes", candidacy_.has_slow_writes}};
+            {"slow_writes", candidacy_.has_slow_writes},
+            {"needs_force", candidacy_.needs_force}};
     }
     agent_link_.set_report(report_.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
 }

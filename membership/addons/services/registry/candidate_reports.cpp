@@ -24,7 +24,8 @@ void CandidateReports::on_report(int connection, const Document& candidacy) {
                                 true_at(candidacy, "reports_role"),
                                 true_at(candidacy, "renews_in_store"),
                                 true_at(candidacy, "systemd_silent"),
-                                true_at(candidacy, "slow_writes")};
+                                true_at(candidacy, "slow_writes"),
+                                true_at(candidacy, "needs_force")};
     }
 }
 

@@ -24,6 +24,7 @@ struct CandidateReport {
     bool renews_in_store = false;    // as with etcd, so it notices an outage of the store at once
     bool is_systemd_silent = false;  // of a holder or a hot standby; else that is the obstacle
     bool has_slow_writes = false;    // Its writes to the lease store keep taking too long.
+    bool needs_force = false;        // It takes over only by `move --force`.
     bool has_ended = false;          // set by the agent
 
     bool operator==(const CandidateReport&) const = default;
