@@ -265,9 +265,31 @@ class PlainServers(WithDriver):
         self.client(self.ash)("SET", "color", "green")  # before oak has seen the primary
         for host in (self.elm, self.oak):
             self.expect_refusal(host)
-        for command in (("REPLICAOF", "NO", "ONE"), ("FLUSHALL",), ("REPLICAOF", LAB.vip, 6379)):
-            self.client(self.oak)(*command)
-        self.says(self.oak, "standby-check", "", 30)
+
+    def test_the_manuals_command_drops_the_keys_of_a_server_that_is_demoted_again_and_again(self):
+        def keep_demoting():
+            while not has_dropped.is_set():
+                self.drive(self.elm, "demote")
+
+        self.password = "secret"
+        self.write_password(self.password)
+        for host in (self.ash, self.elm):
+            self.start(host, "--requirepass secret")
+        self.client(self.elm)("SET", "only", "copy")
+        self.replicate(self.ash)
+        self.client(self.ash)("SET", "color", "green")
+        self.passes(self.elm, "demote")
+        self.says(self.elm, "standby-check", 'see "An empty primary" in REDIS_DRIVER.md')
+
+        has_dropped, supervisor = threading.Event(), threading.Thread(target=keep_demoting, daemon=True)
+        self.addCleanup(has_dropped.set)
+        supervisor.start()
+        (command,) = blocks("An empty primary", {"10.0.0.9": LAB.vip, "PASSWORD": self.password})
+        must("ip", "netns", "exec", self.elm.name, "sh", "-ec", command)
+        has_dropped.set()
+        supervisor.join()
+        self.says(self.elm, "standby-check", "", 30)
+        self.assertEqual(self.client(self.elm)("KEYS", "*"), ["color"])
 
     def expect_refusal(self, host):
         self.says(host, "standby-check", "move --force", 5)
@@ -275,12 +297,84 @@ class PlainServers(WithDriver):
         self.says(host, "standby-check", "move --force")
         expect_safe(self.client(host)("GET", "only") == "copy", "a server with keys copies no empty primary")
 
-    def reinstall_the_primary(self):
+    def stop(self, host):
+        host.processes[-1].terminate()
+        host.processes[-1].wait()
+        host.kill_all()
+
+    def restart(self, host):
+        self.stop(host)
+        self.start(host)
+        self.passes(host, "demote")
+
+    def move(self, primary, successor, token=""):
+        primary.ip(f"address del {LAB.vip}/24 dev eth0")
+        self.passes(primary, "demote")
+        self.passes(successor, "promote", TOKEN=token)
+        successor.ip(f"address add {LAB.vip}/24 dev eth0")
+        for host in LAB.hosts:
+            host.ip("neighbour flush all")
+
+    def test_restarts_and_moves_make_no_server_copy_data_that_began_empty(self):
+        for host in LAB.hosts:
+            self.start(host)
+        self.client(self.oak)("SET", "only", "copy")
+        self.replicate(self.ash, self.elm)
+        self.write_and_note("first")
+        self.restart(self.ash)
+        self.replicate(self.ash, self.elm)
+        self.passes(self.oak, "demote")  # It sees the primary for the first time.
+        self.expect_refusal(self.oak)
+
+        self.move(self.ash, self.elm)
+        self.restart(self.oak)
+        self.expect_refusal(self.oak)
+
+    def test_restarts_make_no_server_copy_a_primary_that_was_flushed_before_it_joined(self):
+        for host in (self.ash, self.oak):
+            self.start(host)
+            self.client(host)("SET", "only", "copy")
+        self.replicate(self.ash)
+        self.client(self.ash)("FLUSHALL")
+        self.passes(self.ash, "check")
+        self.client(self.ash)("SET", "color", "green")
+        self.restart(self.ash)
+        self.replicate(self.ash)
+        self.restart(self.oak)
+        self.expect_refusal(self.oak)
+
+    def test_a_replica_follows_a_cluster_that_began_empty_however_much_it_has_missed(self):
+        for host in LAB.hosts:
+            self.start(host)
+        self.replicate(*LAB.hosts)
+        until(
+            lambda: self.client(self.ash)("SET", "first", 1) and self.client(self.oak)("GET", "first"), "oak has it", 10
+        )
+        self.stop(self.oak)
+        for _ in range(2):
+            self.restart(self.ash)
+            self.replicate(self.ash, self.elm)
+        self.move(self.ash, self.elm)
+        self.client(self.elm)("SET", "second", 1)
+        self.start(self.oak)
+        self.passes(self.oak, "demote")
+        self.says(self.oak, "standby-check", "", 30)
+        self.assertEqual(self.client(self.oak)("DBSIZE"), 2)
+
+    def test_a_successor_with_keys_fetches_nothing_from_a_primary_that_began_empty(self):
+        self.reinstall_the_primary(token="7")
+        self.replicate(self.ash, token="8")
+        self.client(self.ash)("SET", "color", "green")
+        self.expect_refusal(self.oak)
+        self.move(self.ash, self.oak, token="9")  # The lease store was made anew once more.
+        expect_safe(self.client(self.oak)("GET", "only") == "copy", "a server with keys copies no empty primary")
+
+    def reinstall_the_primary(self, token=""):
         """elm has restarted, oak still follows the virtual IP, and ash is empty."""
         for host in LAB.hosts:
             self.start(host)
         self.client(self.ash)("SET", "only", "copy")
-        self.replicate(*LAB.hosts)
+        self.replicate(*LAB.hosts, token=token)
         self.client(self.elm)("SAVE")
         for host in (self.ash, self.elm):
             host.kill_all()
@@ -330,6 +424,26 @@ class PlainServers(WithDriver):
             self.passes(host, "demote")
             self.says(host, "standby-check", "", 30)
             self.assertEqual(self.client(host)("DBSIZE"), 0)
+
+    def test_a_former_primary_with_an_append_only_file_follows_a_flushall(self):
+        options = "--protected-mode no --appendonly yes"
+        primary = self.start(self.ash, options)
+        self.start(self.elm)
+        self.client(self.ash)("SET", "first", 1)
+        self.replicate(self.ash, self.elm)
+        self.ash.ip(f"address del {LAB.vip}/24 dev eth0")
+        self.passes(self.ash, "demote")
+        primary.terminate()
+        primary.wait()
+        self.assertEqual((self.ash.folder / "state").read_text().split()[1], "sealed", "as the last release needs it")
+        self.passes(self.elm, "promote")
+        self.elm.ip(f"address add {LAB.vip}/24 dev eth0")
+        self.client(self.elm)("FLUSHALL")
+        self.passes(self.elm, "check")
+        self.start(self.ash, options)
+        self.passes(self.ash, "demote")
+        self.says(self.ash, "standby-check", "", 30)
+        self.assertEqual(self.client(self.ash)("DBSIZE"), 0)
 
     def test_a_replica_is_unfit_while_it_is_more_than_a_second_of_writes_behind(self):
         self.start(self.ash)

@@ -145,13 +145,17 @@ Result<std::vector<Peer>> reach_peers(const std::vector<Address>& addresses,
     return peers;
 }
 
-Status fetch_from_best(std::vector<Peer>& peers, Server& own, const Address& primary) {
+Status fetch_from_best(std::vector<Peer>& peers,
+                       Server& own,
+                       const Address& primary,
+                       const IsForeign& is_foreign) {
     const std::int64_t own_term = term_of(own);
     Peer* source = nullptr;
     for (Peer& peer : peers) {
         const bool has_more = is_ahead(peer.server.state, peer.term, own.state, own_term);
         if (!peer.server.state.is_loading() &&
-            (source == nullptr ? has_more : is_better(peer, *source, has_more))) {
+            (source == nullptr ? has_more : is_better(peer, *source, has_more)) &&
+            !is_foreign(peer.server)) {
             source = &peer;
         }
     }
@@ -209,9 +213,11 @@ void announce_forced_promotion(const std::vector<Address>& peers, const Login& l
 Status catch_up(Server& own,
                 const std::vector<Address>& peers,
                 const Address& primary,
-                const Login& login) {
+                const Login& login,
+                const IsForeign& is_foreign) {
     Result<std::vector<Peer>> reached = reach_peers(peers, own, login);
-    Status fetched = reached ? fetch_from_best(*reached, own, primary) : reached.error();
+    Status fetched =
+        reached ? fetch_from_best(*reached, own, primary, is_foreign) : reached.error();
     if (fetched) {
         for (Peer& peer : *reached) {
             forget_primary(peer.server.redis);

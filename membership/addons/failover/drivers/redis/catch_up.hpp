@@ -11,6 +11,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -31,12 +32,15 @@ void note_primary(Server& server, const std::string& host);
 // Erases that note on the peers, for a promotion without catch_up().
 void announce_forced_promotion(const std::vector<Address>& peers, const Login& login);
 
+using IsForeign = std::function<bool(Server&)>;  // A copy of that peer would erase other keys.
+
 // Makes `own` a copy of the peer that has most, for its promotion. Fails if a former primary is up
 // but refuses the driver, or if the copy takes too long. After a success, that peer replicates
-// from `primary`; after a failure, it waits for a primary.
+// from `primary`; after a failure, it waits for a primary. It copies no foreign peer.
 Status catch_up(Server& own,
                 const std::vector<Address>& peers,
                 const Address& primary,
-                const Login& login);
+                const Login& login,
+                const IsForeign& is_foreign);
 
 }  // namespace memberd::redis

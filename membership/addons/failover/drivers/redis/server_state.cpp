@@ -96,7 +96,7 @@ std::string find_lag(const ServerState& state, const Address& primary) {
     }
     if (state.source() == Address{primary.host, kNoPort}) {
         return "Redis has keys, and the primary had none. Keep them: `memberctl move --force`. "
-               "Drop them here: REPLICAOF NO ONE, FLUSHALL";
+               "Drop them: see \"An empty primary\" in REDIS_DRIVER.md";
     }
     if (state.source() != primary && !state.is_undecided()) {
         return "Redis is no replica of " + primary.host;

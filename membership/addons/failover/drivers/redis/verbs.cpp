@@ -186,15 +186,18 @@ Status compare_with_primary(Server& own,
                             const Setting& setting) {
     Result<Server> primary = reach(setting.primary, setting.login, kPeerTimeout);
     const Instant end = os_now() + kLagMax;
+    const Result<Origin> told =
+        primary ? origin_of_replica(mark, own.state, *primary) : primary.error();
+    const Origin origin = told ? *told : mark.value_or(Watermark()).origin;
     Status raised =
-        raise_watermark(setting.state_file, mark, own.state,
+        raise_watermark(setting.state_file, mark, own.state, origin,
                         primary ? ask_for_peers(own, *primary, mark, setting) : std::nullopt);
+    raised = raised ? publish_origin(own.redis, origin) : raised;
     if (!raised) {
         return raised;
     }
-    if (!primary) {
-        return refusal("the primary can't be asked how far Redis is behind: " +
-                       primary.error().text);
+    if (!told) {
+        return refusal("the primary can't be asked how far Redis is behind: " + told.error().text);
     }
     const auto missing = await_replica(own.redis, primary->state.info, end);
     if (!missing) {
@@ -220,12 +223,14 @@ Status check(const Setting& setting) {
     }
     keep_term(*own);
     const std::vector<Address> peers = without_strangers(state.replicas, *mark, setting.login);
+    const Origin origin = origin_of_primary(*mark, state);
     // The check sets the address and the ping period too: hooks may have promoted this primary.
     // SET XX on a missing key changes nothing, but fails whenever a client's write would.
     for (const Status& step :
          {check_settings(own->redis, setting),
           own->redis.run({"SET", "memberd:probe:" + state.run(), "", "XX"}),
-          raise_watermark(setting.state_file, *mark, state, peers),
+          raise_watermark(setting.state_file, *mark, state, origin, peers),
+          publish_origin(own->redis, origin),
           peers.empty() ? Status() : publish_address(own->redis, peers.front()),
           peers.empty() ? Status()
                         : own->redis.run({"CONFIG", "SET", "repl-ping-replica-period", "1"})}) {
@@ -277,8 +282,12 @@ Status promote(const Setting& setting) {
     Status result = configure(own->redis, setting);
     if (result && !setting.is_forced) {
         result = refusal(find_loss_by_promotion(setting, mark, own->state));
-        result = result && mark ? catch_up(*own, peers_in(*mark), setting.primary, setting.login)
-                                : result;
+        const auto is_foreign = [&](Server& peer) {
+            return is_of_other_origin(own->state, mark, peer);
+        };
+        result = result && mark
+                     ? catch_up(*own, peers_in(*mark), setting.primary, setting.login, is_foreign)
+                     : result;
         if (!result) {
             return refusal(result.error().text +
                            ". `memberctl move --force` chooses the data to keep");
@@ -286,9 +295,11 @@ Status promote(const Setting& setting) {
     } else if (result && mark) {
         announce_forced_promotion(peers_in(*mark), setting.login);
     }
+    const Origin origin = origin_at_promotion(mark, own->state, setting);
     // The watermark comes first, so that a full disk fails the promotion before it has an effect.
-    result = result ? raise_watermark(setting.state_file, mark, own->state, std::nullopt) : result;
-    result = result ? label_promotion(*own, setting) : result;
+    result = result ? raise_watermark(setting.state_file, mark, own->state, origin, std::nullopt)
+                    : result;
+    result = result ? publish_origin(own->redis, origin) : result;
     result = result ? own->redis.run({"REPLICAOF", "NO", "ONE"}) : result;
     result = result ? resume_writes(own->redis) : result;  // A peer's catch_up() may have died.
     if (result && refresh(*own)) {

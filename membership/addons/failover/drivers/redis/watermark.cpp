@@ -2,6 +2,8 @@
 
 #include <cerrno>
 #include <fstream>
+#include <sstream>
+#include <string_view>
 #include <sys/stat.h>
 #include <system_error>
 
@@ -15,6 +17,8 @@ namespace {
 constexpr const char* kSealed = "sealed";  // as Watermark::snapshot
 // Ends the Watermark::snapshot of a replica.
 constexpr std::string_view kOfReplica = "/replica";
+constexpr std::string_view kHistoryKey = "history=";
+constexpr std::string_view kOriginKey = "origin=";
 // Record the append-only file's growing size only this often, so checks rarely wait for the disk.
 constexpr std::int64_t kAofRecordedEveryS = 10;
 
@@ -39,9 +43,29 @@ Status write_watermark(const std::string& file, const Watermark& mark, const Ser
     for (const auto& [peer, most] : mark.peers) {
         text += fmt::format("{} {} {}\n", peer.host, peer.port, most);
     }
+    text += fmt::format("{}{} {}{}\n", kHistoryKey, state.history(), kOriginKey,
+                        static_cast<int>(mark.origin));
     ::umask(022);  // The checks and the hooks run as different users.
     const Status written = replace_file(file, text);
     return written ? written : Error{ErrorCode::BadInput, written.error().text};
+}
+
+// Reads a line after the first one, and ignores what it doesn't know.
+void read_line(const std::string& line, Watermark& mark) {
+    std::istringstream words(line);
+    Address peer;
+    if (std::int64_t most = 0; words >> peer.host >> peer.port >> most) {
+        mark.peers[peer] = most;
+        return;
+    }
+    words = std::istringstream(line);
+    for (std::string word; words >> word;) {
+        if (word.starts_with(kHistoryKey)) {
+            mark.history = word.substr(kHistoryKey.size());
+        } else if (word.starts_with(kOriginKey)) {
+            mark.origin = static_cast<Origin>(number_in(word.substr(kOriginKey.size())));
+        }
+    }
 }
 
 }  // namespace
@@ -59,9 +83,9 @@ Result<std::optional<Watermark>> read_watermark(const std::string& file) {
     if (!(stream >> mark.run >> mark.snapshot >> mark.offset >> mark.aof_bytes >> mark.has_keys)) {
         return Error{ErrorCode::BadInput, file + " is damaged: remove it"};
     }
-    Address peer;
-    for (std::int64_t most = 0; stream >> peer.host >> peer.port >> most;) {
-        mark.peers[peer] = most;
+    mark.history = mark.snapshot == kSealed ? "" : mark.snapshot.substr(0, mark.snapshot.find('/'));
+    for (std::string line; std::getline(stream, line);) {
+        read_line(line, mark);
     }
     return std::optional(mark);
 }
@@ -69,11 +93,14 @@ Result<std::optional<Watermark>> read_watermark(const std::string& file) {
 Status raise_watermark(const std::string& file,
                        const std::optional<Watermark>& known,
                        const ServerState& state,
+                       Origin origin,
                        const std::optional<std::vector<Address>>& connected) {
     Watermark mark = known.value_or(Watermark());
     mark.run = state.run();
     mark.snapshot = snapshot_of(state) += state.is_primary() ? "" : kOfReplica;
     mark.has_keys = state.has_keys;
+    mark.history = state.history();
+    mark.origin = origin;
     if (connected) {
         for (auto& [peer, most] : mark.peers) {
             most = most == Watermark::kConnected ? state.offset() : most;

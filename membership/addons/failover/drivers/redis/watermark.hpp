@@ -13,6 +13,9 @@
 // writes; a larger one may have later writes, or predate a rewrite. So the driver trusts the file
 // only at the exact size recorded at a demotion. Otherwise it refuses the promotion in favour of a
 // peer that has kept running and has reached the watermark.
+//
+// The file has one line for Redis, one for each peer, and last `history=ID origin=NUMBER`. Files up
+// to 0.13.0 lack that line, and that release stops reading at it.
 #pragma once
 
 #include <cstdint>
@@ -27,6 +30,12 @@
 
 namespace memberd::redis {
 
+// Where a server's data comes from; see source.hpp. Each other number names data that began empty.
+enum class Origin : std::uint16_t {
+    Unknown = 0,
+    Forced = 1
+};
+
 struct Watermark {
     static constexpr std::int64_t kConnected = std::numeric_limits<std::int64_t>::max();
 
@@ -37,9 +46,8 @@ struct Watermark {
     bool has_keys = false;
     // The other servers, each with the highest offset that it can have.
     std::map<Address, std::int64_t> peers;
-
-    // The replication id of that run, with which `snapshot` begins. A sealed watermark has none.
-    [[nodiscard]] std::string history() const { return snapshot.substr(0, snapshot.find('/')); }
+    std::string history;  // the replication id of that run; empty if it is unknown
+    Origin origin = Origin::Unknown;
 
     friend bool operator==(const Watermark&, const Watermark&) = default;
 };
@@ -52,6 +60,7 @@ Result<std::optional<Watermark>> read_watermark(const std::string& file);
 Status raise_watermark(const std::string& file,
                        const std::optional<Watermark>& known,
                        const ServerState& state,
+                       Origin origin,
                        const std::optional<std::vector<Address>>& connected);
 
 // Records the append-only file of a former primary, which accepts no more writes.
