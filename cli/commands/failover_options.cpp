@@ -82,6 +82,7 @@ void follow_units(const Options& options,
             failover::Health health = next(supervisor);
             const std::string obstacle = waiting->find_obstacle(os_now(), lease);
             health.obstacle = obstacle.empty() ? health.obstacle : obstacle;
+            health.takeover_obstacle = waiting->find_takeover_obstacle();
             health.is_withdrawn = waiting->is_withdrawn();
             health.must_restart = waiting->must_restart();
             return health;
@@ -108,7 +109,7 @@ void follow_units(const Options& options,
             units::write_wait_note(known);
         }
     };
-    if (!file.policy.is_hot && file.policy.fence != services::kNoFence) {
+    if (waiting->guards_disks()) {
         executor.shares_disk = [waiting] { return waiting->find_shared_disk(); };
     }
     executor.is_systemd_silent = [waiting] { return waiting->is_systemd_silent(os_now()); };

@@ -6,6 +6,7 @@ Each disk is an ext4 image with a loop device for each machine, so that each has
 root and the Debian packages systemd-container, etcd-server, etcd-client, iproute2 and e2fsprogs.
 """
 
+import json
 import os
 import pathlib
 import time
@@ -19,31 +20,58 @@ MOUNTS = {
     "fenced": "What=/dev/fenced\n",
     "chosen": "What=/dev/chosen\n",
     "bound": "What=/mnt\nOptions=bind\n",
+    "pulled": "What=/dev/pulled\n",
+    "own": "What=/dev/own\n[Install]\nWantedBy=local-fs.target\n",
+}
+# These services don't name their mounts in `unit`, but depend on them.
+DEPENDENCIES = {
+    "pulled": {
+        "pulled.service.d/disk.conf": "[Unit]\nWants=prepare.service\nAfter=prepare.service\n",
+        "prepare.service": "[Unit]\nRequiresMountsFor=/srv/pulled\n[Service]\nExecStart=sleep infinity\n",
+    },
+    "own": {
+        "own.service.d/disk.conf": "[Unit]\nRequiresMountsFor=/srv/own /srv/alias /srv/pseudo\n"
+        "Wants=network-online.target absent.mount plain.service\n",
+        "srv-alias.mount": "[Mount]\nWhat=/srv/own\nWhere=/srv/alias\nOptions=bind\n",
+        "srv-pseudo.mount": "[Mount]\nWhat=mqueue\nWhere=/srv/pseudo\nType=mqueue\n",
+    },
 }
 
 
 class DiskFence(unit_pair.UnitPair):
     units = dict.fromkeys(MOUNTS, "")
-    settings = {"fenced": 'fence = "echo $MEMBERD_LOST >>/srv/fences"\n', "chosen": 'fence = "none"\n'}
+    settings = {
+        "fenced": 'fence = "echo $MEMBERD_LOST >>/srv/fences"\n',
+        "chosen": 'fence = "none"\n',
+        "pulled": 'fence = "true"\n',
+    }
+    without_standby = ("pulled",)
 
     @classmethod
     def offer(cls, machine, names):
         (machine.root / "etc/memberd/services").mkdir(exist_ok=True)
-        for name in names:
+        for name, mount in MOUNTS.items():
             if machine is cls.ash or name != "plain":  # A standby may log in to its storage only later.
                 cls.attach(machine, name)
-            (machine.root / f"etc/systemd/system/srv-{name}.mount").write_text(
-                f"[Mount]\n{MOUNTS[name]}Where=/srv/{name}\n"
-            )
-            (machine.root / f"etc/memberd/services/{name}.toml").write_text(
-                f'service = "{name}"\nunit = ["srv-{name}.mount", "{name}"]\nactive = 1\n{cls.settings.get(name, "")}'
-            )
-        machine.must("systemctl", "daemon-reload")
+            files = {f"srv-{name}.mount": f"[Mount]\nWhere=/srv/{name}\n{mount}", **DEPENDENCIES.get(name, {})}
+            for file, text in files.items():
+                path = machine.root / "etc/systemd/system" / file
+                path.parent.mkdir(exist_ok=True)
+                path.write_text(text)
+            cls.write_service(machine, name, [name] if name in DEPENDENCIES else [f"srv-{name}.mount", name])
+        machine.must("systemctl", "enable", "srv-own.mount")  # also reloads
+        machine.must("systemctl", "start", "srv-alias.mount")
         machine.must("systemctl", "reload", "memberd")
 
     @classmethod
+    def write_service(cls, machine, name, units):
+        (machine.root / f"etc/memberd/services/{name}.toml").write_text(
+            f'service = "{name}"\nunit = {json.dumps(units)}\nactive = 1\n{cls.settings.get(name, "")}'
+        )
+
+    @classmethod
     def attach(cls, machine, name):
-        image = machine.root.parent.parent / f"{name}.image"
+        image = machine.root.parent.parent / f"{name}{machine.name if name == 'own' else ''}.image"
         if not image.exists():
             must("mkfs.ext4", "-q", image, "8M")
         device = must("losetup", "--find", "--show", image).strip()
@@ -65,6 +93,23 @@ class DiskFence(unit_pair.UnitPair):
         self.assertEqual(self.status().count("needs fencing"), 1)
         self.assertNotEqual(self.elm.run("memberctl")[0], 0)
 
+    def step_a_disk_that_is_only_a_dependency_moves_once_unit_names_it(self):
+        advice = "pulled can't fail over to elm: a move would leave its disk in use: add srv-pulled.mount to `unit`"
+        self.expect("pulled", "the status warns", lambda: advice in self.status(), 20)
+        self.assertEqual(self.status().count("would leave its disk"), 1)
+        self.assertNotEqual(self.elm.run("memberctl", "move", "pulled", "--to", "elm")[0], 0)
+        self.assertFalse(self.is_mounted(self.elm, "pulled"))
+
+        for machine in self.ash, self.elm:
+            self.write_service(machine, "pulled", ["srv-pulled.mount", "pulled"])
+            machine.must("systemctl", "reload", "memberd")
+            machine.must("systemctl", "restart", "memberd-unit@pulled")
+            self.expect_on(self.ash, "pulled")
+        self.expect_standby(self.elm, "pulled")
+        self.elm.must("memberctl", "move", "pulled", "--to", "elm")
+
+        self.assertEqual((self.is_mounted(self.ash, "pulled"), self.is_mounted(self.elm, "pulled")), (False, True))
+
     def step_a_planned_move_needs_no_fence(self):
         self.attach(self.elm, "plain")
 
@@ -78,7 +123,7 @@ class DiskFence(unit_pair.UnitPair):
     def step_a_silent_holder_loses_its_disk_only_by_a_fence_or_by_choice(self):
         self.ash.must("ip", "link", "set", "host0", "down")
 
-        for name in "fenced", "chosen", "bound":
+        for name in "fenced", "chosen", "bound", "own":
             self.expect_on(self.elm, name)
         self.assertEqual((self.elm.root / "srv/fences").read_text(), "ash\n")
         time.sleep(3)
@@ -104,6 +149,23 @@ class DiskFence(unit_pair.UnitPair):
         self.ash.power_off()
 
         self.expect("plain", "it moves", lambda: move("elm", "--lost", "ash"))
+        self.assertTrue(self.is_mounted(self.elm, "plain"))
+
+    def step_an_operator_moves_the_disk_of_a_machine_that_cannot_run_it_after_a_reboot(self):
+        self.ash.boot()
+        self.ash.wait_for_boot()
+        self.attach(self.ash, "plain")
+        self.expect_standby(self.ash, "plain")
+        self.elm.must("memberctl", "move", "plain", "--to", "ash")
+        self.expect_standby(self.elm, "plain")
+        self.ash.power_off()
+        (self.ash.root / "etc/systemd/system/plain.service").write_text("[Service]\n")
+        self.ash.boot()
+        self.ash.wait_for_boot()
+        self.expect("plain", "ash is back", lambda: "bad-setting" in self.status())
+
+        self.elm.must("memberctl", "move", "plain", "--to", "elm", "--lost", "ash")
+
         self.assertTrue(self.is_mounted(self.elm, "plain"))
 
 

@@ -44,21 +44,96 @@ TEST(SharedDisks, ADiskNeedsFencingUnlessItIsKnownToBeSafe) {
           disk_unit("a.mount", "oak:/volume", "fuse.glusterfs"),
           disk_unit("a.mount", "/dev/sdc", "ocfs2"), disk_unit("a.mount", "memory", "tmpfs"),
           disk_unit("a.mount", "/data", "none", "ro,bind"), disk_unit("srv-file.swap", "/srv/file"),
-          disk_unit("db.service", "", "simple")}) {
+          disk_unit("proc-fs-nfsd.mount", "nfsd", "nfsd"),
+          disk_unit("a.mount", "sunrpc", "rpc_pipefs"), disk_unit("db.service", "", "simple")}) {
         EXPECT_EQ(mounts_shared_disk(unit_state_of({unit})), false) << unit.what;
     }
 }
 
-TEST(SharedDisks, ADependencyCountsUnlessTheStandbyHasItMounted) {
+// db.service pulls in prepare.service, which pulls in the disk.
+class PulledDisk : public testing::Test {
+  protected:
+    PulledDisk() {
+        state.units["db.service"].pulls = {"sysinit.target", "-.mount", "prepare.service"};
+        prepare = unit_in("prepare.service", "active");
+        prepare.pulls = {"db.service", "srv.mount"};
+        disk = disk_unit("srv.mount", "/dev/sdb");
+        disk.mount_paths = {"/", "/dev/sdb"};
+    }
+
+    std::string verdict() const {
+        const std::optional<bool> is_shared = mounts_shared_disk(state);
+        return (!is_shared   ? "unknown"
+                : *is_shared ? "shared"
+                             : "safe") +
+               (' ' + find_lingering_disk(state).value_or("unknown"));
+    }
+
     UnitState state = unit_state_of({unit_in("db.service", "inactive")});
-    state.units["db.service"].needs = {"var.mount"};
-    EXPECT_EQ(mounts_shared_disk(state), std::nullopt);
+    Unit& prepare = state.dependencies["prepare.service"];
+    Unit& disk = state.dependencies["srv.mount"];
+};
 
-    state.units["var.mount"] = disk_unit("var.mount", "/dev/sdb");
-    EXPECT_EQ(mounts_shared_disk(state), true);
+TEST_F(PulledDisk, IsSharedAlsoAfterATermHasLeftItMounted) {
+    EXPECT_EQ(verdict(), "shared srv.mount");
 
-    state.units["var.mount"].active = "active";
-    EXPECT_EQ(mounts_shared_disk(state), false);
+    disk.active = "active";
+    EXPECT_EQ(verdict(), "shared srv.mount");
+}
+
+TEST_F(PulledDisk, IsUnknownUntilSystemdHasToldAboutEachDependency) {
+    disk.pulls = {"other.mount"};
+
+    EXPECT_EQ(verdict(), "unknown unknown");
+}
+
+TEST_F(PulledDisk, IsTheMachinesOwnOnlyIfTheBootHasMountedIt) {
+    disk.starts_at_boot = true;
+    EXPECT_EQ(verdict(), "shared srv.mount");
+
+    disk.active = "active";
+    EXPECT_EQ(verdict(), "safe ");
+}
+
+TEST_F(PulledDisk, IsTheMachinesOwnBehindAServiceOrAnAutomountOfTheBoot) {
+    prepare.starts_at_boot = true;
+    EXPECT_EQ(verdict(), "safe ");
+
+    prepare.starts_at_boot = false;
+    disk.automount = "srv.automount";
+    state.dependencies[disk.automount] = unit_in(disk.automount, "active");
+    state.dependencies[disk.automount].starts_at_boot = true;
+    EXPECT_EQ(verdict(), "safe ");
+}
+
+TEST_F(PulledDisk, IsLeftToTheServiceThatGuardsIt) {
+    disk.is_guarded = true;
+
+    EXPECT_EQ(verdict(), "safe ");
+}
+
+TEST_F(PulledDisk, NeedsNoChoiceIfSystemdCannotMountIt) {
+    disk.load = "not-found";
+    EXPECT_EQ(verdict(), "safe ");
+
+    disk.load = "loaded";
+    disk.active = "active";
+    disk.is_ad_hoc = true;
+    EXPECT_EQ(verdict(), "safe ");
+}
+
+TEST_F(PulledDisk, NeedsNoChoiceAsABindMountThatTheKernelShowsAsADevice) {
+    disk.active = "active";
+    disk.mount_paths = {"/", "/data"};
+
+    EXPECT_EQ(verdict(), "safe ");
+}
+
+TEST_F(PulledDisk, DoesNotLingerIfItStopsWithTheService) {
+    state.units["db.service"].parts = {"srv.mount"};
+    state.units["srv.mount"] = disk;
+
+    EXPECT_EQ(verdict(), "shared ");
 }
 
 TEST(SharedDisks, AMountedDeviceMayBeABindMount) {
@@ -127,6 +202,20 @@ TEST_F(SharedDisk, ACleanStopNeedsNoFence) {
     cluster.pass(1s);
 
     EXPECT_TRUE(elm->serves());
+}
+
+TEST_F(SharedDisk, ADiskThatNoHolderUnmountsStaysWithItsLastHolder) {
+    start();
+    ash->takeover_obstacle = elm->takeover_obstacle = "add it to `unit`";
+
+    ash->receives({SIGTERM, false});
+    cluster.pass(1min);
+    EXPECT_FALSE(elm->serves());
+    EXPECT_THAT(elm->said, testing::Contains(testing::HasSubstr("add it to `unit`")));
+
+    ash->start_again();
+    cluster.pass(1s);
+    EXPECT_TRUE(ash->serves());
 }
 
 TEST_F(SharedDisk, AHolderThatHasRebootedNeedsNoFence) {

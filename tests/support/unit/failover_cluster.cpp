@@ -158,6 +158,7 @@ void FakeMachine::work() {
                       failure,           is_healthy,   unfit,
                       is_failure_shared, is_withdrawn, std::min(now(), measured_until)};
         health.shares_disk = shares_disk;
+        health.takeover_obstacle = takeover_obstacle;
         for (const Action& action : supervisor_->work(now(), health)) {
             std::visit([this](const auto& one) { carry_out(one); }, action);
         }

@@ -66,6 +66,7 @@ class FakeMachine final {
     bool is_failure_shared = false;
     bool is_withdrawn = false;
     std::optional<bool> shares_disk = false;
+    std::string takeover_obstacle;
     bool is_powered_off = false;  // Set by power_off(), until boot_again().
     // What --on-active switches on outside the program, and only --on-standby switches off.
     bool is_switched_on = false;

@@ -33,6 +33,9 @@ struct Health {
     bool must_restart = false;       // The supervisor must exit, and leave its hot standby running.
     // See LeaseMachine::set_shares_disk(). Nothing: unknown, which also needs fencing.
     std::optional<bool> shares_disk = false;
+    // Why this machine can't succeed another holder, whose `free` wouldn't confirm an unmount. The
+    // last holder itself may go on, so that this obstacle stops no service.
+    std::string takeover_obstacle = {};
 };
 
 // A signal that this process has received.

@@ -131,6 +131,10 @@ std::string Supervisor::find_obstacle(const Health& health) const {
     if (options_.has_driver && is_hot_standby() && !role_.is_demoted()) {
         return "its driver can't demote it" + (health.unfit.empty() ? "" : "; " + health.unfit);
     }
+    if (health.obstacle.empty() && !health.takeover_obstacle.empty() &&
+        lease_.was_last_held_elsewhere()) {
+        return health.takeover_obstacle;
+    }
     if (!health.obstacle.empty() || !options_.is_hot || is_hot_standby()) {
         return health.obstacle;
     }

@@ -4,6 +4,9 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
+
+#include "membership/addons/services/systemd/dependencies.hpp"
 
 namespace memberd::units {
 namespace {
@@ -19,12 +22,21 @@ bool is_remote_source(const std::string& what) {
 
 bool is_safe_type(std::string_view type) {
     static const std::set<std::string_view> safe{
-        "9p",     "afs",     "beegfs",  "bind", "bindfs",    "ceph",    "ceph-fuse", "cifs",
-        "davfs",  "efs",     "gcsfuse", "gfs2", "glusterfs", "gpfs",    "hugetlbfs", "juicefs",
-        "lustre", "moosefs", "nfs",     "nfs4", "ocfs2",     "overlay", "pvfs2",     "ramfs",
-        "rbind",  "rclone",  "s3fs",    "smb3", "sshfs",     "tmpfs",   "virtiofs"};
+        "9p",      "afs",    "beegfs",  "bind",    "bindfs", "ceph",      "ceph-fuse",
+        "cifs",    "davfs",  "efs",     "gcsfuse", "gfs2",   "glusterfs", "gpfs",
+        "juicefs", "lustre", "moosefs", "nfs",     "nfs4",   "ocfs2",     "overlay",
+        "pvfs2",   "rbind",  "rclone",  "s3fs",    "smb3",   "sshfs",     "virtiofs"};
+    // These live in the kernel's memory, or can never be written.
+    static const std::set<std::string_view> unwritten{
+        "binder",    "binfmt_misc", "bpf",      "cgroup",   "cgroup2",    "configfs",
+        "debugfs",   "devpts",      "devtmpfs", "efivarfs", "erofs",      "functionfs",
+        "fusectl",   "hugetlbfs",   "iso9660",  "mqueue",   "nfsd",       "ocfs2_dlmfs",
+        "proc",      "pstore",      "ramfs",    "resctrl",  "rpc_pipefs", "securityfs",
+        "selinuxfs", "smackfs",     "squashfs", "sysfs",    "tmpfs",      "tracefs",
+        "xenfs"};
     constexpr std::string_view kFuse = "fuse.";
-    return safe.contains(type.starts_with(kFuse) ? type.substr(kFuse.size()) : type);
+    return unwritten.contains(type) ||
+           safe.contains(type.starts_with(kFuse) ? type.substr(kFuse.size()) : type);
 }
 
 bool is_safe_mount(const Unit& unit) {
@@ -55,29 +67,53 @@ std::optional<bool> is_shared_disk(const Unit& unit) {
     return unit.has_ended() ? std::optional(true) : std::nullopt;  // It may be a bind mount.
 }
 
+// For a mounted unit, whose What= is the kernel's. systemd lists in RequiresMountsFor= the parent
+// of the mount point, and the source that the unit's file names.
+bool is_bound_folder(const Unit& unit) {
+    const auto is_device = [](const std::string& path) { return path.starts_with("/dev/"); };
+    return unit.mount_paths.size() > 1 && std::ranges::none_of(unit.mount_paths, is_device) &&
+           !unit.what.starts_with("/dev/loop");
+}
+
+// That a dependency is mounted says nothing: an earlier term may have left it so.
+std::vector<const Unit*> find_shared_dependencies(const UnitState& unit_state) {
+    std::vector<const Unit*> result;
+    for (const std::string& name : list_dependencies(unit_state)) {
+        const Unit& unit = unit_state.dependencies.at(name);
+        if (!is_independent(unit_state, unit) &&
+            is_shared_disk(unit).value_or(!is_bound_folder(unit))) {
+            result.push_back(&unit);
+        }
+    }
+    return result;
+}
+
 }  // namespace
 
 std::optional<bool> mounts_shared_disk(const UnitState& unit_state) {
-    const auto is_known = [&](const std::string& name) { return unit_state.units.contains(name); };
-    bool is_sure = std::ranges::all_of(unit_state.named, is_known);
-    bool is_shared = false;
-    const auto judge = [&](const Unit& unit) {
-        const std::optional<bool> verdict = is_shared_disk(unit);
+    bool is_sure = are_dependencies_known(unit_state);
+    bool is_shared = is_sure && !find_shared_dependencies(unit_state).empty();
+    for (const Unit* const unit : unit_state.all_own()) {
+        const std::optional<bool> verdict = is_shared_disk(*unit);
         is_sure = is_sure && verdict.has_value();
         is_shared = is_shared || verdict.value_or(false);
-    };
-    for (const Unit* const unit : unit_state.all_own()) {
-        judge(*unit);
-        is_sure = is_sure && std::ranges::all_of(unit->own_parts, is_known) &&
-                  std::ranges::all_of(unit->needs, is_known);
-        for (const std::string& name : unit->needs) {
-            // A dependency that is mounted already, such as /var, is this machine's own disk.
-            if (is_known(name) && unit_state.units.at(name).has_ended()) {
-                judge(unit_state.units.at(name));
-            }
-        }
     }
     return is_shared || is_sure ? std::optional(is_shared) : std::nullopt;
+}
+
+std::optional<std::string> find_lingering_disk(const UnitState& unit_state) {
+    if (!are_dependencies_known(unit_state)) {
+        return std::nullopt;
+    }
+    const std::vector<const Unit*> stopped = unit_state.all();
+    for (const Unit* const disk : find_shared_dependencies(unit_state)) {
+        if (std::ranges::none_of(stopped, [disk](const Unit* unit) {
+                return unit->id == disk->id || unit->id == disk->automount;
+            })) {
+            return disk->id;
+        }
+    }
+    return "";
 }
 
 }  // namespace memberd::units

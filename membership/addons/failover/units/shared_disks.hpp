@@ -2,10 +2,11 @@
 //
 // A standby often can't look at the device: iSCSI logs in, DRBD is promoted and LUKS opens only on
 // the holder. So the units' settings alone decide, and every mount counts as such a disk unless it
-// is known to be safe: a network or cluster file system, one in memory, or a bind mount.
+// is known to be safe: a network or cluster file system, one without a disk, or a bind mount.
 #pragma once
 
 #include <optional>
+#include <string>
 
 #include "membership/addons/services/systemd/unit_state.hpp"
 
@@ -14,5 +15,9 @@ namespace memberd::units {
 // Covers the units that a term starts, and the mounts that systemd would start for them. Nothing:
 // unknown, because systemd hasn't told about a unit, or shows a mounted one without its settings.
 std::optional<bool> mounts_shared_disk(const UnitState& unit_state);
+
+// A shared disk that starts with a term, but that the holder doesn't stop before it releases the
+// lease: a mere dependency, also with StopWhenUnneeded=. Empty: none. Nothing: unknown.
+std::optional<std::string> find_lingering_disk(const UnitState& unit_state);
 
 }  // namespace memberd::units

@@ -76,6 +76,9 @@ WaitingUnits::WaitingUnits(services::ServiceFile known,
                kRestartLimit),
       checks_(std::move(runtime_dir), fs::path(path_).filename(), known_),
       disks_(std::move(disks)) {
+    if (guards_disks()) {
+        systemd_.follow_dependencies();
+    }
     if (!standby_target().empty()) {
         systemd_.observe(standby_target());
         systemd_.start(standby_target());
@@ -180,6 +183,29 @@ std::string WaitingUnits::find_port_conflict(Instant now) {
                           owner.name, unit)
             : "";
     return port_conflict_;
+}
+
+bool WaitingUnits::guards_disks() const {
+    return !known_.policy.is_hot && known_.policy.fence != services::kNoFence;
+}
+
+std::string WaitingUnits::find_takeover_obstacle() {
+    if (!guards_disks()) {
+        return "";
+    }
+    if (std::optional<std::string> verdict = find_lingering_disk(systemd_.unit_state())) {
+        lingering_disk_ = std::move(verdict);
+    }
+    if (!lingering_disk_) {
+        return "systemd doesn't tell about its dependencies";
+    }
+    // A holder reads its service file again only after its term.
+    return lingering_disk_->empty()
+               ? ""
+               : fmt::format(
+                     "a move would leave its disk in use: add {} to `unit`, first on the holder, "
+                     "and restart memberd-unit@{} there",
+                     *lingering_disk_, fs::path(path_).stem().string());
 }
 
 std::optional<bool> WaitingUnits::find_shared_disk() {

@@ -56,6 +56,12 @@ class WaitingUnits {
     // A holder keeps its lease and its program then, because it can't know what systemd has done.
     [[nodiscard]] bool is_systemd_silent(Instant now) const { return systemd_.is_silent(now); }
 
+    // False for hot standbys, which have disks of their own, and with fence = "none".
+    [[nodiscard]] bool guards_disks() const;
+
+    // After find_obstacle(): Health::takeover_obstacle.
+    std::string find_takeover_obstacle();
+
     // The latest verdict of mounts_shared_disk(). Nothing: there has been none.
     std::optional<bool> find_shared_disk();
 
@@ -115,6 +121,7 @@ class WaitingUnits {
     Instant hangs_since_ = kNever;
     Instant mounted_since_ = kNever;  // without the lease
     std::optional<bool> shares_disk_;
+    std::optional<std::string> lingering_disk_;  // the latest verdict of find_lingering_disk()
     std::string message_;
     Phase phase_ = Phase::Waiting;
     bool must_restart_ = false;

@@ -257,6 +257,9 @@ class LeaseMachine {
                          : std::nullopt;
     }
 
+    // True if the records name a present or last holder, but never this member.
+    [[nodiscard]] bool was_last_held_elsewhere() const { return view_.was_last_held_elsewhere(); }
+
     // The holders that the records name, for messages.
     [[nodiscard]] std::string holders() const { return holders_in(view_.entries); }
 

@@ -15,7 +15,6 @@
 namespace memberd::units {
 namespace {
 
-constexpr const char* kUnits = "/org/freedesktop/systemd1/unit";
 constexpr const char* kChanges =
     "type='signal',sender='org.freedesktop.systemd1',member='PropertiesChanged',"
     "path_namespace='/org/freedesktop/systemd1/unit'";
@@ -144,6 +143,7 @@ Systemd::~Systemd() {
     commands_.clear();  // Pending calls refer to the bus, so they must go first.
     questions_.clear();
     stop_jobs_.reset();
+    dependencies_.reset();
     sd_bus_close_unref(bus_);
 }
 
@@ -298,10 +298,9 @@ void Systemd::ask(Question& question) {
     question.slot = sd_bus_slot_unref(question.slot);
     question.asked_at = request_count_;
     question.has_changed = false;
-    char* path = nullptr;
-    sd_bus_path_encode(kUnits, name_for(question.name).c_str(), &path);
-    sd_bus_call_method_async(bus_, &question.slot, kSystemd, taken(path).c_str(), kProperties,
-                             "GetAll", Question::on_reply, &question, "s", "");
+    const std::string path = path_of_unit(name_for(question.name));
+    sd_bus_call_method_async(bus_, &question.slot, kSystemd, path.c_str(), kProperties, "GetAll",
+                             Question::on_reply, &question, "s", "");
 }
 
 void Systemd::connect(Instant now) {
@@ -312,6 +311,9 @@ void Systemd::connect(Instant now) {
         return;
     }
     bus_ = *opened;
+    if (follows_dependencies_) {
+        dependencies_.emplace(bus_, unit_state_);
+    }
     ++request_count_;  // Answers of the old connection are outdated.
     // systemd sends signals only to those who ask for them.
     const auto on_signal = [](sd_bus_message* signal, void* self, sd_bus_error* /*error*/) {
@@ -346,6 +348,7 @@ void Systemd::lose(const std::string& problem) {
         command->is_sent = command->is_sent && !is_open;
     }
     stop_jobs_.reset();
+    dependencies_.reset();
     bus_ = sd_bus_close_unref(bus_);
     unit_state_.problem = problem;
 }
@@ -373,6 +376,9 @@ void Systemd::work(Instant now) {
         }
         unblock_stops(now);
         ask_due_questions(now);
+    }
+    if (dependencies_) {
+        dependencies_->work(now);
     }
     // A timeout, an error of D-Bus and a lost connection are no answers.
     const auto is_open = [](const auto& one) {
@@ -429,7 +435,7 @@ void Systemd::poll(Duration limit) {
     const Instant end = os_now() + limit;
     while (!questions_.empty() && os_now() < end) {
         work(os_now());
-        if (is_fresh()) {
+        if (is_fresh() && (!follows_dependencies_ || are_dependencies_known(unit_state_))) {
             return;
         }
         pollfd ready{descriptor(), POLLIN, 0};

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "detector/base/time.hpp"
+#include "membership/addons/services/systemd/dependencies.hpp"
 #include "membership/addons/services/systemd/stop_job_query.hpp"
 #include "membership/addons/services/systemd/unit_control.hpp"
 #include "membership/addons/services/systemd/unit_state.hpp"
@@ -31,6 +32,9 @@ class Systemd final : public UnitControl {
 
     // Also follows a unit that is neither named nor a part. An empty name adds none.
     void observe(const std::string& unit);
+
+    // Also fills UnitState::dependencies. Call this before work() and poll().
+    void follow_dependencies() { follows_dependencies_ = true; }
 
     // The service under whose lease the units run: see find_lease_waiters().
     void set_service(std::string service) { service_ = std::move(service); }
@@ -92,6 +96,8 @@ class Systemd final : public UnitControl {
     std::map<std::string, std::unique_ptr<Command>> commands_;    // the latest, by unit
     std::uint64_t request_count_ = 1;                             // starts and stops
     std::optional<StopJobQuery> stop_jobs_;  // while a stop of this process waits for its turn
+    std::optional<DependencyQuery> dependencies_;  // while connected, if they are followed
+    bool follows_dependencies_ = false;
     Urgency urgency_ = Urgency::Orderly;
     bool may_bypass_bus_ = false;
     bool is_bus_bypassed_ = false;

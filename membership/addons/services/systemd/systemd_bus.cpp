@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
-#include <iterator>
+#include <cstdlib>
 #include <map>
 #include <set>
 #include <string_view>
@@ -66,6 +66,45 @@ void add_parts(const std::set<std::string>& started,
     }
 }
 
+// Reads a property that shows why a unit runs on this machine. False: `key` names another one.
+bool read_origin(sd_bus_message* reply, std::string_view key, Unit& unit) {
+    if (key == "WantedBy") {
+        unit.starts_at_boot =
+            std::ranges::any_of(read_names(reply), is_boot_target) || unit.starts_at_boot;
+    } else if (key == "TriggeredBy") {
+        for (const std::string& trigger : read_names(reply)) {
+            unit.automount = trigger.ends_with(".automount") ? trigger : unit.automount;
+        }
+    } else if (key == "DropInPaths") {
+        unit.is_guarded = std::ranges::any_of(
+            read_names(reply), [](const auto& path) { return path.ends_with("/memberd.conf"); });
+    } else if (key == "FragmentPath") {
+        const char* path = "";
+        sd_bus_message_read(reply, "v", "s", &path);
+        unit.is_ad_hoc =
+            *path == '\0' || std::string_view(path).starts_with("/run/systemd/transient/");
+    } else if (key == "RequiresMountsFor") {
+        unit.mount_paths = read_names(reply);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+// `relation` is one of kStarts, or Triggers: an automount needs its mount.
+void add_started(std::string_view relation, const std::vector<std::string>& names, Unit& unit) {
+    const bool is_trigger = relation == "Triggers";
+    for (const std::string& other : names) {
+        if (is_trigger && !other.ends_with(".mount")) {
+            continue;
+        }
+        unit.pulls.push_back(other);
+        if (is_trigger || ((relation == "Requires" || relation == "BindsTo") && may_fail(other))) {
+            unit.needs.push_back(other);
+        }
+    }
+}
+
 // `result` is that of sd-bus: a negative errno.
 Result<sd_bus*> unreachable_bus(int result) {
     return Error{ErrorCode::Unavailable,
@@ -74,6 +113,14 @@ Result<sd_bus*> unreachable_bus(int result) {
 }
 
 }  // namespace
+
+std::string path_of_unit(const std::string& unit) {
+    char* path = nullptr;
+    sd_bus_path_encode(kUnits, unit.c_str(), &path);
+    std::string result = path == nullptr ? "" : path;
+    std::free(path);  // NOLINT(cppcoreguidelines-no-malloc)
+    return result;
+}
 
 std::vector<std::string> read_names(sd_bus_message* reply) {
     std::vector<std::string> result;
@@ -120,16 +167,10 @@ Unit read_unit(sd_bus_message* reply) {
             sd_bus_message_read(reply, "v", "u", number->second);
         } else if (const auto time = times.find(key); time != times.end()) {
             sd_bus_message_read(reply, "v", "t", time->second);
-        } else if (is_one_of(kStarts, key)) {
-            for (std::string& other : read_names(reply)) {
-                if ((key == "Requires" || key == "BindsTo") && may_fail(other)) {
-                    result.needs.push_back(other);
-                }
-                started.insert(std::move(other));
-            }
-        } else if (key == "Triggers") {  // An automount needs its mount.
-            std::ranges::copy_if(read_names(reply), std::back_inserter(result.needs),
-                                 [](const std::string& unit) { return unit.ends_with(".mount"); });
+        } else if (is_one_of(kStarts, key) || key == "Triggers") {
+            const std::vector<std::string> names = read_names(reply);
+            add_started(key, names, result);
+            started.insert(key == "Triggers" ? names.end() : names.begin(), names.end());
         } else if (is_one_of(kEnds, key)) {
             ended[key] = read_names(reply);
         } else if (key == "RootDirectory" || key == "RootImage" || key == "TemporaryFileSystem") {
@@ -140,13 +181,15 @@ Unit read_unit(sd_bus_message* reply) {
             const char* text = nullptr;
             sd_bus_message_read(reply, "v", "s", &text);
             *wanted->second = text == nullptr ? "" : text;
-        } else {
+        } else if (!read_origin(reply, key, result)) {
             sd_bus_message_skip(reply, "v");
         }
         sd_bus_message_exit_container(reply);
     }
     sd_bus_message_exit_container(reply);
     add_parts(started, ended, result);
+    result.starts_at_boot =
+        result.starts_at_boot || std::ranges::any_of(ended["RequiredBy"], is_boot_target);
     return result;
 }
 

@@ -12,6 +12,7 @@ namespace memberd::units {
 
 inline constexpr const char* kSystemd = "org.freedesktop.systemd1";
 inline constexpr const char* kManagerPath = "/org/freedesktop/systemd1";
+inline constexpr const char* kUnits = "/org/freedesktop/systemd1/unit";
 inline constexpr const char* kManager = "org.freedesktop.systemd1.Manager";
 inline constexpr const char* kProperties = "org.freedesktop.DBus.Properties";
 
@@ -19,6 +20,9 @@ inline constexpr const char* kProperties = "org.freedesktop.DBus.Properties";
 Result<sd_bus*> open_bus();
 // The same without the D-Bus daemon, as systemctl does it. Only root may.
 Result<sd_bus*> open_private_socket();
+
+// The D-Bus object of a unit.
+std::string path_of_unit(const std::string& unit);
 
 // Reads a property that lists units, such as Before.
 std::vector<std::string> read_names(sd_bus_message* reply);

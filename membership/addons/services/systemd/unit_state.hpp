@@ -40,6 +40,12 @@ struct Unit {
     // active, systemd has all three from the kernel, which shows a bind mount as its device.
     std::string what;
     std::string options;
+    std::vector<std::string> mount_paths;  // RequiresMountsFor=, with those that systemd adds
+    std::string automount;                 // the unit that mounts this one on access
+    std::vector<std::string> pulls;        // the units that systemd starts with this one
+    bool starts_at_boot = false;           // A target of the boot pulls it in.
+    bool is_ad_hoc = false;                // It has no lasting file, like a mount made by hand.
+    bool is_guarded = false;               // It has the drop-in of a failover service.
 
     [[nodiscard]] bool has_ended() const {
         return job == 0 && (active == "inactive" || active == "failed");
@@ -67,6 +73,9 @@ struct UnitState {
     std::vector<std::string> named;     // as the service file says
     std::map<std::string, Unit> units;  // by the name by which we asked; only those known yet
     std::string problem;                // why systemd doesn't answer; empty: it does
+    // The units of list_dependencies() that are known yet. Only Systemd::follow_dependencies()
+    // fills this, and it may be seconds older than `units`.
+    std::map<std::string, Unit> dependencies = {};
 
     // A unit with its parts, their parts, and so on. Each once, by its real name. Empty: unknown.
     [[nodiscard]] std::vector<const Unit*> with_parts(const std::string& name) const;
@@ -79,6 +88,14 @@ struct UnitState {
 
 inline bool is_supervisor(const std::string& unit) {
     return unit.starts_with("memberd-unit@");
+}
+
+// Everything that the machine starts by itself hangs on one of these.
+inline bool is_boot_target(const std::string& unit) {
+    static const std::set<std::string> targets{
+        "local-fs.target", "remote-fs.target",  "swap.target",     "sysinit.target",
+        "basic.target",    "multi-user.target", "graphical.target"};
+    return targets.contains(unit);
 }
 
 // Why this machine can't run the units, as a sentence without a full stop. Empty: it can.
