@@ -21,6 +21,7 @@
 #include "membership/addons/failover/store/store_client.hpp"
 #include "membership/addons/leases/rules/lease_machine.hpp"
 #include "membership/addons/services/systemd/lease_wait.hpp"
+#include "membership/local_api/reason_codes.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::ctl {
@@ -60,15 +61,18 @@ Result<bool> is_followed(Session& session) {
            followed_services(**members).contains(session.options().run.offer.service);
 }
 
-// Refuses --lost for a member that gossip shows alive: its holder may still run.
-Status check_lost(Session& session, const std::string& lease_name) {
-    const auto witnessed = witnessed_leases_of(session, lease_name)();
-    if (!witnessed) {
-        return witnessed.error();
+// No grant confirms an unmount, but a living holder reports one that fails.
+Status check_unmounted(Session& session, const std::string& holder) {
+    const auto members = session.unless_absent(session.members_quietly());
+    if (!members || !members->has_value()) {
+        return members ? Status() : members.error();
     }
-    for (const std::string& lost : session.options().run.lost) {
-        if (witnessed->alive.contains(failover::name_in_store(lost))) {
-            return Error{ErrorCode::Conflict, lost + " is alive: switch it off first"};
+    for (const Document& instance : instances_of(**members, session.options().run.offer.service)) {
+        const std::string fault = failed_start_of(instance);
+        if (text_at(instance, "member") == holder && text_at(instance, "member_state") == "alive" &&
+            reason_code(ReasonField::Disk, fault) == ReasonCode::StillMounted) {
+            return Error{ErrorCode::Conflict,
+                         fmt::format("on {0}, {1}: switch {0} off first", holder, fault)};
         }
     }
     return {};
@@ -92,9 +96,32 @@ failover::AskForGrant grants_of(Session& session, const std::string& lease_name)
     };
 }
 
+// Fills `move` in with the lease of a holder that --lost names.
+Result<failover::LeaseMove> find_lost_move(Session& session,
+                                           failover::StoreClient& store,
+                                           const failover::StoreProperties& properties,
+                                           const std::string& lease_name,
+                                           const failover::Entries& entries,
+                                           const failover::Holders& holders,
+                                           const failover::LeaseMove& move) {
+    const failover::LostMembers lost{
+        session.options().run.lost, properties, witnessed_leases_of(session, lease_name),
+        grants_of(session, lease_name),
+        [&session](const std::string& sentence) { session.console().print_error(sentence); }};
+    const Result<failover::LeaseMove> found =
+        failover::find_lost_lease(store, entries, holders, lost, session.options().timeout);
+    const Status is_safe =
+        found ? check_unmounted(session, failover::name_from_store(found->from)) : found.error();
+    if (!is_safe) {
+        return is_safe.error();
+    }
+    return failover::LeaseMove{found->from, move.to, found->lease, move.is_forced};
+}
+
 // Which lease moves, from where. `follows`: the service has `follow`.
 Result<failover::LeaseMove> find_move(Session& session,
                                       failover::StoreClient& store,
+                                      const failover::StoreProperties& properties,
                                       const std::string& lease_name,
                                       const failover::Entries& entries,
                                       const failover::Holders& holders,
@@ -109,15 +136,7 @@ Result<failover::LeaseMove> find_move(Session& session,
             fmt::format("{0} is switched off. To switch it on: memberctl start {0}", name)};
     }
     if (!options.lost.empty()) {
-        if (const Status is_lost = check_lost(session, lease_name); !is_lost) {
-            return is_lost.error();
-        }
-        const Result<failover::LeaseMove> found =
-            failover::find_lost_lease(store, entries, holders, options.lost,
-                                      grants_of(session, lease_name), session.options().timeout);
-        return found ? Result<failover::LeaseMove>(
-                           failover::LeaseMove{found->from, move.to, found->lease, move.is_forced})
-                     : found;
+        return find_lost_move(session, store, properties, lease_name, entries, holders, move);
     }
     for (const Document& holder : holders.list()) {
         move.lease = failover::kLeasePrefix + text_at(holder, "slot");
@@ -330,8 +349,8 @@ int run_move(Session& session) {
     if (session.options().move.force && entries->contains(failover::keys::kOff) && !follows) {
         return move_at_start(session, *store, *entries);
     }
-    const Result<failover::LeaseMove> move =
-        find_move(session, *store, lease_name, *entries, holders, follows);
+    const Result<failover::LeaseMove> move = find_move(
+        session, *store, failover::properties_of(*address), lease_name, *entries, holders, follows);
     if (!move) {
         return session.fail(move.error());
     }

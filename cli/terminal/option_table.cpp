@@ -210,8 +210,8 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
          "even if the member is an unfit standby, or has missed the last holder's writes, and also "
          "if the service runs nowhere. The other machines then copy its data"},
         {"move", "--lost", "MEMBER", &run.lost,
-         "declares that this member will never come back, so that it loses the lease. May be "
-         "repeated"},
+         "declares that this member is switched off, or has stopped the service and unmounted its "
+         "disks, so that it loses the lease. May be repeated"},
         {"move", "--store", "ADDRESS", &run.store, "see memberctl help run"},
 
         {"help", "--all", "", &raw.all, "all commands, as without COMMAND"},

@@ -39,6 +39,9 @@ class LostHolder(LeaseCluster):
 
         self.expect(self.move(), 0, "moved from ash to birch")
 
+    def test_a_healthy_holder_is_not_lost(self):
+        self.expect(self.move(), 1, "ash still renews the lease")
+
     def test_a_holder_that_renews_its_lease_is_not_lost(self):
         self.lose_agent_of_ash()
 

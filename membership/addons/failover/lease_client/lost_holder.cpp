@@ -1,11 +1,15 @@
 #include "membership/addons/failover/lease_client/lost_holder.hpp"
 
+#include <algorithm>
+#include <chrono>
 #include <set>
 #include <thread>
 
 #include <fmt/format.h>
 
+#include "membership/addons/leases/rules/lease_candidate.hpp"
 #include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/config/words.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::failover {
@@ -16,8 +20,15 @@ Status await_silence(StoreClient& store,
                      const std::string& lease,
                      const Entry& known,
                      Instant silent_at,
+                     const LostMembers& lost,
                      Duration timeout) {
+    if (const Duration wait = silent_at - os_now(); wait > kRenewInterval) {
+        lost.say(fmt::format("Waiting {} for the lease of {} to expire.",
+                             duration_text(std::chrono::ceil<std::chrono::seconds>(wait)),
+                             name_from_store(parse_record(known.value).member)));
+    }
     while (true) {
+        const Instant asked_at = os_now();
         auto entries = ask_store(store, {}, timeout);
         if (!entries) {
             return entries.error();
@@ -31,10 +42,10 @@ Status await_silence(StoreClient& store,
                                    " still renews the lease: switch it off first"
                              : "the lease has changed meanwhile"};
         }
-        if (os_now() >= silent_at) {
+        if (asked_at >= silent_at) {
             return {};
         }
-        std::this_thread::sleep_for(kRenewInterval);
+        std::this_thread::sleep_for(std::min(lost.store.poll_interval, silent_at - asked_at));
     }
 }
 
@@ -71,16 +82,48 @@ Status await_grant(const std::string& lease,
     }
 }
 
+// Refuses a living witness, which may extend the lease, and a living holder that is stuck, whose
+// processes may still write.
+Status check_absence(const LeaseRecord& record, const LostMembers& lost) {
+    const Result<WitnessedLeases> witnessed = lost.find_witnessed();
+    if (!witnessed) {
+        return witnessed.error();
+    }
+    for (const std::string& name : lost.names) {
+        const bool may_live =
+            record.state == RecordState::Held && record.member == name_in_store(name);
+        if (!may_live && witnessed->alive.contains(name_in_store(name))) {
+            return Error{ErrorCode::Conflict, name + " is alive: switch it off first"};
+        }
+    }
+    return {};
+}
+
+// The grant of a holder's agent shows that its machine works, so its watchdog has ended the term.
+Status check_living_holder(const std::string& lease, const Entry& entry, const LostMembers& lost) {
+    const std::string holder = parse_record(entry.value).member;
+    const Result<WitnessedLeases> witnessed = lost.find_witnessed();
+    if (!witnessed) {
+        return witnessed.error();
+    }
+    if (witnessed->alive.contains(holder) && !await_grant(lease, entry, {holder}, lost.ask)) {
+        return Error{ErrorCode::Conflict,
+                     name_from_store(holder) +
+                         " is alive, and its agent doesn't confirm that the service has stopped: "
+                         "switch it off first"};
+    }
+    return {};
+}
+
 }  // namespace
 
 Result<LeaseMove> find_lost_lease(StoreClient& store,
                                   const Entries& entries,
                                   const Holders& holders,
-                                  const std::vector<std::string>& lost,
-                                  const AskForGrant& ask,
+                                  const LostMembers& lost,
                                   Duration timeout) {
     std::set<std::string> names;
-    for (const std::string& name : lost) {
+    for (const std::string& name : lost.names) {
         names.insert(name_in_store(name));
     }
     for (const auto& [key, entry] : entries) {
@@ -89,11 +132,21 @@ Result<LeaseMove> find_lost_lease(StoreClient& store,
             (value.state != RecordState::Held && value.state != RecordState::Stuck)) {
             continue;
         }
+        if (const Status is_absent = check_absence(value, lost); !is_absent) {
+            return is_absent.error();
+        }
         std::set<std::string> witnesses = members_in(value);
         std::erase_if(witnesses, [&names](const auto& name) { return names.contains(name); });
-        Status expired = await_silence(store, key, entry, holders.silent_at(key), timeout);
+        const Duration longer = value.state == RecordState::Held && witnesses.empty()
+                                    ? takeover_delay_alone(lost.store) - kTakeoverDelay
+                                    : Duration::zero();
+        Status expired =
+            await_silence(store, key, entry, holders.silent_at(key) + longer, lost, timeout);
         if (expired && !witnesses.empty()) {
-            expired = await_grant(key, entry, witnesses, ask);
+            expired = await_grant(key, entry, witnesses, lost.ask);
+        }
+        if (expired) {
+            expired = check_living_holder(key, entry, lost);
         }
         if (!expired) {
             return expired.error();

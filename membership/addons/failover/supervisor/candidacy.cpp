@@ -151,8 +151,9 @@ std::string Candidacy::explain_missing_fence(const Health& health,
            (unfenced_.empty()
                 ? ". In its service file, add fence = \"COMMAND\", or fence = \"none\" if only one "
                   "machine can attach the disk"
-                : ", and " + unfenced_ + " is silent. If that is switched off: memberctl move " +
-                      service_ + " --to " + member_ + " --lost " + unfenced_);
+                : ", and " + unfenced_ +
+                      " is silent. If that is off or unmounted: memberctl move " + service_ +
+                      " --to " + member_ + " --lost " + unfenced_);
 }
 
 // Why this machine wouldn't take over although it could run the command. Empty: it would.

@@ -23,6 +23,11 @@ enum class Standing : std::uint8_t {
     Off        // An operator has switched the service off.
 };
 
+// How long after its latest write a holder may still run, unless a witness grants the takeover.
+constexpr Duration takeover_delay_alone(const StoreProperties& store) {
+    return takeover_delay(kLeaseTtl + store.extra_ttl_alone);
+}
+
 class LeaseCandidate {
   public:
     [[nodiscard]] Instant acquirable_at(const LeaseView& view, const std::string& key) const;
