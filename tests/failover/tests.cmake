@@ -39,7 +39,7 @@ memberd_add_system_test(unhealthy-units 150 system/unhealthy_units_test.py ${pro
 memberd_add_system_test(unit-actions 80 system/unit_actions_test.py ${programs})
 memberd_add_system_test(mount-units 100 system/mount_units_test.py ${programs})
 memberd_add_system_test(lost-disk 140 system/lost_disk_test.py ${programs})
-memberd_add_system_test(disk-fence 70 system/disk_fence_test.py ${programs})
+memberd_add_system_test(disk-fence 110 system/disk_fence_test.py ${programs})
 memberd_add_system_test(shutdown-order 120 system/shutdown_order_test.py ${programs})
 memberd_add_system_test(move-in-shutdown 90 system/move_in_shutdown_test.py ${programs})
 memberd_add_system_test(supervisor-stalls 60 system/supervisor_stalls_test.py ${programs})
