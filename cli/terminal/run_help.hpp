@@ -174,8 +174,8 @@ inline constexpr CommandHelp kStartHelp{
 Switches a service on again after `memberctl stop`. Exit code 1 if no machine has acquired its lease
 after 30 s. To start the agent, see `memberctl help setup`.
 
-After `memberctl store restore`, a service whose hot standbys keep state starts only once you have
-chosen the machine that has its data, with `memberctl move SERVICE --to MEMBER --force`.
+After `memberctl store restore`, a service with one lease, whose hot standbys keep state, starts
+only once `memberctl move SERVICE --to MEMBER --force` has chosen the machine that has its data.
 
 {start}
 

@@ -95,8 +95,8 @@ std::string find_lag(const ServerState& state, const Address& primary) {
         return "Redis is loading its data";
     }
     if (state.source() == Address{primary.host, kNoPort}) {
-        return "Redis has keys, and the primary had none. Keep them: `memberctl move --force`. "
-               "Drop them: see \"An empty primary\" in REDIS_DRIVER.md";
+        return "Redis has keys that may not be from the primary's data. To choose which to keep, "
+               "see \"An empty primary\" in REDIS_DRIVER.md";
     }
     if (state.source() != primary && !state.is_undecided()) {
         return "Redis is no replica of " + primary.host;
