@@ -24,8 +24,9 @@ std::string obstacle_of_candidate(const CandidateReport& report, const LocalFact
 
 // Most obstacles may pass by themselves, but a missing setting doesn't.
 Duration patience_with(const std::string& obstacle) {
-    return reason_code(ReasonField::Obstacle, obstacle) == ReasonCode::NeedsFence ? Duration::zero()
-                                                                                  : kTransitionMax;
+    const ReasonCode code = reason_code(ReasonField::Obstacle, obstacle);
+    const bool lacks_setting = code == ReasonCode::NeedsFence || code == ReasonCode::UnnamedDisk;
+    return lacks_setting ? Duration::zero() : kTransitionMax;
 }
 
 }  // namespace

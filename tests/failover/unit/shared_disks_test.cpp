@@ -95,6 +95,15 @@ TEST_F(PulledDisk, IsTheMachinesOwnOnlyIfTheBootHasMountedIt) {
     EXPECT_EQ(verdict(), "safe ");
 }
 
+// Like var-lib-machines.mount, which libvirtd and systemd-nspawn pull in.
+TEST_F(PulledDisk, IsTheMachinesOwnAsAnImageFileThatTheBootHasSkipped) {
+    disk.what = "/var/lib/machines.raw";
+    EXPECT_EQ(verdict(), "shared srv.mount");
+
+    disk.starts_at_boot = true;
+    EXPECT_EQ(verdict(), "safe ");
+}
+
 TEST_F(PulledDisk, IsTheMachinesOwnBehindAServiceOrAnAutomountOfTheBoot) {
     prepare.starts_at_boot = true;
     EXPECT_EQ(verdict(), "safe ");

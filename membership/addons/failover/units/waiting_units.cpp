@@ -203,9 +203,10 @@ std::string WaitingUnits::find_takeover_obstacle() {
     return lingering_disk_->empty()
                ? ""
                : fmt::format(
-                     "a move would leave its disk in use: add {} to `unit`, first on the holder, "
-                     "and restart memberd-unit@{} there",
-                     *lingering_disk_, fs::path(path_).stem().string());
+                     "{}: add {} to `unit`, first on the holder, and restart memberd-unit@{} "
+                     "there. If it isn't shared, set fence = \"none\"",
+                     wording_of(ReasonCode::UnnamedDisk), *lingering_disk_,
+                     fs::path(path_).stem().string());
 }
 
 std::optional<bool> WaitingUnits::find_shared_disk() {
