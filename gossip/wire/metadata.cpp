@@ -196,8 +196,8 @@ bool is_valid(const Metadata& metadata) {
 
 bool has_room_for_version(Bytes encoded) {
     // The binary has a head of two bytes, and a 16th element adds two to the head of the array.
-    constexpr std::size_t kHeadBytesMax = 4;
-    return encoded.size() + kHeadBytesMax + kVersionBytesMax <= kMetadataBytesMax;
+    constexpr std::size_t kFieldHeadBytesMax = 4;
+    return encoded.size() + kFieldHeadBytesMax + kVersionBytesMax <= kMetadataBytesMax;
 }
 
 bool read_metadata(wire::Reader& reader, MetadataView& metadata) {
