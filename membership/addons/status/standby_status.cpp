@@ -88,7 +88,8 @@ std::string_view remedy_of_obstacle(const std::string& obstacle) {
            : code == ReasonCode::SupervisorEnded
                ? " Start it again there, or restart memberd there if that standby is no longer "
                  "wanted."
-               : "";
+           : code == ReasonCode::UnnamedDisk ? " If that disk isn't shared, set fence = \"none\"."
+                                             : "";
 }
 
 std::string blocked_text(const std::string& service, const MembersByObstacle::value_type& group) {

@@ -97,6 +97,7 @@ class DiskFence(unit_pair.UnitPair):
         advice = "pulled can't fail over to elm: a move would leave its disk in use: add srv-pulled.mount to `unit`"
         self.expect("pulled", "the status warns", lambda: advice in self.status(), 20)
         self.assertEqual(self.status().count("would leave its disk"), 1)
+        self.assertIn('If that disk isn\'t shared, set fence = "none".', self.status())
         self.assertNotEqual(self.elm.run("memberctl", "move", "pulled", "--to", "elm")[0], 0)
         self.assertFalse(self.is_mounted(self.elm, "pulled"))
 

@@ -61,7 +61,7 @@ class PulledDisk : public testing::Test {
         disk.mount_paths = {"/", "/dev/sdb"};
     }
 
-    std::string verdict() const {
+    [[nodiscard]] std::string verdict() const {
         const std::optional<bool> is_shared = mounts_shared_disk(state);
         return (!is_shared   ? "unknown"
                 : *is_shared ? "shared"
@@ -95,13 +95,23 @@ TEST_F(PulledDisk, IsTheMachinesOwnOnlyIfTheBootHasMountedIt) {
     EXPECT_EQ(verdict(), "safe ");
 }
 
-// Like var-lib-machines.mount, which libvirtd and systemd-nspawn pull in.
-TEST_F(PulledDisk, IsTheMachinesOwnAsAnImageFileThatTheBootHasSkipped) {
-    disk.what = "/var/lib/machines.raw";
-    EXPECT_EQ(verdict(), "shared srv.mount");
-
+TEST_F(PulledDisk, IsTheMachinesOwnAsTheSkippedImageOfSystemdMachined) {
+    disk.id = "var-lib-machines.mount";
     disk.starts_at_boot = true;
+    EXPECT_EQ(verdict(), "shared var-lib-machines.mount");
+
+    disk.what = "/var/lib/machines.raw";
     EXPECT_EQ(verdict(), "safe ");
+}
+
+TEST_F(PulledDisk, IsSharedBelowABindMountThatTheBootHasSkipped) {
+    disk.what = "/san/data";
+    disk.options = "bind,nofail";
+    disk.starts_at_boot = true;
+    disk.pulls = {"san.mount"};
+    state.dependencies["san.mount"] = disk_unit("san.mount", "/dev/sdb");
+
+    EXPECT_EQ(verdict(), "shared san.mount");
 }
 
 TEST_F(PulledDisk, IsTheMachinesOwnBehindAServiceOrAnAutomountOfTheBoot) {

@@ -204,7 +204,7 @@ std::string WaitingUnits::find_takeover_obstacle() {
                ? ""
                : fmt::format(
                      "{}: add {} to `unit`, first on the holder, and restart memberd-unit@{} "
-                     "there. If it isn't shared, set fence = \"none\"",
+                     "there",
                      wording_of(ReasonCode::UnnamedDisk), *lingering_disk_,
                      fs::path(path_).stem().string());
 }

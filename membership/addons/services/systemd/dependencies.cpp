@@ -23,16 +23,14 @@ bool may_bring_disk(const std::string& unit) {
            !unit.ends_with(".slice") && !unit.ends_with(".device") && unit != "-.mount";
 }
 
-bool mounts_image_file(const Unit& unit) {
-    return unit.what.starts_with('/') && !unit.what.starts_with("/dev/");
-}
-
 // A unit that the boot has skipped, like a `nofail` disk that was absent, may start with a term.
-// An image file is the machine's own even then: var-lib-machines.mount is usually skipped, and
-// every unit that uses systemd-machined pulls it in.
+// The exception is systemd's own image file for containers: few machines have it, and every user of
+// systemd-machined pulls it in. Another path outside /dev may lead to a shared disk.
 bool runs_by_itself(const Unit& unit) {
+    const bool is_image_of_machines =
+        unit.id == "var-lib-machines.mount" && unit.what == "/var/lib/machines.raw";
     return unit.is_ad_hoc || unit.is_guarded ||
-           (unit.starts_at_boot && (!unit.has_ended() || mounts_image_file(unit)));
+           (unit.starts_at_boot && (!unit.has_ended() || is_image_of_machines));
 }
 
 }  // namespace
