@@ -257,6 +257,19 @@ void add_unhealthy_instances(const std::string& service,
     }
 }
 
+void add_unreachable_holders(const std::string& service,
+                             const ServiceStatus& service_status,
+                             std::vector<Fault>& faults) {
+    if (const Names& holders = service_status.unreachable_holders; !holders.empty()) {
+        faults.push_back(
+            {FaultLevel::Warning,
+             fmt::format("{} is unreachable on {}, which still holds its lease. It may serve at "
+                         "its virtual IP, but service discovery can't find it.",
+                         service, few_of(holders, kNamesInFault)),
+             "memberctl why " + shell_word(holders.front()), service, holders});
+    }
+}
+
 // These instances get requests, but may answer none. So the fault is as grave as if they were
 // unhealthy.
 void add_timed_out_instances(const std::string& service,
@@ -493,14 +506,7 @@ std::vector<Fault> find_degradation(const std::string& service,
     find_surplus_holders(service, service_status, faults);
     find_silent_systemd(service, service_status, faults);
     find_primary_in_maintenance(service, service_status, faults);
-    if (const Names& holders = service_status.unreachable_holders; !holders.empty()) {
-        faults.push_back(
-            {FaultLevel::Warning,
-             fmt::format("{} is unreachable on {}, which still holds its lease. It may serve at "
-                         "its virtual IP, but service discovery can't find it.",
-                         service, few_of(holders, kNamesInFault)),
-             "memberctl why " + shell_word(holders.front()), service, holders});
-    }
+    add_unreachable_holders(service, service_status, faults);
     if (!service_status.is_served()) {
         if (find_outage(service, service_status, now)) {
             return faults;

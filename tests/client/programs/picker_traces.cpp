@@ -119,8 +119,8 @@ class PickerGame {
     void update() {
         View view(1, 1, "", members_);
         view.set_agent("m0");
-        if (ServiceTable next = table_.updated(view, "web"); !next.is_same(table_)) {
-            table_ = std::move(next);
+        if (const ServiceTable next = table_.updated(view, "web"); !next.is_same(table_)) {
+            table_ = next;
         }
     }
 

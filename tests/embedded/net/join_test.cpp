@@ -485,8 +485,8 @@ TEST(JoinDeathTest, AProgramMayExitInAFunction) {
         {
             Cluster alone = join({.name = "alone", .listen = local(free_port())});
             // NOLINTNEXTLINE(concurrency-mt-unsafe)
-            const auto events =
-                alone.subscribe_events([](const Batch& /*batch*/) { std::exit(3); });
+            const auto exits = [](const Batch& /*batch*/) { std::exit(3); };
+            const auto events = alone.subscribe_events(exits);
             std::this_thread::sleep_for(20s);
         },
         ::testing::ExitedWithCode(3), "");

@@ -204,8 +204,10 @@ void terminate_child() {
     auto cluster = memberd::connect();
     const auto me = cluster.keep("terminates", 0, {});
     const pid_t child = ::fork();
-    while (child == 0) {
-        ::pause();
+    if (child == 0) {
+        while (true) {
+            ::pause();
+        }
     }
     ::kill(child, SIGTERM);
     int status = 0;
