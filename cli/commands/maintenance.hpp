@@ -52,8 +52,8 @@ releases the lease, or when the lease expires. For a machine that may still writ
 
 Exit code 1 if the machine can't be drained, for example because a job has no standby, or starts on
 none. It then stays in maintenance, and a further `on` waits for the same jobs. If the maintenance
-ends meanwhile, `on` ends at once, with exit code 1 if it has moved a job. With --force, a failed start
-is no failure of `on`.
+ends meanwhile, `on` ends at once, with exit code 1 if it has moved a job. With --force, a failed
+start is no failure of `on`.
 
 Examples
   memberctl maintenance on --for 2h --reason "kernel update" && reboot

@@ -218,7 +218,7 @@ def main() -> None:
                 for entry in json.loads((victim.folder / "run/services").read_text())
                 if entry.get("service") == "late"
             ]
-            expect(late["state"] == "draining", f"after a restart, nothing is forgotten: {late}")
+            expect("draining" in late["by_operator"], f"after a restart, nothing is forgotten: {late}")
             expect(
                 "can't be written" in victim.log() or "disk" not in options.kinds,
                 f"it says what it couldn't do:\n{victim.log()[-3000:]}",

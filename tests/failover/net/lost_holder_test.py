@@ -42,6 +42,17 @@ class LostHolder(LeaseCluster):
     def test_a_healthy_holder_is_not_lost(self):
         self.expect(self.move(), 1, "ash still renews the lease")
 
+    def test_a_living_holder_whose_lease_is_stuck_is_not_lost(self):
+        for program in self.ash.programs:
+            program.send_signal(signal.SIGSTOP)
+            self.addCleanup(program.kill)
+        time.sleep(1)  # Until its last renewal has arrived.
+        stuck = "held ash 5f+ 17 4 +:0,+:1 stuck 12 it hangs"
+        self.etcd.put(RECORD, stuck)
+
+        self.expect(self.move(), 1, "ash is alive")
+        self.assertEqual(self.etcd.text(RECORD), stuck)
+
     def test_a_holder_that_renews_its_lease_is_not_lost(self):
         self.lose_agent_of_ash()
 

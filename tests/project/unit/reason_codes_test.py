@@ -30,7 +30,7 @@ BRANCHES = [
 OTHER_TEXTS = {
     "the kernel": ["populated 0", "inotify "],
     "the dynamic loader": ["error while loading shared libraries: ", "No such file"],
-    "etcd": ["no space left"],
+    "etcd": ["no space left", "snapshot missing hash", "expected sha256", "seek "],
     "Redis": [", with args"],
     "SQLite": ["database is locked"],
     "OpenSSL": ["unexpected eof"],

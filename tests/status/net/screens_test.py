@@ -83,7 +83,7 @@ class Screens(unittest.TestCase):
         apis = [f"api-{number}" for number in range(7)]
         elm, fir = self.start("elm", services=apis), self.start("fir", services=apis)
         self.serve(self.ash, apis, state="unhealthy", reason="a typo")
-        self.serve(self.ash, ["web"], 8080)
+        self.serve(self.ash, ["web"], 8080, listens=["0.0.0.0:8080"])
         self.serve(self.ash, ["web"], 8081, state="unhealthy", reason="a typo")
         for node in elm, fir:
             self.serve(node, ["web"], 8080, state="unhealthy", reason="no memory")

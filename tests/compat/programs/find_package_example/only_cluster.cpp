@@ -1,9 +1,12 @@
-// What applications use after including nothing but this header.
+// What applications use after including no other header of memberd than cluster.hpp.
 namespace memberd {
 class Cluster;  // A program's own headers may declare what they only refer to.
 }
 
+#include <algorithm>
+#include <cmath>
 #include <membership/cluster.hpp>
+#include <numeric>
 
 #ifdef INCLUDE_NLOHMANN_JSON_HPP_
 #error cluster.hpp includes nlohmann/json.hpp, which doubles the time to compile each file of an application
