@@ -292,9 +292,9 @@ class PlainServers(WithDriver):
         self.assertEqual(self.client(self.elm)("KEYS", "*"), ["color"])
 
     def expect_refusal(self, host):
-        self.says(host, "standby-check", "move --force", 5)
+        self.says(host, "standby-check", "may not be from the primary's data", 5)
         self.passes(host, "demote")
-        self.says(host, "standby-check", "move --force")
+        self.says(host, "standby-check", "may not be from the primary's data")
         expect_safe(self.client(host)("GET", "only") == "copy", "a server with keys copies no empty primary")
 
     def stop(self, host):
