@@ -154,10 +154,10 @@ class PlainServers(WithDriver):
         self.assertRaisesRegex(ReplyError, "READONLY", paused, "SET", "lost", 1)
         self.assertEqual(self.client(self.oak)("GET", "again"), "1")
 
-    def write_and_note(self, key):
+    def write_and_note(self, key, replica_count=1):
         redis = self.client(self.ash)
         redis("SET", key, 1)
-        self.assertEqual(redis("WAIT", 1, 4000), 1)
+        self.assertEqual(redis("WAIT", replica_count, 4000), replica_count)
         self.passes(self.ash, "check")
         self.passes(self.elm, "standby-check")
 
@@ -412,8 +412,7 @@ class PlainServers(WithDriver):
         self.start(self.ash)
         replicas = [self.start(host, given) for host, given in options.items()]
         self.replicate(*LAB.hosts)
-        self.write_and_note("first")
-        until(lambda: self.client(self.oak)("GET", "first"), "oak has the key", 10)
+        self.write_and_note("first", 2)
         until(lambda: info(self.oak.address)["aof_rewrite_in_progress"] == "0", "its file is complete", 10)
         for replica in replicas:
             replica.terminate()
