@@ -80,7 +80,7 @@ MembersByObstacle members_by_obstacle(const ServiceStatus& status, const IsWante
     return groups;
 }
 
-// These two obstacles outlast their cause, so the operator must be told how to end them.
+// These obstacles outlast their cause, so the operator must be told how to end them.
 std::string_view remedy_of_obstacle(const std::string& obstacle) {
     const ReasonCode code = reason_code(ReasonField::Obstacle, obstacle);
     return code == ReasonCode::StartFailed
