@@ -418,14 +418,15 @@ struct JoinOptions {
     std::string listen = {};
     std::string advertise = {};       // where peers reach it, if not `listen`, as in a container
     std::string cluster = "default";  // clusters with other names never merge with this one
-    // A copy of the cluster's folder /etc/memberd/keys. Empty: any host that reaches the port can
-    // join.
+    // A copy of the cluster's folder /etc/memberd/keys, from `memberctl keys generate DIR`. It is
+    // required, unless `listen` is a loopback address, or `insecure` or `world` is set.
     std::string keys = {};
     std::string zone = {};
     // Called with the lines of the log. Empty: nothing is written anywhere.
     std::function<void(LogLevel level, std::string_view line)> on_log = {};
     bool driven = false;     // by your own loop, without a thread: see Cluster::turn()
     World* world = nullptr;  // a simulated network, for tests: see world.hpp
+    bool insecure = false;   // does without `keys`: any host that reaches the port can join
 };
 
 // Makes this process a member of the cluster, without an agent; see MEMBER.md. It may join several
@@ -439,7 +440,7 @@ Cluster join(const JoinOptions& options = {});
 
 // As join(), with a timing profile, a threshold for phi, or tags.
 //
-//     auto cluster = memberd::JoinBuilder({.seeds = {"ash"}, .cluster = "prod"})
+//     auto cluster = memberd::JoinBuilder({.seeds = {"ash"}, .cluster = "prod", .keys = "keys"})
 //                        .profile("wan")
 //                        .tags({{"port", "7000"}})
 //                        .join();

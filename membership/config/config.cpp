@@ -101,11 +101,9 @@ Status read_addresses(const AgentOptions& options,
     config.is_insecure = options.insecure.value_or(false);
     if (!config.bind.is_loopback() && !config.is_insecure && !config.keys) {
         return bad(fmt::format(
-            "--bind {} can be reached from other machines, so this agent needs the cluster's keys; "
-            "make them with \"memberctl keys generate /etc/memberd/keys\", copy that folder to all "
-            "machines and add --keys /etc/memberd/keys (or --insecure, if you trust every host in "
-            "that network)",
-            to_string(config.bind)));
+            "{} {} can be reached from other machines, so {} needs the cluster's keys; {}",
+            config.wording.bind_flag, to_string(config.bind), config.wording.self,
+            config.wording.get_keys));
     }
     // Without encryption keys, only the cluster's name keeps two clusters from merging.
     if (!config.bind.is_loopback() && config.is_insecure && !options.cluster) {
@@ -278,7 +276,8 @@ Status read_timing(const AgentOptions& options, AgentConfig& config) {
 
 Status read_rest(const AgentOptions& options, const SystemDefaults& defaults, AgentConfig& config) {
     if (options.keys && options.insecure.value_or(false)) {
-        return bad("--keys and --insecure exclude each other; leave one out");
+        return bad(fmt::format("{0}keys and {0}insecure exclude each other; leave one out",
+                               config.wording.flag));
     }
     if (options.keys && options.keys->empty()) {
         return bad("--keys must not be empty");

@@ -16,6 +16,7 @@ struct Wording {
     std::string_view restart;       // the advice to start this member again
     std::string_view readdress;     // the advice to make it use the machine's new address
     std::string_view unnamed;       // this member has neither encryption keys nor a cluster name
+    std::string_view get_keys;      // the advice to a member that needs encryption keys
     bool has_config_file;           // in which a setting below [tags] becomes a tag by mistake
 };
 
@@ -29,18 +30,28 @@ inline constexpr Wording kAgentWording{
     .restart = "restart memberd",
     .readdress = "run memberctl setup",
     .unnamed = "--insecure without --cluster NAME",
+    .get_keys =
+        "make them with \"memberctl keys generate /etc/memberd/keys\", copy that folder to all "
+        "machines and add --keys /etc/memberd/keys (or --insecure, if you trust every host in "
+        "that network)",
     .has_config_file = true};
 
 // The settings are the fields of JoinOptions.
-inline constexpr Wording kProgramWording{.self = "this program",
-                                         .other = "another member",
-                                         .flag = "",
-                                         .bind_flag = "listen",
-                                         .bind_setting = "listen",
-                                         .seed_rule = "seeds must be HOST:PORT",
-                                         .restart = "restart the program",
-                                         .readdress = "restart the program",
-                                         .unnamed = "join() without .cluster and .keys",
-                                         .has_config_file = false};
+inline constexpr Wording kProgramWording{
+    .self = "this program",
+    .other = "another member",
+    .flag = "",
+    .bind_flag = "listen",
+    .bind_setting = "listen",
+    .seed_rule = "seeds must be HOST:PORT",
+    .restart = "restart the program",
+    .readdress = "restart the program",
+    .unnamed = "join() without .cluster and .keys",
+    .get_keys =
+        "make them with \"memberctl keys generate DIR\", give each member a copy, and set keys to "
+        "that folder. "
+        "On one machine, set listen to 127.0.0.1:PORT instead. If you trust every host in that "
+        "network, set insecure",
+    .has_config_file = false};
 
 }  // namespace memberd

@@ -46,7 +46,7 @@ Result<AgentConfig> config_of(const JoinOptions& options,
     if (!options.keys.empty()) {
         flags.keys = options.keys;
     }
-    flags.insecure = options.keys.empty();
+    flags.insecure = options.insecure;
     auto config = make_config(flags, system_defaults(), kProgramWording);
     if (!config) {
         return config;

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -213,6 +214,17 @@ func isOnlyHost(seed string) bool {
 		!strings.HasPrefix(seed, "-") && !strings.ContainsAny(seed, ":, ") && strings.Trim(seed, "0123456789") != ""
 }
 
+// isLoopback is true if only this machine can reach "HOST:PORT". It is false for a host name that
+// has no address yet.
+func isLoopback(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	if host == "localhost" {
+		return true
+	}
+	found, err := net.LookupIP(host)
+	return err == nil && !slices.ContainsFunc(found, func(ip net.IP) bool { return !ip.IsLoopback() })
+}
+
 // arguments checks only what the agent can't. The agent refuses all else that is wrong.
 func (o JoinOptions) arguments(cluster string, tags map[string]string) (words []string, err error) {
 	_, port, _ := net.SplitHostPort(o.Listen)
@@ -245,7 +257,8 @@ func (o JoinOptions) arguments(cluster string, tags map[string]string) (words []
 			words = append(words, "--"+flag[0]+"="+flag[1])
 		}
 	}
-	if o.HTTP != "" {
+	// The flag also lifts the agent's guard against DNS rebinding, which a loopback port needs.
+	if o.HTTP != "" && !isLoopback(o.HTTP) {
 		words = append(words, "--http-public")
 	}
 	for _, seed := range o.Seeds {

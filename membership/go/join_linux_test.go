@@ -98,6 +98,9 @@ func TestJoinStartsARealAgentWithItsOptionsWhichLeavesAtClose(t *testing.T) {
 		response, err := http.Head("http://" + page + "/readyz")
 		return err == nil && response.StatusCode == http.StatusOK
 	})
+	rebound := must(http.NewRequest(http.MethodHead, "http://"+page+"/readyz", nil))
+	rebound.Host = "rebound.example"
+	expectEqual(t, "the status for a foreign host name", must(http.DefaultClient.Do(rebound)).StatusCode, http.StatusForbidden)
 	expectError(t, second.Lead(ctx, "a", nil), ErrRefused, "Lead needs an installed agent")
 
 	pid := agentPID(second)

@@ -74,8 +74,10 @@ Status HttpAndDns::start_consul(const std::string& flag,
         registrations_ = std::make_shared<consul::Registrations>(
             config.runtime_dir, config.consul_register, saved_files_, check_helper, log_);
     }
-    const auto api = std::make_shared<consul::Api>(board_, config.cluster, config.name,
-                                                   config.is_http_public, registrations_);
+    // A loopback port keeps its guard against DNS rebinding, also if the metrics are public.
+    const bool is_public = config.is_http_public && !where.is_loopback();
+    const auto api = std::make_shared<consul::Api>(board_, config.cluster, config.name, is_public,
+                                                   registrations_);
     auto started = HttpServer::start(
         flag, where, board_, [api](const HttpRequest& request) { return api->answer(request); });
     if (!started) {

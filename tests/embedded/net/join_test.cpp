@@ -388,7 +388,8 @@ TEST_F(JoinTest, AProgramJoinsWithATimingProfileAndAnUnknownOneIsNamed) {
 TEST_F(JoinTest, WithoutSeedsThereIsANewClusterAtOnce) {
     const auto begun = Clock::now();
 
-    const Cluster alone = join({.listen = "0.0.0.0:" + std::to_string(free_port())});
+    const Cluster alone =
+        join({.listen = "0.0.0.0:" + std::to_string(free_port()), .insecure = true});
 
     EXPECT_LT(Clock::now() - begun, 2s);
     EXPECT_EQ(alone.view().members().size(), 1U);

@@ -71,7 +71,7 @@ def check_first(root, port):
 
     code, said = run_first(root, port, "")
     expect(code != 0 and "kept by" not in said, f"without keys, it doesn't go on alone: {code} {said}")
-    expect("uses keys: set .keys" in said, f"and says what it lacks: {said}")
+    expect("needs the cluster's keys" in said, f"and says what it lacks: {said}")
 
 
 def check_driven():

@@ -126,10 +126,22 @@ TEST_F(ClosedClusterTest, OtherKeysAreAProblem) {
     })) << joined.problem().text;
 }
 
+TEST(Join, AnAddressBeyondLoopbackNeedsKeysOrInsecure) {
+    for (const char* const listen : {"", ":0", "0.0.0.0:0", "[::]:0", "192.0.2.1:7748"}) {
+        const std::string said = refusal_of({.listen = listen, .cluster = "prod"});
+
+        EXPECT_NE(said.find("this program needs the cluster's keys"), std::string::npos) << said;
+        EXPECT_NE(said.find("memberctl keys generate"), std::string::npos) << said;
+        EXPECT_EQ(said.find("--"), std::string::npos) << said;
+    }
+    EXPECT_EQ(refusal_of({.keys = "keys", .insecure = true}),
+              "keys and insecure exclude each other; leave one out");
+}
+
 TEST(Join, SeveralProgramsOfAMachineNeedNoPorts) {
-    const Cluster first = join();
-    const Cluster second = join();
-    const Cluster third = join({.name = "third"});
+    const Cluster first = join({.insecure = true});
+    const Cluster second = join({.insecure = true});
+    const Cluster third = join({.name = "third", .insecure = true});
 
     const std::string name = second.view().agent();
     EXPECT_NE(first.view().agent(), name);
@@ -185,8 +197,8 @@ TEST(Join, ADefaultClusterNameWithoutKeysIsAWarning) {
         return warned.load();
     };
 
-    EXPECT_TRUE(is_warned({}));
-    EXPECT_FALSE(is_warned({.cluster = "blue"}));
+    EXPECT_TRUE(is_warned({.insecure = true}));
+    EXPECT_FALSE(is_warned({.cluster = "blue", .insecure = true}));
     EXPECT_FALSE(is_warned({.listen = "127.0.0.1:" + std::to_string(free_port())}));
 }
 
@@ -194,7 +206,7 @@ TEST(Join, ErrorsNameItsOptionsAndQuoteTheirValuesUnchanged) {
     const std::string rule = " must be HOST:PORT (IPv6 as [HOST]:PORT), not ";
 
     EXPECT_EQ(refusal_of({.listen = "this agent --x"}), "listen" + rule + "\"this agent --x\"");
-    EXPECT_EQ(refusal_of({.seeds = {"--join"}}), "seeds" + rule + "\"--join\"");
+    EXPECT_EQ(refusal_of({.seeds = {"--join"}, .insecure = true}), "seeds" + rule + "\"--join\"");
 }
 
 TEST(Join, TheLogAndTheProblemSpeakOfAProgramAndLeaveNamesUnchanged) {

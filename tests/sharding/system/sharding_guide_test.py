@@ -47,7 +47,7 @@ import logging, os, sys, threading, memberd
 logging.basicConfig(stream=sys.stdout)
 has_fired = threading.Event()
 def on_alarm(key, room): print("fired", flush=True); has_fired.set()
-cluster = memberd.join("chat", seeds=["127.0.0.1:7748"])
+cluster = memberd.join("chat", seeds=["127.0.0.1:7748"], insecure=True)
 rooms = cluster.shard("chat", int(os.environ["PORT"]), database="sqlite:///chat.db", on_alarm=on_alarm)
 rooms.read("lobby", wait=60)
 has_fired.wait(1.5)
@@ -83,7 +83,7 @@ def await_closed(name):
         time.sleep(0.02)
     used.clear()
 async def main():
-    async with memberd.aio.join("chat", seeds=["127.0.0.1:7748"]) as cluster:
+    async with memberd.aio.join("chat", seeds=["127.0.0.1:7748"], insecure=True) as cluster:
         for handler in plain, coroutine:
             rooms = await cluster.shard(handler.__name__, 0, on_alarm=handler, **options)
             async with rooms.hold("lobby", wait=60) as room: room.alarm = now
@@ -97,7 +97,7 @@ async def main():
         assert await slow_query, "the handler has waited for Django's thread"
 asyncio.run(main())
 django.db.connections["default"].settings_dict["CONN_MAX_AGE"] = None  # A worker's thread ends, unlike a server's.
-with memberd.join("chat", seeds=["127.0.0.1:7748"]) as cluster:
+with memberd.join("chat", seeds=["127.0.0.1:7748"], insecure=True) as cluster:
     with cluster.shard("threads", 0, on_alarm=plain, **options).hold("lobby", wait=60) as room: room.alarm = now
     await_closed("threads")
 """
@@ -122,7 +122,7 @@ async def handlers(name):  # Gives a function that runs a coroutine function in 
         calls.append((call, result := asyncio.Future()))
         async with rooms.hold(str(len(calls) - 1), wait=60) as room: room.alarm = datetime.now(timezone.utc)
         return await asyncio.wait_for(result, 60)
-    async with memberd.aio.join("chat", seeds=["127.0.0.1:7748"]) as cluster:
+    async with memberd.aio.join("chat", seeds=["127.0.0.1:7748"], insecure=True) as cluster:
         rooms = await cluster.shard(name, 0, on_alarm=handler, database="sqlite:///chat.db")
         yield run
 async def walk_beside_another_handler(name):
@@ -348,7 +348,7 @@ class Guide(unittest.TestCase):
             return must("env", f"PORT={port}", sys.executable, "-m", "django", *words, "--settings=settings")
 
         write({**DJANGO, **DJANGO_WITH_ALARMS})
-        cluster = self.enterContext(memberd.join("chat", seeds=["127.0.0.1:7748"]))
+        cluster = self.enterContext(memberd.join("chat", seeds=["127.0.0.1:7748"], insecure=True))
         cluster.shard("chat", 0, database="sqlite:///chat.db", on_alarm=lambda *_: None).stop()
         for port, *words in (0, "migrate"), (0, "shell", "-c", "import chat"), (8001, "work"):
             self.assertNotIn("fired", output_of(port, *words), words)
@@ -357,16 +357,16 @@ class Guide(unittest.TestCase):
 
     def test_handlers_leave_no_connection_of_django_open_and_do_not_wait_for_its_thread(self):
         write({"handlers.py": DJANGO_HANDLERS})
-        with memberd.join("chat", seeds=["127.0.0.1:7748"]):
+        with memberd.join("chat", seeds=["127.0.0.1:7748"], insecure=True):
             must(sys.executable, "handlers.py")
 
     def test_async_handlers_neither_close_nor_delay_each_others_connection_of_django(self):
         write({"handlers.py": DJANGO_ASYNC_HANDLERS})
-        with memberd.join("chat", seeds=["127.0.0.1:7748"]):
+        with memberd.join("chat", seeds=["127.0.0.1:7748"], insecure=True):
             must(sys.executable, "handlers.py")
 
     def test_an_owner_that_never_listens_says_so(self):
-        with memberd.join("silent") as cluster, self.assertLogs("memberd") as logs:
+        with memberd.join("silent", insecure=True) as cluster, self.assertLogs("memberd") as logs:
             cluster.shard("chat", 8001, database="sqlite:///chat.db", limit=1)
             until(
                 lambda: any("can't reach it: nothing listens on port 8001" in line for line in logs.output),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ipaddress
 import os
 import re
 import socket
@@ -23,6 +24,9 @@ FLAGS = {
     "http": "--http",
     "profile": "--profile",
 }
+
+# Callers that share an agent may differ in these. Each has passed its own check of `insecure`.
+UNSHARED = "tags", "insecure", "http_public"
 
 Options = dict[str, Any]  # the arguments of join(), as they go into JSON
 
@@ -51,8 +55,36 @@ def member_tags(given: Any) -> dict[str, str]:
     return tags
 
 
-def join_options(cluster: Any, seeds: Any, keys: Any, tags: Any, phi_threshold: Any, **others: Any) -> Options:
-    """Refuses what no command line can hold, and what the folder's name needs.
+def is_loopback(address: str) -> bool:
+    """Whether only this machine can reach HOST:PORT. False for a host name that has no address yet."""
+    host = address.rpartition(":")[0].strip("[]")
+    if host in ("", "*", "localhost"):
+        return host == "localhost"
+    try:
+        return all(ipaddress.ip_address(found[4][0]).is_loopback for found in socket.getaddrinfo(host, None))
+    except (OSError, ValueError):
+        return False
+
+
+def check_encryption(options: Options, insecure: Any) -> None:
+    """The agent checks this too, but only at its start, and this call may share an agent that already runs."""
+    if not isinstance(insecure, bool):  # The string "false" must not turn encryption off.
+        raise Error(f"insecure must be True or False, not {insecure!r}")
+    if options["keys"] and insecure:
+        raise Error("keys and insecure exclude each other; leave one out")
+    if not (options["keys"] or insecure or is_loopback(options["listen"])):
+        raise Error(
+            f"other machines can reach listen={options['listen']!r}, so join() needs the cluster's keys: make them "
+            "with `python -m memberd keys DIR`, give each member a copy, and pass keys=DIR. On one machine, "
+            f"listen='127.0.0.1:{port_of(options)}' needs none. If you trust every host in that network, "
+            "pass insecure=True"
+        )
+
+
+def join_options(
+    cluster: Any, seeds: Any, keys: Any, insecure: Any, tags: Any, phi_threshold: Any, **others: Any
+) -> Options:
+    """Refuses what no command line can hold, what the folder's name needs, and an open port without keys.
 
     The agent refuses all else that is wrong.
     """
@@ -79,10 +111,14 @@ def join_options(cluster: Any, seeds: Any, keys: Any, tags: Any, phi_threshold: 
     options["listen"], options["profile"] = options["listen"] or LISTEN_DEFAULT, options["profile"] or PROFILE_DEFAULT
     if not re.fullmatch(r".*:(0|[1-9][0-9]{0,4})", options["listen"]):
         raise Error(f"listen must be ADDRESS:PORT, not {options['listen']!r}")
+    check_encryption(options, insecure)
     return {
         **{name: value or None for name, value in options.items()},
         "seeds": sorted({seed_with_port(seed, port_of(options)) for text in seeds for seed in split_seeds(text)}),
         "tags": member_tags(tags),
+        "insecure": insecure,
+        # The flag also lifts the agent's guard against DNS rebinding, which a loopback port needs.
+        "http_public": bool(options["http"]) and not is_loopback(options["http"]),
         "phi_threshold": PHI_THRESHOLD_DEFAULT if phi_threshold is None else phi_threshold,
     }
 
@@ -101,7 +137,7 @@ def agent_arguments(options: Options, folder: str) -> list[str]:
     words.append(f"--phi-threshold={options['phi_threshold']}")
     # The agent needs UTF-8, whatever this program's locale is.
     words += [os.fsdecode(f"--tag={tag}={value}".encode()) for tag, value in options["tags"].items()]
-    words += ["--http-public"] * bool(options["http"]) + ["--insecure"] * (not options["keys"])
+    words += ["--http-public"] * options["http_public"] + ["--insecure"] * options["insecure"]
     return [
         *words,
         "--runtime-dir",
