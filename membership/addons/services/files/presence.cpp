@@ -137,6 +137,14 @@ void Presence::set_vips(nlohmann::json vips) {
     }
 }
 
+void Presence::set_items(nlohmann::json items, const std::string& fault) {
+    if (items != items_ || fault != items_fault_) {
+        items_ = std::move(items);
+        items_fault_ = fault;
+        update_report();
+    }
+}
+
 void Presence::set_hook_errors(const std::string& service,
                                const std::string& promotion,
                                const std::string& demotion) {
@@ -401,8 +409,11 @@ void Presence::update_report() {
             document["waits_for"] = "another service holds its virtual IP";
         }
     }
+    if (!items_.is_null()) {
+        document["items"] = items_;
+    }
     const std::string outage = !outage_.empty()  ? outage_
-                               : !is_late_       ? ""
+                               : !is_late_       ? items_fault_
                                : checks_.empty() ? no_answer()
                                                  : problem();
     if (!outage.empty()) {

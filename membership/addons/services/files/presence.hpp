@@ -87,6 +87,10 @@ class Presence {
     // See VirtualIps::report().
     void set_vips(nlohmann::json vips);
 
+    // The work items of `memberctl run --each`, for this machine only. All members see `fault`,
+    // unless it is empty.
+    void set_items(nlohmann::json items, const std::string& fault);
+
     // Why this hot standby can't be promoted or demoted, for the status screen. Empty: no fault.
     void set_hook_errors(const std::string& service,
                          const std::string& promotion,
@@ -178,6 +182,8 @@ class Presence {
     // The latest. Readers of the request `checks` expect these keys in each report.
     nlohmann::json report_{{"source", ""}, {"service", ""}, {"checks", nlohmann::json::array()}};
     nlohmann::json vips_;
+    nlohmann::json items_;
+    std::string items_fault_;
     nlohmann::json hook_errors_;  // null if there is none
     Duration last_run_length_{};  // of the run that has failed
     Instant proven_at_ = kNever;  // when the failure is over, if the program still runs then
