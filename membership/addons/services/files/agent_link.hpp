@@ -7,6 +7,7 @@
 //     agent_link.work(now);
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
@@ -53,6 +54,9 @@ class AgentLink {
     void set_offer(const ServiceInstance& offer);
 
     [[nodiscard]] const std::string& service() const { return offered_.service; }
+
+    // The instance's number on this member. 0 until the agent has chosen it.
+    [[nodiscard]] std::uint32_t number() const { return offered_.number; }
 
     // The JSON object that `memberctl checks` shows for the instance. Empty: nothing.
     void set_report(const std::string& report) { report_ = report; }
