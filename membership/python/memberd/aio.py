@@ -29,6 +29,7 @@ import contextlib
 import inspect
 import logging
 import os
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator, Iterable, Mapping
 from typing import Any, Generic, TypeVar
 
@@ -42,6 +43,7 @@ from .database.storage import choose_storage
 from .handoff.state import DEFAULT_LIMIT_S
 from .keep.keeping import LoopState, refuse_shared_port
 from .keep.task_alarm import TaskAlarm
+from .local_api.jobs import STILL_DUE
 from .process.hosts import is_end_of_loop_orderly
 from .shard.aio import Shard
 from .shard.alarm_schedule import MAX_HANDLERS
@@ -75,13 +77,15 @@ class Opening(Generic[T]):
 
     async def __aenter__(self) -> T:
         self._opened = await self._opening
+        if isinstance(self._opened, Lease):
+            self._opened._lease._refuse_ended_job()
         return self._opened
 
     async def __aexit__(self, _kind: Any = None, error: BaseException | None = None, _traceback: Any = None) -> None:
         opened: object = self._opened
         if isinstance(opened, Cluster):
             opened._latest.registrar.note_exception(error)
-        await self._close(self._opened)
+        await (opened._release(error) if isinstance(opened, Lease) else self._close(self._opened))
 
 
 class Registration:
@@ -278,6 +282,7 @@ class Lease:
     name: str
     token: int
     problem: str
+    job_failure: str
 
     def __init__(self, lease: memberd.Lease) -> None:
         self._lease = lease
@@ -290,8 +295,11 @@ class Lease:
         return self._lease.is_held()
 
     async def release(self) -> None:
-        """Returns when the next candidate can acquire the lease."""
-        await in_thread(self._lease.release)
+        """Returns when the next candidate can acquire the lease. See memberd.Lease.release() for a job."""
+        await self._release(sys.exc_info()[1])
+
+    async def _release(self, error: BaseException | None) -> None:
+        await in_thread(self._lease._release, self._lease._result_line(error))
 
 
 class Cluster:
@@ -435,7 +443,7 @@ class Cluster:
             try:
                 await in_thread(lease.wait_for_turn)
             except asyncio.CancelledError:
-                start_own_thread(lease.release)
+                start_own_thread(lambda: lease._release(STILL_DUE))
                 raise
             return Lease(lease)
 

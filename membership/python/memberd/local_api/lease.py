@@ -9,6 +9,7 @@ import os
 import select
 import socket
 import subprocess
+import sys
 import threading
 import time
 import weakref
@@ -20,6 +21,7 @@ from ..base.callbacks import check_callback, run_coroutine
 from ..base.error import Error
 from ..base.problem import Problem
 from ..base.threads import close_inherited, park_inherited_thread, start_own_thread, start_thread
+from .jobs import STILL_DUE, JobDone, JobFailed, result_line
 
 TURN_MS = 500
 END_PATIENCE_S = 5  # The helper releases the lease within 3 s.
@@ -54,6 +56,8 @@ class Lease:
 
     token is the fencing token: it grows with every holder. Send it with each write, and let the receiver refuse lower
     ones.
+
+    job_failure says when and where the job has failed, if that is why a lease with `once` isn't held. Else it is empty.
     """
 
     def __init__(
@@ -112,6 +116,8 @@ class Lease:
         command += [] if once is None else ["--once", f"{int(once * 1000)}ms"]
         command += [] if freeze_timeout is None else ["--freeze-timeout", f"{int(freeze_timeout * 1000)}ms"]
         self._is_job, self._is_done = once is not None, False
+        self.job_failure = ""
+        self._earlier_error = sys.exc_info()[1]  # A job may run inside an `except` block.
         living.add(self)
         with theirs:
             try:
@@ -133,17 +139,31 @@ class Lease:
             with self._changed:
                 self._changed.wait_for(lambda: bool(self.token) or self._has_ended)
         except BaseException:  # such as Ctrl-C
-            self.release()
+            self._release(STILL_DUE)
             raise
         if not self.token and not self._is_done:
             self.release()
             raise Error(f"no lease of {self.name}: {self.problem}")
 
     def __enter__(self) -> Lease:
+        if self._is_done:
+            self.release()
+        self._refuse_ended_job()
         return self
 
-    def __exit__(self, *_: Any) -> None:
-        self.release()
+    def __exit__(self, _kind: Any = None, error: BaseException | None = None, _traceback: Any = None) -> None:
+        self._release(self._result_line(error))
+
+    def _refuse_ended_job(self) -> None:
+        if self.job_failure:
+            raise JobFailed(f"the job {self.name} {self.job_failure}")
+        if self._is_done:
+            raise JobDone(f"another process has done the job {self.name}")
+
+    def _result_line(self, error: BaseException | None) -> bytes:
+        if not self._is_job or threading.current_thread() is self._caller:  # on_end() interrupts the job.
+            return STILL_DUE
+        return result_line(None if error is self._earlier_error else error)
 
     def is_held(self) -> bool:
         """If False, another candidate may soon hold the lease. Then it never becomes True again. Never waits."""
@@ -154,16 +174,22 @@ class Lease:
         return time.clock_gettime_ns(time.CLOCK_BOOTTIME) < self._deadline
 
     def release(self) -> None:
-        """Returns when the next candidate can acquire the lease."""
+        """Returns when the next candidate can acquire the lease.
+
+        A job then counts as done. In an `except` or `finally` block, the exception decides, as at the end of `with`.
+        """
+        self._release(self._result_line(sys.exc_info()[1]))
+
+    def _release(self, result: bytes) -> None:
         if os.getpid() != self._owner:
             return
         with self._changed:
-            if self._is_job and not self._has_ended:
+            if result and not self._has_ended:
                 try:
-                    self._socket.send(b"done\n")
+                    self._socket.send(result)
                 except OSError as error:
                     log.warning(
-                        "the job %s isn't recorded as done, so it may run again: its helper has ended (%s)",
+                        "the end of the job %s isn't recorded, so it may run again: its helper has ended (%s)",
                         self.name,
                         error,
                     )
@@ -223,9 +249,11 @@ class Lease:
             self.problem = self.problem or Problem("", text)
         elif what == "lost":
             self._end(text)
+        elif what == "failed":  # `done` follows.
+            self.job_failure = f"failed {text}"
         elif what == "done":
             self._is_done = True
-            self._end("it is done")
+            self._end(f"it {self.job_failure}" if self.job_failure else "it is done")
 
     def _end(self, problem: str) -> None:
         if not self._has_ended:
