@@ -428,12 +428,12 @@ void StatusAnnouncer::announce(const std::vector<TagList>& choices) {
     if (core_.engine.is_kept_out() || parts_.metadata.returns_at()) {
         return;
     }
-    for (const TagList& tags : choices) {
-        if (parts_.metadata.has_own_tags(kStatusTagPrefix, tags) ||
-            parts_.metadata.set_own_tags(kStatusTagPrefix, tags)) {
-            return;
-        }
-    }
+    const auto fitting = std::ranges::find_if(choices, [this](const TagList& tags) {
+        return parts_.metadata.has_own_tags(kStatusTagPrefix, tags) ||
+               parts_.metadata.set_own_tags(kStatusTagPrefix, tags);
+    });
+    // The last two choices of StatusKeeper::tags() don't say that they are incomplete.
+    parts_.metadata.set_status_omitted(choices.end() - fitting <= 2);
 }
 
 void StatusAnnouncer::compare_keys() {

@@ -24,6 +24,9 @@ constexpr Duration kFindOthersFor = 10s;
 constexpr Duration kLossCheckInterval = 20s;
 constexpr Duration kClockWrongMin = 2s;
 constexpr int kPeriodsAway = 16;
+constexpr std::string_view kTroubleStatusOmitted =
+    "has no room in its tags to report its services and faults";
+static_assert(kTroubleStatusOmitted.size() <= kTroubleBytesMax);
 
 bool has_key(const TagList& tags, std::string_view key) {
     return std::any_of(tags.begin(), tags.end(),
@@ -140,6 +143,12 @@ bool OwnMetadata::set_own_tags(std::string_view prefix, TagList tags) {
     return true;
 }
 
+void OwnMetadata::set_status_omitted(bool is_omitted) {
+    if (std::exchange(is_status_omitted_, is_omitted) != is_omitted && !announce(attributes_)) {
+        is_status_omitted_ = !is_omitted;
+    }
+}
+
 bool OwnMetadata::has_own_tags(std::string_view prefix, const TagList& tags) const {
     TagList present;
     std::copy_if(own_tags_.begin(), own_tags_.end(), std::back_inserter(present),
@@ -157,7 +166,10 @@ bool OwnMetadata::announce_before_status_tags(const Attributes& attributes) {
     std::erase_if(own_tags_,
                   [](const auto& tag) { return tag.first.starts_with(kStatusTagPrefix); });
     const TagList links_before = std::exchange(link_tags_, {});
+    const bool was_omitted =
+        std::exchange(is_status_omitted_, is_status_omitted_ || own_tags_ != before);
     if (!announce(attributes)) {
+        is_status_omitted_ = was_omitted;
         own_tags_ = before;
         link_tags_ = links_before;
         return false;
@@ -261,6 +273,7 @@ bool OwnMetadata::announce(Attributes attributes) {
                              ? fmt::format("{}process {}", kTroubleStopped, stopped_pid_)
                          : loss_.is_high()       ? kCauseLosesPackets
                          : !key_trouble_.empty() ? key_trouble_
+                         : is_status_omitted_    ? std::string(kTroubleStatusOmitted)
                                                  : clock_trouble();
     if (!check_tags(attributes.tags) ||
         !core_.engine.set_attributes(core_.now, attributes, core_.out)) {

@@ -57,6 +57,9 @@ class OwnMetadata {
     // Replaces memberd's own tags whose names begin with `prefix`. They win over the operator's.
     // Returns false and changes nothing if the metadata would be too large.
     bool set_own_tags(std::string_view prefix, TagList tags);
+    // Announces whether the tags lack faults or declarations without saying so. That needs no tag,
+    // so peers never take a member whose tags are full for a healthy one.
+    void set_status_omitted(bool is_omitted);
     // True if set_own_tags() would change nothing.
     [[nodiscard]] bool has_own_tags(std::string_view prefix, const TagList& tags) const;
     // Like set_own_tags(), for the tags about broken links, which no other call replaces.
@@ -113,6 +116,7 @@ class OwnMetadata {
     std::string key_trouble_;
     pid_t stopped_pid_ = 0;
     bool is_keyless_while_stopped_ = false;
+    bool is_status_omitted_ = false;
 };
 
 }  // namespace memberd

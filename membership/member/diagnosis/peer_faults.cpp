@@ -117,9 +117,9 @@ void PeerFaults::announce_without_agent() {
         tags.emplace_back(kFirstFindingsTag, '[' + findings().front().dump(-1, ' ', true) + ']');
     }
     // New metadata would refute the death of a member that must wait before it rejoins.
-    if (!metadata_.has_own_tags(kFirstFindingsTag, tags) && !core_.engine.is_kept_out() &&
-        !metadata_.returns_at()) {
-        metadata_.set_own_tags(kFirstFindingsTag, std::move(tags));
+    if (!core_.engine.is_kept_out() && !metadata_.returns_at()) {
+        metadata_.set_status_omitted(!metadata_.has_own_tags(kFirstFindingsTag, tags) &&
+                                     !metadata_.set_own_tags(kFirstFindingsTag, tags));
     }
 }
 
