@@ -40,6 +40,7 @@ struct Surroundings {
     std::set<std::string> followed;   // the services with `follow`
     std::vector<std::string> only;    // services that no other member serves now
     std::vector<std::string> others;  // members that could take a job
+    std::vector<std::string> moving;  // services whose work items other members have yet to take
 };
 
 // Adds the services of this machine for which the agent lists no instance.
@@ -60,6 +61,9 @@ Status add_unlisted(Session& session, Surroundings& found) {
     for (const Document& report : *reports) {
         if (text_at(report, "source") == "memberctl run") {
             found.services.insert(text_at(report, "service"));
+        }
+        if (true_at(at(report, "items"), "can_move")) {
+            found.moving.push_back(text_at(report, "service"));
         }
     }
     return {};
@@ -289,6 +293,11 @@ class Evacuation {
         }
         Result<Surroundings> around = look_around(session_, self_, is_here_);
         Obstacle obstacle = move_leases(around, limit);
+        // `memberctl run --each` notices the maintenance by itself.
+        if (obstacle.text.empty() && !has_ended_ && !around->moving.empty()) {
+            obstacle = {
+                fmt::format("the work items of {} have not moved yet", few_of(around->moving))};
+        }
         if (obstacle.text.empty() && is_here_ && !around->services.empty()) {
             obstacle = await_traffic(*around, begin, limit);
         }

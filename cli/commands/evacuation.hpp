@@ -1,5 +1,5 @@
-// The wait of `maintenance on`: moves a machine's leases away, and waits until its services have
-// answered their requests.
+// The wait of `maintenance on`: moves a machine's leases away, and waits until its work items have
+// moved, and its services have answered their requests.
 //
 // The machine can go only while it is in maintenance, and each service that this maintenance has
 // moved runs on another machine. Scripts retry, so the agent remembers those services, except for

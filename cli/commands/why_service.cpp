@@ -423,6 +423,46 @@ std::vector<TimedLine> timeline_of(const std::vector<Term>& terms) {
     return lines;
 }
 
+Document terms_document(const ServiceCase& about) {
+    Document terms = Document::array();
+    for (const Term& term : terms_of(about.service, about.history)) {
+        terms.push_back({{"member", term.member},
+                         {"begin", term.begin ? Document(rfc3339(*term.begin)) : Document()},
+                         {"end", term.end ? Document(rfc3339(*term.end)) : Document()},
+                         {"reason", term.reason}});
+    }
+    return terms;
+}
+
+// The work items of `run --each` that are in a crash loop on this machine. No other one knows them.
+Result<Document> ask_for_failing_items(Session& session, const std::string& service) {
+    const auto reports =
+        session.unless_absent(session.ask_quietly("checks", Document::value_t::array));
+    if (!reports) {
+        return reports.error();
+    }
+    Document failing = Document::array();
+    for (const Document& report : reports->value_or(Document::array())) {
+        if (text_at(report, "service") == service) {
+            const Document& own = array_at(at(report, "items"), "failing");
+            failing.insert(failing.end(), own.begin(), own.end());
+        }
+    }
+    return failing;
+}
+
+std::string failing_items_text(const Document& failing, const Look& look) {
+    std::string text;
+    for (const Document& group : failing) {
+        const std::uint32_t more = uint32_at(group, "more");
+        const std::string sentence = fmt::format(
+            "On this machine, these work items keep failing ({}): {}{}", text_at(group, "end"),
+            text_at(group, "names"), more == 0 ? "" : fmt::format(" and {} more", more));
+        text += '\n' + wrapped(printable(sentence), 0, look.columns) + '\n';
+    }
+    return text;
+}
+
 }  // namespace
 
 std::vector<Term> terms_of(const std::string& service, const TypedEvents& history) {
@@ -507,19 +547,18 @@ int run_why_service(Session& session) {
             about.holders = holders.list();
         }
     }
-    Document terms = Document::array();
-    for (const Term& term : terms_of(about.service, about.history)) {
-        terms.push_back({{"member", term.member},
-                         {"begin", term.begin ? Document(rfc3339(*term.begin)) : Document()},
-                         {"end", term.end ? Document(rfc3339(*term.end)) : Document()},
-                         {"reason", term.reason}});
+    const Result<Document> failing = ask_for_failing_items(session, about.service);
+    if (!failing) {
+        return session.fail(failing.error());
     }
     const std::string reason = units::reason_here(about.service);
     return session.print({{"service", about.service},
                           {"holders", about.holders ? *about.holders : Document()},
-                          {"turns", terms},
-                          {"obstacles", obstacles_of(about)}},
+                          {"turns", terms_document(about)},
+                          {"obstacles", obstacles_of(about)},
+                          {"failing_items", *failing}},
                          why_service_text(about, os_wall_time(), session.console().look()) +
+                             failing_items_text(*failing, session.console().look()) +
                              (stuck.empty() ? "" : '\n' + printable(stuck) + ".\n") +
                              (reason.empty() ? "" : "\nOn this machine: " + reason + ".\n"));
 }

@@ -6,26 +6,14 @@
 
 namespace memberd::failover {
 
-void LineOwner::update(Instant now, const View& view) {
+void LineOwner::update(Instant now, const View& view, const std::string& instance) {
     look_again_at_ = kNever;
     if (view.epoch() != epoch_) {
         epoch_ = view.epoch();
         found_at_ = now + kFinding;
     }
     const Ring next = service_ring(view, service_, ring_);
-    bool is_registered = false;
-    others_.clear();
-    for (const RingMember& instance : next.members()) {
-        const MemberInfo* const member = view.find(instance.runs_on);
-        const bool is_own = instance.runs_on == view.agent();
-        is_registered = is_registered || is_own;
-        const auto address =
-            is_own || member == nullptr ? std::nullopt : parse_endpoint(member->address);
-        if (address) {
-            others_.push_back(*address);
-        }
-    }
-    if (!is_registered) {
+    if (next.find(instance) == nullptr) {
         return;
     }
     if (now < found_at_ && !is_found(view, next)) {
@@ -33,7 +21,7 @@ void LineOwner::update(Instant now, const View& view) {
         return;
     }
     found_at_ = now;
-    member_ = view.agent();
+    instance_ = instance;
     ring_ = next;
 }
 
@@ -51,7 +39,7 @@ bool LineOwner::is_found(const View& view, const Ring& next) const {
 
 bool LineOwner::has(std::string_view line) const {
     const RingMember* const owner = ring_.owner(ring_key_hash(line));
-    return owner != nullptr && owner->runs_on == member_;
+    return owner != nullptr && owner->name == instance_;
 }
 
 }  // namespace memberd::failover

@@ -1,6 +1,6 @@
 // Decides which work items this machine runs: those that the service's ring assigns to it.
 //
-// While the agent restarts, the last ring stays in force. line_others.hpp finds out whether peers
+// While the agent restarts, the last ring stays in force. line_agent.hpp finds out whether peers
 // have taken over meanwhile.
 #pragma once
 
@@ -8,10 +8,8 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "detector/base/time.hpp"
-#include "gossip/wire/endpoint.hpp"
 #include "membership/ring/ring.hpp"
 #include "membership/view.hpp"
 
@@ -25,19 +23,16 @@ class LineOwner {
 
     explicit LineOwner(std::string service) : service_(std::move(service)) {}
 
-    // Call it after each change of the view, and at wake_at().
-    void update(Instant now, const View& view);
+    // Call it after each change of the view, and at wake_at(). `instance` is this process's name.
+    void update(Instant now, const View& view, const std::string& instance);
 
     // False until a trusted ring includes this machine.
-    [[nodiscard]] bool is_known() const { return !member_.empty(); }
+    [[nodiscard]] bool is_known() const { return !instance_.empty(); }
 
     [[nodiscard]] bool has(std::string_view line) const;
 
     // Peers have taken over. This machine owns no lines until update() finds it on the ring again.
-    void leave() { member_.clear(); }
-
-    // The agents of the other machines that share the lines.
-    [[nodiscard]] const std::vector<Endpoint>& others() const { return others_; }
+    void leave() { instance_.clear(); }
 
     [[nodiscard]] Instant wake_at() const { return look_again_at_; }
 
@@ -45,8 +40,7 @@ class LineOwner {
     [[nodiscard]] bool is_found(const View& view, const Ring& next) const;
 
     std::string service_;
-    std::string member_;  // this machine; empty: it has no lines
-    std::vector<Endpoint> others_;
+    std::string instance_;     // of this process; empty: it has no lines
     Ring ring_;                // the latest that could be trusted
     std::uint64_t epoch_ = 0;  // the agent's run
     Instant found_at_;         // when the agent should know all peers at the latest

@@ -1,67 +1,73 @@
 #include "cli/run_each/line_processes.hpp"
 
 #include <algorithm>
-#include <array>
-#include <csignal>
-#include <sys/signalfd.h>
-#include <sys/wait.h>
+#include <cerrno>
 #include <system_error>
 #include <unistd.h>
 #include <utility>
 
+#include <fmt/format.h>
+
 #include "membership/addons/failover/process/programs.hpp"
-#include "membership/os/os_clock.hpp"
+#include "membership/addons/services/registry/program_reports.hpp"
+#include "membership/config/words.hpp"
 #include "membership/os/process_tree.hpp"
 
 namespace memberd::failover {
 namespace {
 
-constexpr Duration kEndTimeout = std::chrono::seconds(30);
 constexpr Duration kKillAgain = std::chrono::seconds(1);
-constexpr Duration kLookForProcesses =
-    std::chrono::milliseconds(50);  // at what a process has left behind
+// No event tells of the end of what a process has left behind, or of room in the watchdog's queue.
+constexpr Duration kLookForProcesses = std::chrono::milliseconds(50);
 // A process that has run for this long resets its count of failures, and so its restart backoff.
 constexpr Duration kWasWell = std::chrono::seconds(60);
 constexpr int kPauseMaxS = 60;
-constexpr int kErrorsMax = 3;      // in a row, until a command doesn't work here
-constexpr int kStartsAtOnce = 20;  // per call, so that the caller's loop stays responsive
+constexpr int kErrorsOfCrashLoop = 2;  // in a row
+constexpr int kErrorsMax = 3;          // in a row, until a command doesn't work here
+// More would fill the watchdog's queue, which then drops the actions for health checks.
+constexpr std::size_t kStartsAtOnce = 20;
 
-std::vector<std::string> with_line(std::vector<std::string> command, const std::string& line) {
-    for (std::string& word : command) {
-        for (std::size_t at = 0; (at = word.find("{}", at)) != std::string::npos;) {
-            word.replace(at, 2, line);
-            at += line.size();
-        }
-    }
-    return command;
+bool is_group_empty(pid_t group) {
+    return ::kill(-group, 0) != 0 && errno == ESRCH;
 }
 
 }  // namespace
 
-LineProcesses::LineProcesses(std::vector<std::string> command, Environment environment, Say say)
-    : command_(std::move(command)),
-      environment_(std::move(environment)),
-      say_(std::move(say)) {
-    sigset_t children;
-    sigemptyset(&children);
-    sigaddset(&children, SIGCHLD);
-    ::pthread_sigmask(SIG_BLOCK, &children, nullptr);
-    ended_.reset(::signalfd(-1, &children, SFD_CLOEXEC | SFD_NONBLOCK));
-}
+LineProcesses::LineProcesses(Watchdog& watchdog, Stop stop, Say say)
+    : watchdog_(watchdog),
+      stop_(stop),
+      say_(std::move(say)) {}
 
-LineProcesses::~LineProcesses() {
-    for (const auto& [line, process] : processes_) {
-        kill(process);
+// Programs such as `timeout` and `su` start their command in another process group. Only while its
+// parent runs can that group be told from those of other work items.
+void LineProcesses::find_groups(const std::vector<Process*>& processes) {
+    std::set<pid_t> leaders;
+    for (const Process* const process : processes) {
+        leaders.insert(process->leader);
+    }
+    leaders.erase(0);
+    if (leaders.empty()) {
+        return;
+    }
+    auto found = groups_below(leaders);
+    for (Process* const process : processes) {
+        process->groups.merge(found[process->leader]);
+        process->groups.erase(::getpgrp());
     }
 }
 
 void LineProcesses::want(Instant now, const Lines& lines) {
+    std::vector<Process*> dropped;
     for (auto& [line, process] : processes_) {
-        const bool was_wanted = std::exchange(process.is_wanted, lines.contains(line));
-        if (was_wanted && !process.is_wanted && process.is_led) {
-            ::kill(process.group, SIGTERM);
-            process.kill_at = now + kEndTimeout;
+        process.is_wanted = lines.contains(line);
+        if (!process.is_wanted && process.leader != 0 && process.kill_at == kNever) {
+            process.kill_at = now + stop_.timeout;
+            dropped.push_back(&process);
         }
+    }
+    find_groups(dropped);
+    for (const Process* const process : dropped) {
+        ::kill(process->leader, stop_.signal);
     }
     for (const std::string& line : lines) {
         processes_.try_emplace(line);
@@ -69,106 +75,157 @@ void LineProcesses::want(Instant now, const Lines& lines) {
 }
 
 void LineProcesses::end(Instant now) {
+    std::vector<Process*> all;
     for (auto& [line, process] : processes_) {
         process.is_wanted = false;
-        process.kill_at = std::min(process.kill_at, now + kEndTimeout);
+        process.kill_at = std::min(process.kill_at, now + stop_.timeout);
+        all.push_back(&process);
     }
+    find_groups(all);
 }
 
 void LineProcesses::signal(int number) const {
-    for (const auto& [line, process] : processes_) {
-        if (process.is_led) {
-            ::kill(process.group, number);
-        }
+    for (const auto& [leader, line] : leaders_) {
+        ::kill(leader, number);
     }
 }
 
-void LineProcesses::kill(const Process& process) {
-    if (process.is_led) {
-        kill_helper(process.group);
-    } else if (process.group > 0) {
-        ::kill(-process.group, SIGKILL);
+void LineProcesses::on_report(Instant now, const WatchdogReport& report) {
+    using Kind = WatchdogReport::Kind;
+    if (report.kind == Kind::Ended) {
+        on_end(now, report);
+    } else if ((report.kind == Kind::Started || report.kind == Kind::Failed) &&
+               !starting_.empty()) {
+        on_start(now, report);
     }
 }
 
-void LineProcesses::work(Instant now) {
-    reap(now);
-    int starts = 0;
-    for (auto& [line, process] : processes_) {
-        if (now >= process.kill_at) {
-            kill(process);
-            process.kill_at = now + kKillAgain;
-        }
-        if (!process.is_led && process.group > 0 && ::kill(-process.group, 0) != 0) {
-            process.group = 0;
-        }
-        if (process.group == 0) {
-            process.kill_at = kNever;
-            if (process.is_wanted && now >= process.start_at && error_ == 0 &&
-                ++starts <= kStartsAtOnce) {
-                start(now, line, process);
-            }
-        }
-    }
-    std::erase_if(processes_, [](const auto& entry) {
-        return !entry.second.is_wanted && entry.second.group == 0;
-    });
-}
-
-void LineProcesses::start(Instant now, const std::string& line, Process& process) {
-    const Spawned spawned = spawn({with_line(command_, line), true}, environment_, SIGTERM);
-    if (spawned.error != 0 && !has_started_) {
-        error_ = spawned.error;
-        return;
-    }
-    if (spawned.error != 0) {
-        process.started_at = now;
-        pause(now, line, process, true,
-              "can't be run: " + std::generic_category().message(spawned.error));
-        return;
-    }
-    has_started_ = true;
-    process.group = spawned.pid;
-    process.is_led = true;
+void LineProcesses::on_start(Instant now, const WatchdogReport& report) {
+    auto& entry = *processes_.find(starting_.front());
+    starting_.pop_front();
+    auto& [line, process] = entry;
+    process.is_starting = false;
     process.started_at = now;
+    if (report.kind == WatchdogReport::Kind::Started) {
+        has_started_ = true;
+        process.leader = report.value;
+        process.groups = {process.leader};
+        leaders_[process.leader] = line;
+        if (!process.is_wanted) {
+            process.kill_at = now + stop_.timeout;
+            ::kill(process.leader, stop_.signal);
+        }
+    } else if (has_started_ || report.value == E2BIG) {  // A long item is no wrong command.
+        process.last_end = std::generic_category().message(report.value);
+        ++process.errors;
+        pause(now, entry, "can't be run: " + process.last_end);
+    } else {
+        error_ = report.value;
+    }
 }
 
-void LineProcesses::reap(Instant now) {
-    std::array<char, 4096> news{};
-    while (::read(ended_.get(), news.data(), news.size()) > 0) {
+void LineProcesses::on_end(Instant now, const WatchdogReport& report) {
+    const auto known = leaders_.extract(report.process);
+    if (known.empty()) {
+        return;
     }
-    int status = 0;
-    pid_t pid = 0;
-    while ((pid = ::waitpid(-1, &status, WNOHANG)) > 0) {
-        const auto found = std::find_if(
-            processes_.begin(), processes_.end(),
-            [pid](const auto& entry) { return entry.second.is_led && entry.second.group == pid; });
-        if (found == processes_.end()) {
-            continue;
-        }
-        auto& [line, process] = *found;
-        process.is_led = false;
-        ::kill(-pid, SIGTERM);  // what it has left behind
-        if (process.kill_at == kNever) {
-            process.kill_at = now + kEndTimeout;
-            const bool is_error = !WIFEXITED(status) || WEXITSTATUS(status) != 0;
-            pause(now, line, process, is_error, end_text(status));
-        }
+    auto& entry = *processes_.find(known.mapped());
+    Process& process = entry.second;
+    process.leader = 0;
+    for (const pid_t group : process.groups) {
+        ::kill(-group, stop_.signal);  // what the process has left behind
+    }
+    if (process.kill_at == kNever) {
+        process.kill_at = now + stop_.timeout;
+        process.last_end = failure_text(report.value);
+        const bool is_error = report.value != 0 && now - process.started_at < kWasWell;
+        process.errors = is_error ? process.errors + 1 : 0;
+        pause(now, entry, end_text(report.value));
     }
 }
 
 void LineProcesses::pause(Instant now,
-                          const std::string& line,
-                          Process& process,
-                          bool is_error,
-                          const std::string& reason) {
-    const bool was_well = now - process.started_at >= kWasWell;
-    process.failures = was_well ? 1 : process.failures + 1;
-    process.errors = was_well || !is_error ? 0 : process.errors + 1;
+                          Processes::value_type& entry,
+                          const std::string& what_happened) {
+    auto& [line, process] = entry;
+    process.last_run = now - process.started_at;
+    process.failures = process.last_run >= kWasWell ? 1 : process.failures + 1;
     const int pause_s = std::min(kPauseMaxS, 1 << std::min(process.failures - 1, 10));
     process.start_at = now + std::chrono::seconds(pause_s);
-    say_(line + ": the command " + reason + "; it starts again in " + std::to_string(pause_s) +
-         " s");
+    say_(fmt::format("{}: the command {}; it starts again in {} s", line, what_happened, pause_s));
+}
+
+void LineProcesses::kill_overdue(Instant now) {
+    std::vector<Process*> overdue;
+    for (auto& [line, process] : processes_) {
+        if (now < process.kill_at) {
+            continue;
+        }
+        overdue.push_back(&process);
+        process.kill_at = now + kKillAgain;
+        if (!std::exchange(process.is_killed, true)) {
+            say_(fmt::format("{}: the command has not stopped within {}, so it is killed", line,
+                             duration_text(stop_.timeout)));
+        }
+    }
+    find_groups(overdue);
+    for (const Process* const process : overdue) {
+        for (const pid_t group : process->groups) {
+            ::kill(-group, SIGKILL);
+        }
+        if (process->leader != 0) {
+            ::kill(process->leader, SIGKILL);  // It may have left its group.
+        }
+    }
+}
+
+void LineProcesses::work(Instant now) {
+    for (auto& [line, process] : processes_) {
+        if (process.leader == 0) {
+            std::erase_if(process.groups, is_group_empty);
+        }
+        if (process.runs()) {
+            continue;
+        }
+        process.kill_at = kNever;
+        process.is_killed = false;
+        if (process.is_wanted && now >= process.start_at && error_ == 0 &&
+            starting_.size() < kStartsAtOnce && watchdog_.start_item(line)) {
+            process.is_starting = true;
+            starting_.push_back(line);
+        }
+    }
+    std::erase_if(processes_, [](const auto& entry) {
+        return !entry.second.is_wanted && !entry.second.runs();
+    });
+    kill_overdue(now);
+}
+
+bool LineProcesses::wants(const std::string& line) const {
+    const auto found = processes_.find(line);
+    return found != processes_.end() && found->second.is_wanted;
+}
+
+std::vector<std::string> LineProcesses::running() const {
+    std::vector<std::string> lines;
+    for (const auto& [line, process] : processes_) {
+        if (process.runs()) {
+            lines.push_back(line);
+        }
+    }
+    return lines;
+}
+
+FailingLines LineProcesses::failing(Instant now) const {
+    FailingLines result;
+    for (const auto& [line, process] : processes_) {
+        const bool is_proven =
+            process.leader != 0 && now >= process.started_at + proven_after(process.last_run);
+        if (process.is_wanted && process.errors >= kErrorsOfCrashLoop && !is_proven) {
+            result[process.last_end].push_back(line);
+        }
+    }
+    return result;
 }
 
 bool LineProcesses::all_fail() const {
@@ -180,16 +237,18 @@ bool LineProcesses::all_fail() const {
 
 bool LineProcesses::has_worked(Instant now) const {
     return std::any_of(processes_.begin(), processes_.end(), [now](const auto& entry) {
-        return entry.second.is_led && now >= entry.second.started_at + kWasWell;
+        return entry.second.leader != 0 && now >= entry.second.started_at + kWasWell;
     });
 }
 
-Instant LineProcesses::wake_at() const {
+Instant LineProcesses::wake_at(Instant now) const {
     Instant result = kNever;
     for (const auto& [line, process] : processes_) {
-        const bool is_leftover = process.group > 0 && !process.is_led;
-        result = std::min({result, process.kill_at, process.group == 0 ? process.start_at : kNever,
-                           is_leftover ? os_now() + kLookForProcesses : kNever});
+        result = std::min(result, process.kill_at);
+        if (process.leader == 0 && !process.is_starting) {
+            const bool is_polled = process.runs() || now >= process.start_at;
+            result = std::min(result, is_polled ? now + kLookForProcesses : process.start_at);
+        }
     }
     return result;
 }

@@ -1,42 +1,58 @@
 // Keeps one process running for each work item, and restarts an ended process with a backoff.
 //
-// Each process has its own process group, which must end before the item's next process starts. Use
-// from one thread, and construct before other threads start: the constructor blocks SIGCHLD.
+// One watchdog starts all processes, and kills them if memberctl dies. Each has a process group of
+// its own. An item has ended when that group is empty, and so are the groups that the process's
+// descendants had when it was told to stop. Use from one thread.
 #pragma once
 
+#include <csignal>
+#include <deque>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <sys/types.h>
 #include <vector>
 
 #include "cli/run_each/line_file.hpp"
-#include "detector/base/owned_fd.hpp"
 #include "detector/base/time.hpp"
-#include "membership/os/spawn.hpp"
+#include "membership/addons/failover/process/watchdog.hpp"
 
 namespace memberd::failover {
+
+// The work items that are in a crash loop, by how their last process has ended.
+using FailingLines = std::map<std::string, std::vector<std::string>>;
 
 class LineProcesses {
   public:
     using Say = std::function<void(const std::string& sentence)>;
 
-    // In the command, {} stands for the line.
-    LineProcesses(std::vector<std::string> command, Environment environment, Say say);
-    ~LineProcesses();  // Kills all processes.
-    LineProcesses(const LineProcesses&) = delete;
-    LineProcesses& operator=(const LineProcesses&) = delete;
+    struct Stop {
+        int signal = SIGTERM;
+        Duration timeout{};  // from the signal to SIGKILL
+    };
 
-    // Runs exactly these work items. A dropped item's process gets SIGTERM, then SIGKILL if slow.
+    // `watchdog` must outlive this object, and have the option `runs_items`.
+    LineProcesses(Watchdog& watchdog, Stop stop, Say say);
+
+    // Runs exactly these work items. A dropped item's process gets the stop signal.
     void want(Instant now, const Lines& lines);
     // Like want() with no lines, but the caller sends the signal.
     void end(Instant now);
     void signal(int number) const;
 
+    void on_report(Instant now, const WatchdogReport& report);
     void work(Instant now);
+
+    [[nodiscard]] bool wants(const std::string& line) const;
+
+    // The work items that have a process, also one that is starting or stopping.
+    [[nodiscard]] std::vector<std::string> running() const;
 
     // Nothing runs, and nothing should.
     [[nodiscard]] bool empty() const { return processes_.empty(); }
+
+    [[nodiscard]] FailingLines failing(Instant now) const;
 
     // True if the command keeps failing for every work item, which suggests a fault of the machine.
     [[nodiscard]] bool all_fail() const;
@@ -47,39 +63,42 @@ class LineProcesses {
     // The errno if the very first process couldn't be started, which means a wrong command; else 0.
     [[nodiscard]] int error() const { return error_; }
 
-    // Readable when a process has ended.
-    [[nodiscard]] int descriptor() const { return ended_.get(); }
-
-    [[nodiscard]] Instant wake_at() const;
+    [[nodiscard]] Instant wake_at(Instant now) const;
 
   private:
     struct Process {
         bool is_wanted = true;
-        pid_t group = 0;      // 0: none. Its first process has the same id.
-        bool is_led = false;  // The first process runs.
+        bool is_starting = false;  // The watchdog has yet to answer.
+        pid_t leader = 0;          // the process that the watchdog has started; 0: it has ended
+        std::set<pid_t> groups;    // that may still have a process
         Instant started_at;
         Instant start_at;
         Instant kill_at = kNever;  // set while the process is stopping
-        int failures = 0;          // early exits in a row
-        int errors = 0;            // the early exits that were errors
+        bool is_killed = false;
+        int failures = 0;  // early exits in a row
+        int errors = 0;    // the early exits that were errors
+        Duration last_run{};
+        std::string last_end;  // such as "exit code 1"
+
+        [[nodiscard]] bool runs() const { return is_starting || !groups.empty(); }
     };
 
-    void start(Instant now, const std::string& line, Process& process);
-    void reap(Instant now);
-    void pause(Instant now,
-               const std::string& line,
-               Process& process,
-               bool is_error,
-               const std::string& reason);
-    static void kill(const Process& process);
+    using Processes = std::map<std::string, Process>;  // by line
 
-    const std::vector<std::string> command_;
-    const Environment environment_;
+    static void find_groups(const std::vector<Process*>& processes);
+    void on_start(Instant now, const WatchdogReport& report);
+    void on_end(Instant now, const WatchdogReport& report);
+    void kill_overdue(Instant now);
+    void pause(Instant now, Processes::value_type& entry, const std::string& what_happened);
+
+    Watchdog& watchdog_;
+    const Stop stop_;
     const Say say_;
-    OwnedFd ended_;
     int error_ = 0;
     bool has_started_ = false;
-    std::map<std::string, Process> processes_;  // by line
+    Processes processes_;
+    std::deque<std::string> starting_;      // in the order of the watchdog's answers
+    std::map<pid_t, std::string> leaders_;  // the line of each
 };
 
 }  // namespace memberd::failover

@@ -9,45 +9,52 @@
 
 #include <fmt/format.h>
 
+#include "cli/run_each/line_agent.hpp"
+#include "cli/run_each/line_faults.hpp"
 #include "cli/run_each/line_file.hpp"
-#include "cli/run_each/line_others.hpp"
+#include "cli/run_each/line_handoff.hpp"
 #include "cli/run_each/line_owner.hpp"
+#include "cli/run_each/line_peers.hpp"
 #include "cli/run_each/line_processes.hpp"
-#include "cli/terminal/find_agent.hpp"
 #include "cli/terminal/session.hpp"
-#include "membership/client.hpp"
+#include "membership/client/subscription/followed_service.hpp"
+#include "membership/config/words.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::ctl {
 namespace {
 
+using failover::kLinesMax;
 using std::chrono::milliseconds;
 
-constexpr std::size_t kLinesMax = 1000;  // that one machine runs
-constexpr Duration kFindAgentEvery = std::chrono::seconds(1);
-// The client must be called this often.
-constexpr Duration kHearAgentEvery = milliseconds(500);
-constexpr Duration kHearAgentOften = milliseconds(50);  // until it is up to date
+constexpr Duration kItemStopTimeout = std::chrono::seconds(30);  // the default of --stop-timeout
+// Peers wait this much longer than the stop timeout. After a restart of its agent, a machine may
+// begin the stop late; and a killed process needs time to end.
+constexpr Duration kHandoffMargin = failover::LineOwner::kFinding + std::chrono::seconds(5);
 // A signal from systemd is forwarded after this delay. By then it is known whether systemd has sent
 // it to all processes of the unit.
 constexpr Duration kSignalSpread = milliseconds(500);
-// Peers take over when all processes here have ended, or after this time.
-constexpr Duration kHandOver = std::chrono::seconds(1);
 // If no command works here, this machine yields its work items for this long, doubled each time.
 constexpr Duration kRestFirst = std::chrono::minutes(1);
 constexpr Duration kRestMax = std::chrono::hours(1);
+constexpr Duration kReportItemsEvery = milliseconds(250);
 
 class EachLine {
   public:
     EachLine(Session& session, failover::Host& host, const failover::Say& say)
-        : options_(session.options()),
+        : options_(session.options().run),
+          service_(options_.offer.service),
           host_(host),
           say_(say),
-          file_(options_.run.each),
-          owner_(options_.run.offer.service),
-          processes_(options_.run.command,
-                     {{"MEMBERD_SERVICE", options_.run.offer.service}, {"NOTIFY_SOCKET", ""}},
-                     say) {}
+          agent_(session.options().runtime_dir),
+          file_(options_.each),
+          owner_(service_),
+          processes_(host.watchdog(), {options_.stop_signal, stop_timeout()}, say) {
+        if (!options_.may_overlap) {
+            handoff_.emplace(stop_timeout() + kHandoffMargin,
+                             static_cast<std::uint32_t>(picker_random()));
+        }
+    }
 
     failover::Supervisor::Outcome run() {
         while (true) {
@@ -57,23 +64,30 @@ class EachLine {
             }
             while (const auto report = host_.next_report()) {
                 if (report->kind == failover::WatchdogReport::Kind::Dead) {
-                    say_("its helper process was killed, so it ends");
-                    signal_ = failover::Signal{SIGTERM};
-                    end(now, {std::nullopt, kExitOwnFailure});
+                    // The instance ends with this process, after the reaper has killed all items.
+                    say_("its helper process was killed, so all commands are killed too");
+                    return {std::nullopt, kExitOwnFailure};
                 }
+                processes_.on_report(now, *report);
             }
             pass_on(now);
-            const bool has_other_lines = file_.work(now);
-            const bool has_news = hear_agent(now);
-            const bool has_changed = ask_others(now) || rest(now);
-            if ((has_news || has_other_lines || has_changed) && !end_) {
+            follow(now);
+            if (!end_) {
+                update_absence();
+                update_rest(now);
+            }
+            hand_off(now);
+            if (!end_) {
                 choose_lines(now);
             }
             processes_.work(now);
             if (const int error = processes_.error(); error != 0) {
                 say_("the command can't be run: " + std::generic_category().message(error));
+                host_.presence().fail(now, "it can't be run");
+                host_.leave();
                 return {std::nullopt, exit_code_of_error(error)};
             }
+            announce(now);
             if (end_ && processes_.empty()) {
                 host_.leave();
                 return *end_;
@@ -83,169 +97,233 @@ class EachLine {
     }
 
   private:
+    [[nodiscard]] Duration stop_timeout() const {
+        return options_.stop_timeout.value_or(kItemStopTimeout);
+    }
+
     void obey(Instant now, const failover::Signal& signal) {
         signal_ = signal;
         pass_on_at_ = signal.is_from_systemd ? now + kSignalSpread : now;
-        if (signal.number == SIGTERM || signal.number == SIGINT) {
-            end(now, {signal.number, 0});
+        if (!end_ && (signal.number == SIGTERM || signal.number == SIGINT)) {
+            end_ = {signal.number, 0};
+            host_.presence().set_items(nullptr, "");
+            host_.presence().drain(now, "it is about to stop");
+            host_.presence().give_up_keys();
+            processes_.end(now);
         }
     }
 
     // Forwards the signal, unless systemd has sent it to all processes already.
     void pass_on(Instant now) {
         if (signal_ && now >= pass_on_at_) {
-            if (!signal_->is_from_systemd || !host_.watchdog().has_got(signal_->number)) {
-                processes_.signal(signal_->number);
+            const int got = signal_->number;
+            const int number = got == SIGTERM ? options_.stop_signal : got;
+            if (number != got || !signal_->is_from_systemd || !host_.watchdog().has_got(got)) {
+                processes_.signal(number);
             }
             signal_.reset();
             pass_on_at_ = kNever;
         }
     }
 
-    void end(Instant now, const failover::Supervisor::Outcome& outcome) {
-        if (!end_) {
-            end_ = outcome;
-            hand_over_at_ = now + kHandOver;
-            // A drained instance keeps its work items, so no other machine starts them yet.
-            host_.presence().drain(now, "it is about to stop");
-            processes_.end(now);
+    // Reads the news of the file and of the agent, and finds this machine's share of the lines.
+    void follow(Instant now) {
+        const bool has_other_lines = file_.work(now);
+        if (has_other_lines) {
+            digest_ = failover::digest_of(file_.list().lines());
         }
-    }
-
-    // Returns true if this machine's share of the work items may have changed.
-    bool hear_agent(Instant now) {
-        if ((!client_ || client_->view().epoch() == 0) && now >= find_agent_at_) {
-            find_agent_at_ = now + kFindAgentEvery;
-            const Result<std::string> folder = runtime_dir(options_.runtime_dir);
-            // The agent may have started with another runtime folder.
-            if (folder && *folder != folder_) {
-                folder_ = *folder;
-                Result<Client> client = Client::open(folder_);
-                if (client && client->follow()) {
-                    client_ = *std::move(client);
-                }
+        const bool has_news = agent_.work(now);
+        const View& view = agent_.view();
+        ServiceInstance own = options_.offer;
+        own.number = host_.presence().agent_link().number();
+        const std::string name = instance_name(view.agent(), own);
+        const bool is_renamed = std::exchange(name_, name) != name;
+        if (!has_other_lines && !has_news && !is_renamed && now < owner_.wake_at()) {
+            return;
+        }
+        owner_.update(now, view, name_);
+        peers_ = failover::find_peers(view, service_, name_, digest_);
+        if (handoff_) {
+            handoff_->on_view(view, service_, name_);
+        }
+        // A machine in maintenance takes its lines back only if no other instance could run them.
+        is_evacuated_ =
+            peers_.is_in_maintenance && (is_evacuated_ ? peers_.has_owner : peers_.has_successor);
+        share_.clear();
+        condition_.owned = 0;
+        for (const std::string& line : file_.list().lines()) {
+            if (owner_.has(line) && ++condition_.owned <= kLinesMax) {
+                share_.insert(share_.end(), line);
             }
         }
-        const bool has_news = client_ && !client_->poll(milliseconds(0)).empty();
-        if (!has_news && now < owner_.wake_at()) {
-            return false;
-        }
-        owner_.update(now, client_->view());
-        return true;
+        must_choose_ = true;
     }
 
-    // Returns true if peers have just taken over this machine's lines, or the agent is back.
-    bool ask_others(Instant now) {
-        const bool were_gone = others_.have_taken_over();
-        others_.work(now, client_ && client_->is_current(), folder_, owner_.others());
-        if (others_.have_taken_over() == were_gone) {
-            return false;
-        }
-        if (others_.have_taken_over()) {
-            owner_.leave();
+    // This machine is absent while its peers may run its lines without a handoff. It returns in a
+    // new session, as if memberctl had restarted.
+    void update_absence() {
+        const bool must_stop = agent_.is_replaced(service_);
+        if (must_stop && !is_absent_) {
             say_("the agent of this machine is away, so others run its lines");
+            owner_.leave();
+            share_.clear();
+            is_absent_ = must_choose_ = true;
+        } else if (!must_stop && is_absent_ && processes_.empty()) {
+            is_absent_ = false;
+            must_choose_ = true;
+            if (handoff_) {
+                handoff_->restart();
+            }
         }
-        return true;
     }
 
-    // Yields the work items to other machines while no command works here. True if that changed.
-    bool rest(Instant now) {
+    // Yields the work items to other machines while no command works here.
+    void update_rest(Instant now) {
         rested_for_ = processes_.has_worked(now) ? Duration::zero() : rested_for_;
-        const bool has_others = !owner_.others().empty();
-        if (!end_ && rests_until_ && (now >= *rests_until_ || !has_others)) {
+        if (rests_until_ && (now >= *rests_until_ || !peers_.has_owner)) {
             rests_until_.reset();
-            host_.presence().begin(now);
-            return true;
+            must_choose_ = true;
+        } else if (!rests_until_ && peers_.has_owner && processes_.all_fail()) {
+            rested_for_ = std::clamp(2 * rested_for_, kRestFirst, kRestMax);
+            rests_until_ = now + rested_for_;
+            condition_.failing = processes_.failing(now);
+            must_choose_ = true;
+            say_(fmt::format(
+                "no command works on this machine, so it leaves its lines to others for {}",
+                duration_text(rested_for_)));
         }
-        if (end_ || rests_until_ || !has_others || !processes_.all_fail()) {
-            return false;
-        }
-        rested_for_ = std::clamp(2 * rested_for_, kRestFirst, kRestMax);
-        rests_until_ = now + rested_for_;
-        host_.presence().end("no command works here");
-        owner_.leave();
-        say_(
-            fmt::format("no command works on this machine, so it leaves its lines to others for {}",
-                        duration_text(rested_for_)));
-        return true;
     }
 
-    void choose_lines(Instant now) {
-        if (!is_begun_ && file_.list().is_known()) {
-            is_begun_ = true;
-            host_.presence().begin(now);
+    void hand_off(Instant now) {
+        if (handoff_) {
+            handoff_->work(now, agent_.link(), owner_.is_known(), processes_.running());
+            for (const std::string& news : handoff_->take_messages()) {
+                say_(news);
+            }
         }
-        if (others_.have_taken_over() || rests_until_) {
+    }
+
+    // A line that runs here goes on while the ring gives it to this machine, whatever the state of
+    // the handoff. Only its first start waits.
+    void choose_lines(Instant now) {
+        if (!std::exchange(must_choose_, false)) {
+            return;
+        }
+        if (is_absent_ || rests_until_) {
             processes_.want(now, {});
             said_.clear();
             return;
         }
-        if (!owner_.is_known()) {
-            return;
-        }
-        const failover::Lines& all = file_.list().lines();
-        failover::Lines mine;
-        std::size_t count = 0;
-        for (const std::string& line : all) {
-            if (owner_.has(line) && ++count <= kLinesMax) {
-                mine.insert(mine.end(), line);
+        failover::Lines lines;
+        for (const std::string& line : share_) {
+            if (!handoff_ || processes_.wants(line) || handoff_->may_start(now, line)) {
+                lines.insert(lines.end(), line);
             }
         }
-        processes_.want(now, mine);
-        const std::string of_all = count_text(all.size(), "line");
+        processes_.want(now, lines);
+        must_choose_ = lines.size() < share_.size();
+        if (!must_choose_ && owner_.is_known()) {
+            tell_share();
+        }
+    }
+
+    void tell_share() {
+        const std::string of_all = count_text(file_.list().lines().size(), "line");
         const std::string news =
-            count <= kLinesMax
-                ? fmt::format("this machine runs {} of {}", count, of_all)
+            condition_.owned <= kLinesMax
+                ? fmt::format("this machine runs {} of {}", condition_.owned, of_all)
                 : fmt::format(
                       "this machine owns {} of {}, but runs no more than {}: it needs "
                       "others to share them",
-                      count, of_all, kLinesMax);
+                      condition_.owned, of_all, kLinesMax);
         if (news != said_) {
             say_(said_ = news);
         }
     }
 
-    void wait(Instant now) {
-        if (now >= hand_over_at_) {
-            hand_over_at_ = kNever;
-            host_.presence().end();
+    // Brings the instance's registration and its report up to date.
+    void announce(Instant now) {
+        services::Presence& presence = host_.presence();
+        ServiceInstance offer = options_.offer;
+        if (is_evacuated_ || is_absent_ || rests_until_) {
+            offer.weight_milli = 0;
         }
+        if (handoff_) {
+            handoff_->add_state(offer);
+        }
+        offer.tags.emplace_back(failover::kItemsTag, digest_);
+        std::ranges::sort(offer.tags);
+        presence.agent_link().set_offer(offer);
+        if (!end_ && file_.list().is_known() && !std::exchange(is_begun_, true)) {
+            presence.begin(now);
+        }
+        if (!end_ && now >= report_at_) {
+            report_at_ = now + kReportItemsEvery;
+            update_condition(now);
+            presence.set_items(failover::details_of(condition_), faults_.update(now, condition_));
+        }
+        presence.agent_link().work(now);
+    }
+
+    void update_condition(Instant now) {
+        condition_.has_file = file_.list().is_known();
+        condition_.rests = rests_until_.has_value();
+        if (!condition_.rests) {
+            condition_.failing = processes_.failing(now);
+        }
+        condition_.differing = peers_.differing;
+        const bool is_moving = handoff_ && !handoff_->is_settled();
+        condition_.can_move = is_begun_ && (is_evacuated_ || peers_.has_successor) &&
+                              (peers_.has_weight || !processes_.empty() || is_moving);
+    }
+
+    void wait(Instant now) {
         if (host_.presence().is_ready()) {
             host_.systemd().ready();
         }
-        const bool is_current = client_ && client_->is_current();
-        host_.wait(std::min({now + (is_current ? kHearAgentEvery : kHearAgentOften), pass_on_at_,
-                             hand_over_at_, file_.wake_at(), owner_.wake_at(), others_.wake_at(),
-                             rests_until_.value_or(kNever), processes_.wake_at()}),
-                   {file_.descriptor(), processes_.descriptor(), others_.descriptor(),
-                    client_ ? client_->fd() : -1});
+        host_.wait(std::min({agent_.wake_at(now), pass_on_at_, file_.wake_at(), owner_.wake_at(),
+                             handoff_ ? handoff_->wake_at(now) : kNever, processes_.wake_at(now)}),
+                   {file_.descriptor(), agent_.descriptor()});
         if (const std::string news = host_.presence().take_message(); !news.empty()) {
             say_(news);
         }
         if (const std::string news = file_.list().take_message(); !news.empty()) {
-            say_(options_.run.each + " " + news +
+            say_(options_.each + " " + news +
                  (is_begun_ ? ", so what runs goes on" : "; trying again"));
         }
     }
 
-    const Options& options_;
+    const RunOptions& options_;
+    const std::string& service_;
     failover::Host& host_;
     const failover::Say& say_;
+    LineAgent agent_;
     failover::LineFile file_;
     failover::LineOwner owner_;
-    failover::LineOthers others_;
     failover::LineProcesses processes_;
-    std::optional<Instant> rests_until_;  // empty: it doesn't rest
-    Duration rested_for_ = Duration::zero();
-    std::string folder_;  // of the agent
-    std::optional<Client> client_;
-    Instant find_agent_at_;
+    std::optional<failover::LineHandoff> handoff_;  // empty with --may-overlap
+
+    std::string name_;    // of this instance
+    std::string digest_;  // of the lines
+    failover::LinePeers peers_;
+    failover::Lines share_;     // the lines that this machine should run
+    bool must_choose_ = false;  // The processes may differ from that share.
     bool is_begun_ = false;
+
+    // The reasons for which this instance announces the weight 0.
+    bool is_evacuated_ = false;
+    bool is_absent_ = false;
+    std::optional<Instant> rests_until_;
+    Duration rested_for_ = Duration::zero();
+
+    failover::LineCondition condition_;
+    failover::LineFaults faults_;
+    Instant report_at_;
     std::string said_;
+
     std::optional<failover::Signal> signal_;  // not yet passed on
     Instant pass_on_at_ = kNever;
     std::optional<failover::Supervisor::Outcome> end_;
-    Instant hand_over_at_ = kNever;
 };
 
 }  // namespace

@@ -130,6 +130,9 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
         {"run", "--each", "FILE", &run.each,
          "one process for each line of FILE, shared among all machines that run this. In COMMAND, "
          "{} stands for the line"},
+        {"run", "--may-overlap", "", &run.may_overlap,
+         "with --each: a line may run on two machines at once. It moves without a handoff, and "
+         "each side of a network partition runs all lines"},
         {"run", "--active", "N", &run.active,
          "N machines run the command, the others are standbys and wait for the lease"},
         {"run", "--vip", "ADDRESS/BITS@INTERFACE", &run.vips,
@@ -173,10 +176,11 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
          "2s: if this machine fails, another one takes over after 2 s instead of 5.5 s. Needs "
          "three candidate machines, and etcd. A machine that stalls for 1.5 s loses the lease"},
         {"run", "--stop-signal", "SIGNAL", &run.stop_signal,
-         "the signal that stops COMMAND, such as INT. Default: TERM. Needs --active"},
+         "the signal that stops COMMAND, such as INT. Default: TERM. Needs --active or --each"},
         {"run", "--stop-timeout", "TIME", &run.stop_timeout,
          "kills COMMAND and the processes that it has started if they take longer to stop. "
-         "Default: 30s when the service moves to another machine. Needs --active"},
+         "Default: 30s when the service moves to another machine, and with --each. Needs --active "
+         "or --each"},
         {"run", "--store", "ADDRESS", &run.store,
          "the lease store: etcd or an S3 bucket. Default: the agent's setting `store`, else the "
          "variable MEMBERD_STORE, else the cluster's own store"},
@@ -187,8 +191,14 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
         {"lock", "--once", "TIME", &run.once,
          "runs the job on only one of the candidate machines, and then on none for this time. For "
          "a nightly job: 20h. The other candidates wait until the job is done, and exit with 0. If "
-         "the holder's machine dies, another candidate repeats the job. A job that fails counts as "
-         "done"},
+         "the holder's machine dies, another candidate repeats the job. A job that fails isn't "
+         "repeated: the other candidates exit with 125"},
+        {"lock", "--retry", "", &run.retries,
+         "runs a job again that has failed. Add it to the job's command line. Without a command, "
+         "it "
+         "only makes the job due, for a program that calls lease()"},
+        {"lock", "--dismiss", "", &run.dismisses,
+         "runs no command, but lets a job that has failed count as done"},
         {"lock", "--report", "", &run.reports,
          "runs no command, but holds the lock for the calling program, until standard input "
          "closes. Prints a line for each change. Client libraries use it; LOCAL_API.md describes "

@@ -437,10 +437,28 @@ class Parser {
         return name == "systemctl" || name == "service";
     }
 
+    static Status check_command_given(const RawRunOptions& raw,
+                                      const std::vector<std::string>& command) {
+        if (int{raw.reports} + int{raw.retries} + int{raw.dismisses} > 1) {
+            return wrong_usage("use only one of --report, --retry and --dismiss");
+        }
+        if (command.empty()) {
+            return raw.reports || raw.retries || raw.dismisses
+                       ? Status()
+                       : wrong_usage("a command is missing: write it after '--'");
+        }
+        if (raw.reports || raw.dismisses) {
+            return wrong_usage(raw.reports ? "--report runs no command"
+                                           : "--dismiss runs no command");
+        }
+        return raw.retries && raw.once.empty() ? wrong_usage("--retry needs the job's --once")
+                                               : Status();
+    }
+
     Status check_run_values() {
         const std::string words = command_words();
         if (!runs_command(words) && words != "leader" && words != "move" && words != "stop" &&
-            words != "start") {
+            words != "start" && words != "store assign") {
             return {};
         }
         std::vector<std::string> command = std::move(options_.run.command);
@@ -449,9 +467,8 @@ class Parser {
         if (!run) {
             return run.error();
         }
-        if (command.empty() != raw_.run.reports && runs_command(words)) {
-            return wrong_usage(raw_.run.reports ? "--report runs no command"
-                                                : "a command is missing: write it after '--'");
+        if (Status given = check_command_given(raw_.run, command); !given && runs_command(words)) {
+            return given;
         }
         if (run->policy.active > 0 && only_asks_others(command)) {
             return wrong_usage(fmt::format(
@@ -467,10 +484,12 @@ class Parser {
         }
         const bool says_how_to_stop =
             !raw_.run.stop_signal.empty() || !raw_.run.stop_timeout.empty();
-        const bool can_stop = words == "lock" ? !raw_.run.reports : run->policy.active > 0;
+        const bool can_stop =
+            words == "lock" ? !raw_.run.reports : run->policy.active > 0 || !run->each.empty();
         if (says_how_to_stop && !can_stop) {
             return wrong_usage(
-                "--stop-signal and --stop-timeout are for a command of lock or run --active");
+                "--stop-signal and --stop-timeout are for a command of lock, run --active or "
+                "run --each");
         }
         options_.run = *std::move(run);
         options_.run.command = std::move(command);

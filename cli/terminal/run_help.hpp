@@ -31,9 +31,10 @@ take over its lines. FILE may change at any time. Blank lines and lines that beg
 ignored. A machine runs at most 1,000 lines. It says so if it owns more: these run nowhere until you
 add machines. `memberctl ring lookup --service NAME LINE` says where a line runs.
 
-During the handoff of a line, the old and the new owner may both run it for a moment. During a
-network partition, each side runs all lines. To prevent both, wrap the program in `memberctl lock`:
-see WORKERS.md.
+When a line moves, the new owner starts its process only after the old one has ended. A machine
+stops its lines while it reaches fewer than half of the machines that share them, and starts none
+while it has met no other member and a seed is silent. --may-overlap turns these rules off. To
+prevent every overlap, also between equal halves, use `memberctl lock`: see WORKERS.md.
 
 With --active: run the same command line on every candidate machine. Only a holder of the lease is
 active. Read FAILOVER.md first, and DATABASES.md for a database. Needs a lease store: `memberctl
@@ -62,11 +63,13 @@ Examples
 inline constexpr CommandHelp kLock{
     .text = R"(Usage: memberctl lock NAME [OPTION]... -- COMMAND...
        memberctl lock NAME [OPTION]... --report
+       memberctl lock NAME --retry | --dismiss
 
-A distributed lock: acquires the lease NAME, then runs the command. Kills the command if the lease
-is lost. MEMBERD_TOKEN has the fencing token, a number that grows with every holder. The first
-acquisition of a name takes 6 s, in case an earlier holder still runs. Any name will do, except that
-of a service of `run --active`.
+A distributed lock: acquires the lease NAME, then runs the command. If the lease is lost or moved,
+it stops the command, and exits with 125. MEMBERD_TOKEN has the fencing token, a number that grows
+with every holder. In a new or restarted etcd, and in a bucket, the first acquisition of a name
+takes 6 s, in case an earlier holder still runs. Any name will do, except that of a service of `run
+--active`.
 
 When the command exits, the processes that it has started are ended too, because another candidate
 may then acquire the lease. Needs a lease store. See LOCKS.md.

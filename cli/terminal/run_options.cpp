@@ -188,6 +188,10 @@ Status set_fitness(RunOptions& options, const RawRunOptions& raw) {
 
 Status set_each(RunOptions& options, const RawRunOptions& raw) {
     options.each = raw.each;
+    options.may_overlap = raw.may_overlap;
+    if (raw.may_overlap && raw.each.empty()) {
+        return wrong_usage("--may-overlap needs --each");
+    }
     if (!raw.each.empty() && (options.policy.active > 0 || options.offer.port != 0 ||
                               options.drain_before_stop > Duration::zero())) {
         return wrong_usage(
@@ -273,6 +277,8 @@ Result<RunOptions> checked_run_options(const RawRunOptions& raw) {
         !added) {
         return added.error();
     }
+    result.retries = raw.retries;
+    result.dismisses = raw.dismisses;
     result.store = raw.store;
     result.to = raw.to;
     result.lost = raw.lost;

@@ -21,7 +21,8 @@ struct RunOptions {
     std::vector<checks::Check> checks;
     Duration drain_before_stop = Duration::zero();
 
-    std::string each;  // run: a process for each line of this file; empty: one process
+    std::string each;          // run: a process for each line of this file; empty: one process
+    bool may_overlap = false;  // with `each`: no handoff, and no stop in a partition
     services::FailoverPolicy policy;
     std::vector<std::string> unit_ids;     // real names of its units, and of all that end with them
     std::string store;                     // empty: as the agent says
@@ -33,6 +34,8 @@ struct RunOptions {
     std::vector<std::string> lost;         // move: members that never come back
 
     std::optional<Duration> freeze_timeout;  // lock --report: see LeaseHelperOptions
+    bool retries = false;                    // lock: a job that has failed
+    bool dismisses = false;                  // lock: a job's failure
 
     std::vector<std::string> command;
 };
@@ -48,6 +51,7 @@ struct RawRunOptions {
     std::string hold = "0s";
     std::string drain_before_stop = "0s";
     std::string each;
+    bool may_overlap = false;
     std::string active;
     std::string standby;
     std::string driver;
@@ -72,6 +76,8 @@ struct RawRunOptions {
     std::string to;
     std::vector<std::string> lost;
     bool reports = false;
+    bool retries = false;
+    bool dismisses = false;
 };
 
 // Removes and returns the command after "--" in the arguments of `run` or `lock`. May be empty.

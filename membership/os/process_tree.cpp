@@ -82,6 +82,28 @@ std::vector<pid_t> descendants_of(pid_t ancestor) {
     return result;
 }
 
+std::map<pid_t, std::set<pid_t>> groups_below(const std::set<pid_t>& ancestors) {
+    std::multimap<pid_t, pid_t> children;
+    for (const auto& [pid, parent] : all_parents()) {
+        children.emplace(parent, pid);
+    }
+    std::map<pid_t, std::set<pid_t>> result;
+    for (const pid_t ancestor : ancestors) {
+        for (std::vector<pid_t> open{ancestor}; !open.empty();) {
+            const auto [first, last] = children.equal_range(open.back());
+            open.pop_back();
+            for (auto child = first; child != last; ++child) {
+                open.push_back(child->second);
+                if (const pid_t group = ::getpgid(child->second); group > 0) {
+                    result[ancestor].insert(group);
+                }
+            }
+            children.erase(first, last);  // /proc isn't read atomically, so there may be a cycle.
+        }
+    }
+    return result;
+}
+
 std::vector<pid_t> own_children() {
     std::array<char, 16> self{};  // a link to the number that /proc knows
     if (::readlink("/proc/self", self.data(), self.size() - 1) < 0 ||

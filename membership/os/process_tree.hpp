@@ -1,6 +1,8 @@
 // Finds the descendants of a process, and kills them together.
 #pragma once
 
+#include <map>
+#include <set>
 #include <string>
 #include <sys/types.h>
 #include <vector>
@@ -13,6 +15,9 @@ std::vector<pid_t> all_processes();
 std::string process_name(pid_t pid);
 
 std::vector<pid_t> descendants_of(pid_t ancestor);
+
+// For each of these processes, the process groups of its descendants. Reads /proc only once.
+std::map<pid_t, std::set<pid_t>> groups_below(const std::set<pid_t>& ancestors);
 
 // The children of this process, also those that have ended and weren't waited for. None if /proc
 // shows another PID namespace.

@@ -9,6 +9,7 @@ lines of a killed `memberctl run` run again within 2 s.
 
 import argparse
 import collections
+import contextlib
 import json
 import os
 import pathlib
@@ -62,7 +63,7 @@ class Recorder(Node):
     def running(self):
         """The line of each process, by its id."""
         result = {}
-        for pid in children_of(self.runner.pid) if self.runner else ():
+        for pid in descendants_of(self.runner.pid) if self.runner else ():
             try:
                 words = pathlib.Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
             except OSError:
@@ -74,8 +75,9 @@ class Recorder(Node):
         """Everything ends at the same moment, as by a power cut."""
         if self.runner:
             self.runner.send_signal(signal.SIGSTOP)
-            for pid in children_of(self.runner.pid):
-                os.kill(pid, signal.SIGKILL)
+            for pid in descendants_of(self.runner.pid):
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
         processes = [process for process in (self.agent, self.runner) if process]
         for process in processes:
             process.kill()
@@ -84,11 +86,12 @@ class Recorder(Node):
         self.agent = self.runner = None
 
 
-def children_of(pid):
+def descendants_of(pid):
     try:
-        return list(map(int, pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text(encoding="utf-8").split()))
+        children = pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text(encoding="utf-8").split()
     except OSError:
         return []
+    return [each for child in map(int, children) for each in (child, *descendants_of(child))]
 
 
 def count(machines):

@@ -3,9 +3,12 @@
 #include <vector>
 
 #include <gtest/gtest.h>
+#include <nlohmann/json.hpp>
 
+#include "cli/run_each/line_faults.hpp"
 #include "cli/run_each/line_file.hpp"
 #include "cli/run_each/line_owner.hpp"
+#include "cli/run_each/line_peers.hpp"
 #include "tests/support/unit/service_samples.hpp"
 
 namespace memberd::failover {
@@ -95,6 +98,8 @@ class LinesOf : public testing::Test {
         return result;
     }
 
+    void update(Instant now, const View& seen) { owner.update(now, seen, "a/web/1"); }
+
     const std::vector<std::string> all{"a", "b", "c", "d", "e"};
     LineOwner owner{"web"};
 };
@@ -104,7 +109,7 @@ TEST_F(LinesOf, AllMachinesTogetherAreEachLineOnce) {
     for (const std::string& name : all) {
         LineOwner each("web");
         EXPECT_FALSE(each.is_known());
-        each.update(kStart, view(name, all));
+        each.update(kStart, view(name, all), name + "/web/1");
         EXPECT_GT(count(each), 100);
         sum += count(each);
     }
@@ -112,60 +117,106 @@ TEST_F(LinesOf, AllMachinesTogetherAreEachLineOnce) {
 }
 
 TEST_F(LinesOf, ADeadMachineGoToOthersAtOnce) {
-    owner.update(kStart, view("a", {"a", "b"}));
+    update(kStart, view("a", {"a", "b"}));
     View after = view("a", {"a"});
-    owner.update(kStart + 1ms, after);
+    update(kStart + 1ms, after);
     EXPECT_EQ(count(owner), 1000);
 }
 
 TEST_F(LinesOf, AMachineStayWhileItsAgentRestarts) {
-    owner.update(kStart, view("a", all));
+    update(kStart, view("a", all));
     const int before = count(owner);
     const Instant back = kStart + 20s;
 
-    owner.update(back, view("a", {}, {"a"}, 2));  // The agent doesn't know its own instance yet.
+    update(back, view("a", {}, {"a"}, 2));  // The agent doesn't know its own instance yet.
     EXPECT_EQ(count(owner), before);
-    owner.update(back, view("a", {"a"}, {}, 2));
+    update(back, view("a", {"a"}, {}, 2));
     EXPECT_EQ(count(owner), before);
-    owner.update(
-        back, view("a", {"a", "b", "c"}, {"d", "e"}, 2));  // It knows d and e, but not all of them.
+    update(back,
+           view("a", {"a", "b", "c"}, {"d", "e"}, 2));  // It knows d and e, but not all of them.
     EXPECT_EQ(count(owner), before);
     EXPECT_EQ(owner.wake_at(), back + LineOwner::kFinding);
-    owner.update(back, view("a", all, {}, 2));
+    update(back, view("a", all, {}, 2));
     EXPECT_EQ(count(owner), before);
     EXPECT_EQ(owner.wake_at(), kNever);
 
-    owner.update(back + 1s, view("a", {"a", "b", "c"}, {"d", "e"}, 2));
+    update(back + 1s, view("a", {"a", "b", "c"}, {"d", "e"}, 2));
     EXPECT_GT(count(owner), before) << "from now on, the agent knows what has ended";
 }
 
 TEST_F(LinesOf, AMachineThatIsNotBackAfterAWhileGoToOthers) {
-    owner.update(kStart, view("a", {"a", "b"}));
-    owner.update(kStart + 1s, view("a", {"a"}, {}, 2));
+    update(kStart, view("a", {"a", "b"}));
+    update(kStart + 1s, view("a", {"a"}, {}, 2));
     EXPECT_LT(count(owner), 1000);
-    owner.update(owner.wake_at(), view("a", {"a"}, {}, 2));
+    update(owner.wake_at(), view("a", {"a"}, {}, 2));
     EXPECT_EQ(count(owner), 1000);
 }
 
 TEST_F(LinesOf, AMachineWaitUntilItsAgentHasFoundTheOthers) {
     View alone = view("a", {"a"});
     alone.set_problem({ProblemKind::Alone, "it knows no other member yet"});
-    owner.update(kStart, alone);
+    update(kStart, alone);
     EXPECT_FALSE(owner.is_known());
-    owner.update(owner.wake_at(), alone);
+    update(owner.wake_at(), alone);
     EXPECT_EQ(count(owner), 1000) << "there are no others";
 }
 
 TEST_F(LinesOf, AMachineThatOthersHaveReplacedComeBackWithTheNextNews) {
-    owner.update(kStart, view("a", {"a", "b"}));
-    EXPECT_EQ(owner.others().size(), 1U);
+    update(kStart, view("a", {"a", "b"}));
     owner.leave();
     EXPECT_FALSE(owner.is_known());
     EXPECT_EQ(count(owner), 0);
-    owner.update(kStart + 1s, view("a", {"b"}));
+    update(kStart + 1s, view("a", {"b"}));
     EXPECT_FALSE(owner.is_known()) << "it isn't registered again";
-    owner.update(kStart + 2s, view("a", {"a", "b"}));
+    update(kStart + 2s, view("a", {"a", "b"}));
     EXPECT_GT(count(owner), 0);
+}
+
+TEST(LineFaults, AFileIsAFaultOnlyAfterItHasDifferedForAMinute) {
+    LineFaults faults;
+    LineCondition differs;
+    differs.differing = {"birch"};
+    EXPECT_EQ(faults.update(kStart, differs), "");
+    EXPECT_EQ(faults.update(kStart + 59s, {}), "");
+    EXPECT_EQ(faults.update(kStart + 60s, differs), "");
+    EXPECT_EQ(faults.update(kStart + 119s, differs), "");
+    EXPECT_EQ(faults.update(kStart + 120s, differs),
+              "its file of work items differs: it is unlike that of birch");
+    EXPECT_EQ(faults.update(kStart + 121s, {}), "");
+}
+
+TEST(LineFaults, OnlyAMachineWhoseFileIsNotTheMostCommonOneDiffers) {
+    const auto differing = [](const std::string& own, const std::vector<std::string>& digests) {
+        Members members;
+        for (const std::string& digest : digests) {
+            const std::string name = "m" + std::to_string(members.size());
+            ServiceInstance instance = sample_instance(1);
+            instance.tags = {{std::string(kItemsTag), digest}};
+            members.emplace(name, sample_member(name, {instance}));
+        }
+        return find_peers(View(1, 1, "", members), "web", "own/web/1", own).differing;
+    };
+    using Names = std::vector<std::string>;
+    EXPECT_EQ(differing("new", {"new", "old"}), Names());
+    EXPECT_EQ(differing("old", {"new", "new"}), (Names{"m0", "m1"}));
+    EXPECT_EQ(differing("old", {"new"}), Names{"m0"});
+    EXPECT_EQ(digest_of(*parse_lines("b\n# all\na\n")), digest_of(*parse_lines("a\r\nb")));
+}
+
+TEST(LineFaults, ItemsBeyondTheLimitOfAMachineAreAFault) {
+    LineCondition condition;
+    condition.owned = kLinesMax;
+    EXPECT_EQ(LineFaults().update(kStart, condition), "");
+    ++condition.owned;
+    EXPECT_NE(LineFaults().update(kStart, condition).find("1 run nowhere"), std::string::npos);
+}
+
+TEST(LineFaults, TheNamesOfAThousandLongItemsFitIntoAReport) {
+    LineCondition condition;
+    condition.failing["exit code 1"].assign(kLinesMax, std::string(5000, '"'));
+    const Document details = details_of(condition);
+    EXPECT_LT(details.dump().size(), 60'000U);
+    EXPECT_GT(details["failing"][0]["more"], 0);
 }
 
 }  // namespace

@@ -133,7 +133,7 @@ bool is_gone(int life) {
     ::pthread_sigmask(SIG_SETMASK, &all, nullptr);
     ::prctl(PR_SET_CHILD_SUBREAPER, 1);
     ::prctl(PR_SET_PDEATHSIG, SIGUSR1);
-    std::optional<Mounts> mounts = Mounts::in_new_namespace();
+    std::optional<Mounts> mounts = options.runs_items ? std::nullopt : Mounts::in_new_namespace();
     const pid_t reaper = ::getpid();
     const pid_t watchdog = copy_process();
     if (watchdog == 0) {
@@ -266,6 +266,14 @@ void Watchdog::start(std::size_t program,
                           deadline};
     variable.copy(action.variable.data(), action.variable.size() - 1);
     send(action);
+}
+
+bool Watchdog::start_item(std::string_view item) {
+    const WatchdogAction action{WatchdogAction::Kind::StartItem};
+    std::string message(sizeof action, '\0');
+    std::memcpy(message.data(), &action, sizeof action);
+    message += item.substr(0, kItemBytesMax);  // exec() refuses an item of that length.
+    return ::send(socket_.get(), message.data(), message.size(), MSG_DONTWAIT | MSG_NOSIGNAL) >= 0;
 }
 
 void Watchdog::set_deadline(Instant deadline) {

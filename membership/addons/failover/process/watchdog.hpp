@@ -25,6 +25,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <sys/types.h>
 #include <vector>
 
@@ -45,6 +46,9 @@ struct WatchdogOptions {
     Environment environment;            // for all of them
     // False: the watchdog kills no program, and only sends them SIGTERM if the supervisor dies.
     bool contains = false;
+    // The command runs once for each work item, as a helper: see Watchdog::start_item(). No lease
+    // depends on these processes, so they keep the machine's mounts, and may gain privileges.
+    bool runs_items = false;
     bool may_change_addresses = true;   // False: programs lose CAP_NET_ADMIN.
     std::vector<std::size_t> captured;  // see Watchdog::take_output()
     int stop_signal = SIGTERM;          // what the command gets instead of SIGTERM
@@ -64,6 +68,7 @@ struct WatchdogOptions {
 struct WatchdogAction {
     enum class Kind : std::uint8_t {
         Start,
+        StartItem,  // The work item follows in the same message.
         Deadline,
         Signal,
         SignalIfAlone,
@@ -77,6 +82,9 @@ struct WatchdogAction {
     Instant deadline = kNever;
     std::array<char, 512> variable{};  // NAME=VALUE; the longest value is a member's name
 };
+
+// Linux accepts no longer argument of a program.
+inline constexpr std::size_t kItemBytesMax = std::size_t{128} * 1024;
 
 // What keeps the watchdog's programs together.
 struct Containment {
@@ -106,6 +114,9 @@ class Watchdog {
                std::uint64_t token,
                Instant deadline,
                const std::string& variable = "");
+    // Starts the command with `item` in place of each {}. Started or Failed answers each call, in
+    // the order of the calls. False: the watchdog's queue is full, so try again later.
+    [[nodiscard]] bool start_item(std::string_view item);
     // The watchdog fences the command at `deadline`, unless the supervisor extends it first.
     void set_deadline(Instant deadline);
     // Sends a signal to a program if it runs; to a helper's whole process group.

@@ -3,6 +3,8 @@
 #include <array>
 #include <cerrno>
 #include <csignal>
+#include <cstring>
+#include <deque>
 #include <linux/capability.h>
 #include <map>
 #include <memory>
@@ -37,6 +39,16 @@ constexpr int kPollOutsideMs = 200;
 // systemd signals all of a unit's processes within this time. Must be under 1 s, to fit tv_nsec.
 constexpr Duration kSignalSpread = milliseconds(500);
 
+CommandLine with_item(CommandLine command, const std::string& item) {
+    for (std::string& word : command.arguments) {
+        for (std::size_t at = 0; (at = word.find("{}", at)) != std::string::npos;) {
+            word.replace(at, 2, item);
+            at += item.size();
+        }
+    }
+    return command;
+}
+
 class WatchdogProcess {
   public:
     WatchdogProcess(const WatchdogOptions& options, int socket, Containment containment)
@@ -57,7 +69,8 @@ class WatchdogProcess {
 
     [[noreturn]] void run() {
         while (true) {
-            std::array<pollfd, 4> ready{{{supervisor_is_gone_ ? -1 : socket_, POLLIN, 0},
+            const auto events = static_cast<short>(unsent_.empty() ? POLLIN : POLLIN | POLLOUT);
+            std::array<pollfd, 4> ready{{{supervisor_is_gone_ ? -1 : socket_, events, 0},
                                          {signals_, POLLIN, 0},
                                          {timer_, POLLIN, 0},
                                          {outside_runs_ ? outside_->descriptor() : -1, POLLIN, 0}}};
@@ -69,6 +82,7 @@ class WatchdogProcess {
             // Check the lease's deadline before reading the supervisor's messages: after a freeze,
             // a stale message could extend a deadline that has already passed.
             check_deadline();
+            send_reports();
             read_actions();
             drain(signals_);
             drain(timer_);
@@ -91,10 +105,19 @@ class WatchdogProcess {
     void report(WatchdogReport::Kind kind,
                 std::int32_t program = 0,
                 std::int32_t value = 0,
-                pid_t process = 0) const {
-        // Never waits: a frozen supervisor must not delay the watchdog.
-        const WatchdogReport message{kind, program, value, process};
-        ::send(socket_, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
+                pid_t process = 0) {
+        unsent_.push_back({kind, program, value, process});
+        send_reports();
+    }
+
+    // Never waits: a frozen supervisor must not delay the watchdog. Loses no report either, though
+    // the ends of a thousand work items overflow the socket's queue.
+    void send_reports() {
+        while (!unsent_.empty() && (::send(socket_, &unsent_.front(), sizeof(WatchdogReport),
+                                           MSG_DONTWAIT | MSG_NOSIGNAL) >= 0 ||
+                                    errno != EAGAIN)) {
+            unsent_.pop_front();
+        }
     }
 
     void set_deadline(Instant deadline) {
@@ -145,7 +168,7 @@ class WatchdogProcess {
             signal({WatchdogAction::Kind::Signal, static_cast<std::int32_t>(hook), SIGKILL});
         }
         end_own_demotion();
-        own_demotion_ = start_program(kOnStandby, options_.environment).pid;
+        own_demotion_ = start_program(options_.programs.at(kOnStandby), options_.environment).pid;
     }
 
     void end_own_demotion() {
@@ -157,9 +180,10 @@ class WatchdogProcess {
     void read_actions() {
         WatchdogAction action;
         while (!supervisor_is_gone_) {
-            const ssize_t size = ::recv(socket_, &action, sizeof action, MSG_DONTWAIT);
-            if (size == sizeof action) {
-                perform(action);
+            const ssize_t size = ::recv(socket_, message_.data(), message_.size(), MSG_DONTWAIT);
+            if (size >= static_cast<ssize_t>(sizeof action)) {
+                std::memcpy(&action, message_.data(), sizeof action);
+                perform(action, {message_.begin() + sizeof action, message_.begin() + size});
             } else if (size < 0 && (errno == EAGAIN || errno == EINTR)) {
                 return;
             } else {
@@ -180,8 +204,13 @@ class WatchdogProcess {
         return outside_ && program == static_cast<std::int32_t>(kCommand);
     }
 
-    void perform(const WatchdogAction& action) {
+    void perform(const WatchdogAction& action, const std::string& item) {
         switch (action.kind) {
+            case WatchdogAction::Kind::StartItem:
+                note_start(action.program,
+                           start_program(with_item(options_.programs.at(kCommand), item),
+                                         options_.environment));
+                return;
             case WatchdogAction::Kind::Start:
                 start(action);
                 return;
@@ -284,21 +313,25 @@ class WatchdogProcess {
         if (program < kFirstCheck) {
             end_own_demotion();  // It could undo a later promotion.
         }
-        const Spawned spawned = start_program(program, environment);
+        const Spawned spawned = start_program(options_.programs.at(program), environment);
         if (!is_helper(action.program)) {
             stop_ = OrderlyStop(options_.stop_signal, options_.stop_timeout);
         }
+        note_start(action.program, spawned);
+    }
+
+    void note_start(std::int32_t program, const Spawned& spawned) {
         if (spawned.error != 0) {
-            report(WatchdogReport::Kind::Failed, action.program, spawned.error);
+            report(WatchdogReport::Kind::Failed, program, spawned.error);
             return;
         }
-        children_[spawned.pid] = action.program;
-        report(WatchdogReport::Kind::Started, action.program, spawned.pid);
+        children_[spawned.pid] = program;
+        report(WatchdogReport::Kind::Started, program, spawned.pid);
     }
 
     // If the watchdog dies, the reaper stops a command that is fenced by its address.
-    [[nodiscard]] Spawned start_program(std::size_t index, const Environment& environment) const {
-        const CommandLine& program = options_.programs.at(index);
+    [[nodiscard]] Spawned start_program(const CommandLine& program,
+                                        const Environment& environment) const {
         const bool survives = options_.fencing == Fencing::Address && !program.is_helper;
         const int death_signal = options_.contains ? SIGKILL : SIGTERM;
         const ControlGroup* const group = containment_.group;
@@ -423,6 +456,9 @@ class WatchdogProcess {
     Instant fenced_at_;        // the latest fence_by_address()
     pid_t own_demotion_ = -1;  // which the supervisor hasn't ordered, and hears nothing of
     std::map<pid_t, std::int32_t> children_;  // program by pid
+    std::deque<WatchdogReport> unsent_;
+    std::vector<char> message_ =
+        std::vector<char>(sizeof(WatchdogAction) + (options_.runs_items ? kItemBytesMax : 0));
 };
 
 // Makes sure that no program started from now on may change addresses, not even as root.
@@ -442,7 +478,7 @@ void give_up_addresses() {
 void run_watchdog(const WatchdogOptions& options, int socket, Containment containment) {
     ::prctl(PR_SET_NAME, "memberctl-guard");
     ::prctl(PR_SET_CHILD_SUBREAPER, options.contains ? 1 : 0);
-    if (options.contains && ::geteuid() != 0) {
+    if (options.contains && !options.runs_items && ::geteuid() != 0) {
         // A normal user can't kill a process that has become root, for instance by sudo.
         ::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
     }

@@ -1,0 +1,124 @@
+#include "cli/run_each/line_handoff.hpp"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+namespace memberd::failover {
+namespace {
+
+constexpr Duration kAdvanceWhileBusy = std::chrono::milliseconds(100);
+constexpr Duration kAdvanceWhileIdle = std::chrono::milliseconds(500);
+
+handoff::Time handoff_time(Instant now) {
+    return handoff::Time(now.time_since_epoch());
+}
+
+}  // namespace
+
+LineHandoff::LineHandoff(Duration limit, std::uint32_t random) : random_(random) {
+    config_.limit = std::chrono::ceil<handoff::Milliseconds>(limit);
+    view_.ring = std::make_shared<const RingEpoch>();
+    restart();
+}
+
+void LineHandoff::restart() {
+    random_ = short_hash(std::to_string(random_));
+    handoff_.emplace(config_, random_);
+    founds_at_ = kNever;
+    has_begun_ = false;
+}
+
+void LineHandoff::on_view(const View& view,
+                          const std::string& service,
+                          const std::string& instance) {
+    view_.name = instance;
+    view_.states.clear();
+    Sessions sessions;
+    for (const auto& [member_name, member] : view.members()) {
+        for (const ServiceInstance& each : member.services) {
+            if (each.service != service || each.state == ServiceState::Ended) {
+                continue;
+            }
+            const std::string name = instance_name(member_name, each);
+            const auto pins = std::ranges::find_if(
+                each.tags, [](const auto& tag) { return tag.first == handoff::kPinsTag; });
+            handoff::WireState& state = view_.states[name];
+            state.report = each.keys;
+            state.pins_tag = pins == each.tags.end() ? "" : pins->second;
+            sessions.emplace(name, each.keys.run);
+            if (name == instance) {
+                view_.has_room_for_pins = handoff::has_room_for_pins(each);
+            }
+        }
+    }
+    table_ = table_.updated(view, service);
+    view_.ring = std::make_shared<const RingEpoch>(table_, std::move(sessions), config_.copies);
+    view_.is_cut_off = static_cast<bool>(view.problem());
+}
+
+// Such a peer knows the other instances, and agrees to no ring that lacks one of them.
+bool LineHandoff::has_founded_peer() const {
+    return std::ranges::any_of(view_.states, [this](const auto& entry) {
+        return entry.first != view_.name && entry.second.report.agreed != 0;
+    });
+}
+
+void LineHandoff::work(Instant now,
+                       const handoff::AgentLink& link,
+                       bool knows_peers,
+                       const std::vector<std::string>& running) {
+    view_.link = link;
+    const bool is_listed = view_.states.contains(view_.name);
+    founds_at_ = is_listed && knows_peers ? std::min(founds_at_, now + kFounding) : kNever;
+    has_begun_ = has_begun_ || now >= founds_at_ || (is_listed && has_founded_peer());
+    if (!has_begun_) {
+        return;
+    }
+    // An item that stays here isn't held, or a new session would wait for the end of its process.
+    std::vector<std::uint64_t> held;
+    for (const std::string& line : running) {
+        const std::uint64_t hash = ring_key_hash(line);
+        if (const RingMember* const owner = table_.ring().owner(hash);
+            owner != nullptr && owner->name != view_.name) {
+            held.push_back(hash);
+        }
+    }
+    while (handoff_->advance(handoff_time(now), view_, held)) {
+        handoff_->on_work_done();  // An item without a process has nothing to forget.
+    }
+}
+
+bool LineHandoff::may_start(Instant now, std::string_view line) const {
+    const auto replicas =
+        handoff_->admit(handoff_time(now), table_.ring(), view_.link, ring_key_hash(line), 0);
+    return replicas && !replicas->empty();
+}
+
+void LineHandoff::add_state(ServiceInstance& offer) const {
+    const handoff::WireState state = handoff_->wire_state();
+    offer.keys = state.report;
+    if (!state.pins_tag.empty()) {
+        offer.tags.emplace_back(handoff::kPinsTag, state.pins_tag);
+    }
+}
+
+std::vector<std::string> LineHandoff::take_messages() {
+    std::vector<std::string> messages;
+    for (const handoff::Notice& notice : handoff_->take_notices()) {
+        if (notice.kind == handoff::Notice::Kind::PeerTimedOut) {
+            messages.push_back(notice.peer +
+                               " doesn't answer, so its lines start without a handoff");
+        } else if (notice.kind == handoff::Notice::Kind::AbandonedHeldKey) {
+            messages.emplace_back("a process can't be killed, so its line may now run twice");
+        }
+    }
+    return messages;
+}
+
+Instant LineHandoff::wake_at(Instant now) const {
+    return now +
+           (has_begun_ && !handoff_->has_moving_keys() ? kAdvanceWhileIdle : kAdvanceWhileBusy);
+}
+
+}  // namespace memberd::failover

@@ -1,0 +1,55 @@
+#include "cli/run_each/line_peers.hpp"
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+namespace memberd::failover {
+
+std::string digest_of(const Lines& lines) {
+    std::string text;
+    for (const std::string& line : lines) {
+        text += line + '\n';
+    }
+    return hex16(ring_key_hash(text));
+}
+
+LinePeers find_peers(const View& view,
+                     const std::string& service,
+                     const std::string& instance,
+                     const std::string& digest) {
+    LinePeers peers;
+    std::map<std::string, int> counts{{digest, 1}};
+    std::set<std::string> differing;
+    for (const auto& [name, member] : view.members()) {
+        for (const ServiceInstance& each : member.services) {
+            if (each.service != service || each.state == ServiceState::Ended) {
+                continue;
+            }
+            const bool is_in_maintenance = member.health == Health::Draining;
+            if (instance_name(name, each) == instance) {
+                peers.is_in_maintenance = is_in_maintenance;
+                peers.has_weight = each.weight_milli > 0;
+                continue;
+            }
+            peers.has_owner |= each.weight_milli > 0;
+            peers.has_successor |= each.weight_milli > 0 && !is_in_maintenance;
+            for (const auto& [key, value] : each.tags) {
+                if (key != kItemsTag) {
+                    continue;
+                }
+                ++counts[value];
+                if (value != digest) {
+                    differing.insert(name);
+                }
+            }
+        }
+    }
+    const int own_count = counts.extract(digest).mapped();
+    if (std::ranges::any_of(counts, [&](const auto& each) { return each.second >= own_count; })) {
+        peers.differing.assign(differing.begin(), differing.end());
+    }
+    return peers;
+}
+
+}  // namespace memberd::failover
