@@ -249,6 +249,8 @@ class WatchdogProcess {
         if (is_outside(action.program)) {
             if (action.signal == SIGTERM || action.signal == SIGINT) {
                 outside_->stop(os_now());
+            } else if (action.signal == SIGKILL) {
+                outside_->give_up_stop();
             }
             return;
         }
