@@ -1,0 +1,154 @@
+"""The work items of `memberctl run --each` move without running twice, stop in time, and report their failures.
+
+item_moves_test.py MEMBERD MEMBERCTL [CLASS or TEST]...
+"""
+
+import os
+import pathlib
+import signal
+import sys
+import time
+import unittest
+
+from tests.support.waits import wait_until
+from tests.support.work_items import WORKER, WorkItemsCase
+
+WorkItemsCase.memberd, WorkItemsCase.memberctl = sys.argv[1:3]
+
+
+def is_running(pid):
+    try:
+        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+    except OSError:
+        return False
+
+
+class Moves(WorkItemsCase):
+    def test_no_item_runs_twice_in_a_common_start_a_scale_out_and_a_stop(self):
+        ash, birch, cedar = self.start_agents("ash", "birch", "cedar")
+        first, _ = self.share(ash), self.share(birch)
+        self.await_shared("ash", "birch")
+        self.share(cedar)
+        self.await_shared("ash", "birch", "cedar")
+
+        slow = self.items_of("ash")[0]
+        hold = self.hold(slow)
+        first.terminate()
+        self.await_shared("birch", "cedar", but=[slow], limit_s=20)
+        self.assertEqual(self.items_of("ash"), [slow], "one slow item delays no other")
+        hold.unlink()
+        self.await_shared("birch", "cedar")
+        self.assertEqual(first.wait(30), -signal.SIGTERM)
+        self.expect_no_overlap()
+
+    def test_two_instances_on_one_machine_share_the_items(self):
+        (ash,) = self.start_agents("ash")
+        self.share(ash, name="old")
+        self.await_shared("old")
+        self.share(ash, name="new")
+        self.await_shared("old", "new")
+        self.expect_no_overlap()
+
+    def test_with_may_overlap_an_item_starts_while_its_old_process_stops(self):
+        ash, birch = self.start_agents("ash", "birch")
+        first, _ = self.share(ash, "--may-overlap"), self.share(birch, "--may-overlap")
+        self.await_shared("ash", "birch")
+        slow = self.items_of("ash")[0]
+        self.hold(slow)
+        first.terminate()
+        wait_until(lambda: self.replay()[0][slow] == {"ash", "birch"}, "both run it", 20)
+
+    def test_a_machine_can_go_once_its_items_run_elsewhere(self):
+        ash, birch = self.start_agents("ash", "birch")
+        self.share(ash)
+        self.share(birch)
+        self.await_shared("ash", "birch")
+        hold = self.hold(self.items_of("ash")[0])
+
+        refused = ash.ctl("maintenance", "on", "--wait", "4s")
+        self.assertEqual(refused.returncode, 1, refused)
+        self.assertIn("the work items of work have not moved yet", refused.stderr)
+        hold.unlink()
+        self.assertIn("ash can go", ash.ctl("maintenance", "on").stdout)
+        self.assertEqual(self.items_of("ash"), [])
+        self.await_shared("birch")
+
+        # The last machine keeps the items, and the one that may be gone gets none back.
+        last = birch.ctl("maintenance", "on").stdout
+        self.assertIn("No other machine serves work now", last)
+        self.assertIn("birch can go", last)
+        self.assertEqual(self.items_of("birch"), sorted(self.items))
+        ash.ctl("maintenance", "off")
+        self.await_shared("ash")
+        self.expect_no_overlap()
+
+
+class Stops(WorkItemsCase):
+    def start_stubborn_item(self, *options):
+        """Returns memberctl, and a grandchild that ignores SIGTERM in a session of its own."""
+        (self.ash,) = self.start_agents("ash")
+        self.write_items(1)
+        script = """setsid sh -c 'trap "" TERM; echo $$ >>"$0"; exec sleep 9999' "$3" & wait"""
+        runner = self.share(self.ash, *options, script=script)
+        return runner, int(wait_until(self.journal.read_text, "the item runs"))
+
+    def test_a_kill_at_the_stop_timeout_is_reported(self):
+        runner, grandchild = self.start_stubborn_item("--stop-timeout", "2s")
+        began = time.monotonic()
+        runner.terminate()
+        self.assertEqual(runner.wait(20), -signal.SIGTERM)
+        self.assertGreaterEqual(time.monotonic() - began, 2)
+        self.assertFalse(is_running(grandchild))
+        self.assertIn("camera-0: the command has not stopped within 2 s, so it is killed", self.said(self.ash))
+
+    def test_no_process_outlives_a_killed_memberctl(self):
+        runner, grandchild = self.start_stubborn_item()
+        runner.kill()
+        try:
+            wait_until(lambda: not is_running(grandchild), "the grandchild is killed", 10)
+        except AssertionError:
+            os.kill(grandchild, signal.SIGKILL)
+            raise
+
+
+class Faults(WorkItemsCase):
+    def test_items_in_a_crash_loop_are_a_fault_that_only_their_machine_names(self):
+        ash, birch = self.start_agents("ash", "birch")
+        (broken := self.root / "journal.broken").touch()
+        self.share(ash, script='case $1 in camera-[37]) [ -e "$3.broken" ] && exit 3;; esac' + WORKER)
+        for node in ash, birch:
+            self.await_fault(node, "its work items keep failing on ash: 2 of the 24 there")
+        self.assertIn("keep failing (exit code 3): camera-3, camera-7", ash.ctl("why", "work").stdout)
+        self.assertNotIn("camera-3", birch.ctl("why", "work").stdout + birch.ctl("members", "--json").stdout)
+        broken.unlink()
+        wait_until(lambda: "keep failing" not in birch.ctl().stdout, "the fault ends", 60)
+
+    def test_a_machine_that_can_run_no_item_is_a_fault(self):
+        ash, birch = self.start_agents("ash", "birch")
+        self.share(ash)
+        self.share(birch, script="exit 1")
+        self.await_fault(ash, "its work items all keep failing on birch")
+        self.await_shared("ash")
+        self.assertIn("camera-", birch.ctl("why", "work").stdout)
+
+
+class Deploy(WorkItemsCase):
+    def test_a_rolling_deploy_of_1000_items_has_no_overlap(self):
+        self.write_items(1000)
+        nodes = self.start_agents("ash", "birch", "cedar")
+        names = [node.name for node in nodes]
+        runners = [self.share(node) for node in nodes]
+        self.await_shared(*names, limit_s=90)
+        for node, runner in zip(nodes, runners):
+            began = time.monotonic()
+            runner.terminate()
+            self.assertEqual(runner.wait(90), -signal.SIGTERM)
+            self.share(node)  # while its items are still on their way to the others
+            wait_until(lambda name=node.name: len(self.items_of(name)) > 200, "it has its share", 90, 0.2)
+            self.await_shared(*names, limit_s=90)
+            print(f"{node.name}: {time.monotonic() - began:.1f} s")
+        self.expect_no_overlap()
+
+
+if __name__ == "__main__":
+    unittest.main(argv=sys.argv[:1] + sys.argv[3:])

@@ -1,0 +1,101 @@
+"""`memberctl run --each` in a network partition, after the loss of machines, and on a machine that boots alone.
+
+item_partition_test.py MEMBERD MEMBERCTL [CLASS or TEST]...
+"""
+
+import sys
+import time
+import unittest
+
+from tests.support.commands import must
+from tests.support.machines import enter_own_world
+from tests.support.namespaces import NetworkNamespace
+from tests.support.waits import wait_until
+from tests.support.work_items import WorkItemsCase
+
+WorkItemsCase.memberd, WorkItemsCase.memberctl = sys.argv[1:3]
+NAMES = "ash", "birch", "cedar"
+
+
+class Partition(WorkItemsCase):
+    def setUp(self):
+        super().setUp()
+        must("ip", "link", "add", "name", "switch", "up", "type", "bridge")
+        self.stack.callback(must, "ip", "link", "delete", "switch")
+        self.spaces = {}
+        for number, name in enumerate(NAMES, 1):
+            self.spaces[name] = NetworkNamespace(name, f"10.9.0.{number}", "switch")
+            self.stack.callback(self.spaces[name].close)
+
+    def boot(self, name):
+        words = "--name", name, "--bind", f"10.9.0.{NAMES.index(name) + 1}:7747", "--join", "10.9.0.1,10.9.0.2"
+        folders = "--runtime-dir", self.root / name, "--data-dir", self.root / f"{name}.data"
+        return self.add_node(name, [*self.spaces[name].inside, self.memberd, *words, *folders, "--insecure"])
+
+    def share_among(self, names, *options):
+        nodes = [self.boot(name) for name in names]
+        self.await_cluster(nodes)
+        runners = [self.share(node, *options) for node in nodes]
+        self.await_shared(*names)
+        return nodes, runners
+
+    def cut(self, name):
+        must("ip", "link", "set", "dev", name, "nomaster")
+
+    def heal(self, name):
+        must("ip", "link", "set", "dev", name, "master", "switch")
+
+    def test_the_smaller_side_stops_its_items_and_returns_without_an_overlap(self):
+        (_, _, cedar), _ = self.share_among(NAMES)
+        own = self.items_of("cedar")
+        self.cut("cedar")
+        self.await_shared("ash", "birch", limit_s=60)
+        self.await_fault(cedar, "its work items are stopped on cedar: it reaches 1 of their 3 machines")
+        self.assertLessEqual(self.replay()[1], set(own), "the smaller side has started no further item")
+
+        running = self.replay()[0]
+        self.journal.write_text("".join(f"begin {item} {' '.join(running[item])}\n" for item in self.items))
+        self.heal("cedar")
+        self.await_shared(*NAMES, limit_s=60)
+        self.expect_no_overlap()
+
+    def test_the_last_machine_runs_all_items_once_a_lost_one_is_forgotten(self):
+        (ash, _, _), _ = self.share_among(NAMES)
+        self.cut("birch")
+        self.cut("cedar")
+        wait_until(lambda: not self.items_of("ash"), "ash stops its items", 60)
+        self.await_fault(ash, "run `memberctl forget birch`")
+        self.assertEqual(ash.ctl("forget", "birch").returncode, 0)
+        wait_until(lambda: self.items_of("ash") == sorted(self.items), "one of two machines runs all items")
+
+    def test_an_orderly_stop_lowers_the_total_and_equal_halves_both_go_on(self):
+        _, runners = self.share_among(NAMES)
+        runners[2].terminate()
+        self.await_shared("ash", "birch")
+        runners[2].wait(30)
+        time.sleep(1)  # for the gossip
+        self.cut("ash")
+        wait_until(lambda: self.items_of("ash") == self.items_of("birch") == sorted(self.items), "both run all", 60)
+        self.heal("ash")
+        self.await_shared("ash", "birch", limit_s=60)
+
+    def test_with_may_overlap_the_smaller_side_runs_all_items(self):
+        self.share_among(NAMES, "--may-overlap")
+        self.cut("cedar")
+        wait_until(lambda: self.items_of("cedar") == sorted(self.items), "cedar runs all items", 60)
+
+    def test_a_machine_that_boots_without_its_network_starts_no_item(self):
+        self.share_among(NAMES[:2])
+        self.cut("cedar")
+        self.share(cedar := self.boot("cedar"))
+        self.await_fault(cedar, "its work items wait on cedar: a seed is silent")
+        time.sleep(3)
+        self.assertEqual(self.items_of("cedar"), [])
+        self.heal("cedar")
+        self.await_shared(*NAMES, limit_s=60)
+        self.expect_no_overlap()
+
+
+if __name__ == "__main__":
+    enter_own_world()
+    unittest.main(argv=sys.argv[:1] + sys.argv[3:])
