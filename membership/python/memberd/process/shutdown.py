@@ -27,6 +27,7 @@ from typing import Any, NoReturn
 
 from ..local_api.registrar import Registrar, registrars
 from .hosts import is_exit_orderly, is_importing_application, is_spawned_worker, settle_exit, watch_main_function
+from .signal_watch import end_watch_in_child, restore_default_action, watch_signal
 
 SERVERS = "hypercorn", "uvicorn", "gunicorn", "granian", "daphne"
 DRAIN_S, DRAIN_TURN_S, LINGER_TURNS = 4, 0.05, 10
@@ -40,6 +41,7 @@ forwarding_loops: weakref.WeakSet[Any] = weakref.WeakSet()  # the event loops of
 open_requests: dict[object, Callable[[], bool]] = {}  # of Forward. Each says if it will end without the server's help.
 processes_watched: set[int] = set()
 workers_watched: set[int] = set()
+ending_threads: dict[int, threading.Thread] = {}  # by process: the one that ends it after SIGTERM
 
 
 def own_keepings() -> list[Any]:
@@ -210,7 +212,7 @@ def hand_over_at_sigterm() -> None:
                 "call keep() in the main thread, or stop() at SIGTERM"
             )
     elif handler is signal.SIG_DFL:
-        signal.signal(signal.SIGTERM, on_sigterm)
+        handle_sigterm()
     else:
         precede_server()
 
@@ -249,7 +251,7 @@ def release_agents_at_sigterm() -> None:
     A container ends with its first process, so SIGTERM must not end the program before its agent has left.
     """
     if threading.current_thread() is threading.main_thread() and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
-        signal.signal(signal.SIGTERM, on_sigterm)
+        handle_sigterm()
 
 
 def precede_handler_of_loop() -> None:
@@ -301,16 +303,37 @@ def warn_if_port_closes_first(name: str) -> None:
         )
 
 
+def handle_sigterm() -> None:
+    signal.signal(signal.SIGTERM, on_sigterm)
+    watch_signal(signal.SIGTERM, on_sigterm_in_any_thread)
+
+
 def on_sigterm(*_: Any) -> None:
     """Runs in the main thread, which goes on with its work. A second signal ends the process at once."""
     signal.signal(signal.SIGTERM, end_as_by_sigterm if os.getpid() == 1 else signal.SIG_DFL)
+    begin_to_end()
+
+
+def on_sigterm_in_any_thread() -> None:
+    if signal.getsignal(signal.SIGTERM) is on_sigterm:
+        with contextlib.suppress(RuntimeError):  # No thread starts while the interpreter exits.
+            begin_to_end()
+
+
+def begin_to_end() -> None:
+    """Only the first call counts."""
 
     def end() -> None:
-        stop_instances()
-        release_agents()
+        try:
+            stop_instances()
+            release_agents()
+        except Exception:
+            log.exception("the orderly stop at SIGTERM has failed")
         end_as_by_sigterm()
 
     thread = threading.Thread(target=end, name="memberd", daemon=False)
+    if ending_threads.setdefault(os.getpid(), thread) is not thread:
+        return
     if "gevent.monkey" in sys.modules:
         _thread.start_new_thread(thread.start, ())  # start() waits, which gevent forbids in a handler.
     else:
@@ -338,6 +361,7 @@ def unblock_sigterm_in_child() -> None:
 
     With it, a worker in a long C function couldn't be terminated.
     """
+    end_watch_in_child()
     if signal.getsignal(signal.SIGTERM) is on_sigterm:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
     unblock_sigterm()
@@ -356,6 +380,8 @@ def end_as_by_sigterm(*_: Any) -> None:
     """
     if os.getpid() == 1:
         os._exit(128 + signal.SIGTERM)
+    if signal.getsignal(signal.SIGTERM) is on_sigterm:  # The main thread has slept through the signal.
+        restore_default_action(signal.SIGTERM)
     os.kill(os.getpid(), signal.SIGTERM)
 
 

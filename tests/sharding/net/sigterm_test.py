@@ -1,0 +1,59 @@
+"""SIGTERM ends a Python program with keep() after its handoff, whichever thread the kernel delivers it to.
+
+sigterm_test.py MEMBERD [TEST]...
+"""
+
+import os
+import signal
+import subprocess
+import sys
+import unittest
+
+from tests.support import LIBRARY
+from tests.support.shards import ROOT, setUpModule  # noqa: F401
+
+# Under load, the kernel often gives a signal for the process to a thread that is starting another one.
+PROGRAM = """
+import asyncio, memberd, os, signal, sys, threading, time
+
+def signal_this_thread():
+    time.sleep(0.5)
+    signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+
+me = memberd.connect(sys.argv[1]).keep(sys.argv[2], 0, forget=lambda keys: None)
+stop = me.stop
+me.stop = lambda: (print("handoff", flush=True), stop())
+"""
+SIGNAL = "threading.Thread(target=signal_this_thread, daemon=True).start()\n"
+
+
+class Sigterm(unittest.TestCase):
+    def check(self, service, rest, lines, code):
+        command = [sys.executable, "-c", PROGRAM + rest, f"{ROOT}/ash", service]
+        done = subprocess.run(
+            command,
+            env=os.environ | {"PYTHONPATH": str(LIBRARY)},
+            capture_output=True,
+            text=True,
+            timeout=30,
+            check=False,
+        )
+        self.assertEqual((done.stdout.split(), done.returncode), (lines, code), done.stderr)
+
+    def test_a_main_thread_that_waits_for_ever_does_not_outlive_sigterm(self):
+        self.check("event", SIGNAL + "threading.Event().wait()", ["handoff"], -signal.SIGTERM)
+
+    def test_an_idle_event_loop_does_not_outlive_sigterm(self):
+        self.check("loop", SIGNAL + "asyncio.run(asyncio.Event().wait())", ["handoff"], -signal.SIGTERM)
+
+    def test_the_programs_later_handler_decides_alone(self):
+        handler = "signal.signal(signal.SIGTERM, lambda *_: print('own', flush=True))\n"
+        self.check("own", handler + SIGNAL + "time.sleep(2); os._exit(0)", ["own"], 0)
+
+    def test_a_signal_to_a_forked_child_does_not_end_its_parent(self):
+        child = "signal.signal(signal.SIGTERM, lambda *_: None); signal.raise_signal(signal.SIGTERM); os._exit(0)"
+        self.check("fork", f"if not os.fork(): {child}\nos.wait(); time.sleep(1); os._exit(0)", [], 0)
+
+
+if __name__ == "__main__":
+    unittest.main()
