@@ -338,10 +338,13 @@ class Cluster:
         database: str | None = None,
         type: type[V] | None = None,
         default: Callable[[], V] | None = None,
+        drop_fields: Iterable[str] = (),
+        allow_other_database: bool = False,
         on_alarm: Callable[[str, memberd.Entry[V]], Any] | None = None,
         max_handlers: int = MAX_HANDLERS,
         save_after: float | None = None,
         group_commit: bool | None = None,
+        max_age: float | None = None,
         idle: float = 60.0,
         max_entries: int = 10_000,
         copy: Callable[[V], V] | None = None,
@@ -368,9 +371,11 @@ class Cluster:
             value_type=type,
             on_alarm=on_alarm,
             max_handlers=max_handlers,
+            drop_fields=drop_fields,
+            allow_other_database=allow_other_database,
         )
         entries = Entries(
-            service, save_after, idle, max_entries, limit, storage.has_group_commit(group_commit, save_after)
+            service, save_after, idle, max_entries, limit, storage.has_group_commit(group_commit, save_after), max_age
         )
         shard = Shard(self.service(service), storage.load, storage.save, storage.copy, entries, storage.check_key)
         with storage.closed_on_error():
@@ -381,12 +386,15 @@ class Cluster:
                 give=shard._give if entries.save_after else None,
                 forget=entries.forget,
                 limit=limit,
-                weight=weight,
+                weight=storage.first_weight(weight),
                 tags=storage.with_tag(tags),
                 check=check,
                 listens=listens,
             )
             await in_thread(refuse_shared_port, keeping._registration, undo=lambda _: keeping._registration.stop())
+            await in_thread(
+                storage.refuse_other_database, keeping._registration, undo=lambda _: keeping._registration.stop()
+            )
         shard._start(keeping)
         storage.start(shard)
         return shard

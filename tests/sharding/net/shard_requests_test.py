@@ -245,7 +245,56 @@ class Reads(Case):
             self.assertEqual(rooms.read("a", wait=0), [])
             may_save.set()
             holding.result()
-        self.assertEqual((rooms.read("a"), self.db.loads["a"]), (["one"], 1))
+        self.assertEqual((rooms.read("a"), rooms.stats()["loads"]), (["one"], 1))
+
+    def test_a_read_has_what_another_process_has_written_unless_max_age_allows_the_cache(self):
+        rooms = self.shard()
+        say(rooms, "a", "one")
+        self.db.rows["a"] = ("other",), 7
+        self.assertEqual((rooms.read("a", max_age=60), self.db.loads["a"]), (["one"], 1))
+        time.sleep(0.02)
+        self.assertEqual(rooms.read("a", max_age=0.01), ["other"])
+        say(rooms, "a", "two")
+        self.assertEqual(self.db.lines("a"), ["other", "two"])
+        rooms.stop()
+
+        rooms = self.shard(max_age=60)
+        rooms.read("a")
+        self.db.rows["a"] = ("third",), 8
+        self.assertEqual((rooms.read("a"), rooms.read("a", max_age=0)), (["other", "two"], ["third"]))
+        self.assertRaisesRegex(memberd.Error, "max_age", rooms.read, "a", max_age=-1)
+        self.assertRaisesRegex(memberd.Error, "max_age or save_after", self.shard, max_age=1, save_after=1)
+
+    def test_reads_share_a_query_only_if_it_began_after_them(self):
+        def load(key):
+            row = self.db.load(key)
+            may_answer.wait(60)
+            return row
+
+        may_answer = threading.Event()
+        may_answer.set()
+        rooms = self.shard(load=load)
+        say(rooms, "a", "one")
+        may_answer.clear()
+        with concurrent.futures.ThreadPoolExecutor(11) as threads:
+            early = threads.submit(rooms.read, "a", 60)
+            until(lambda: self.db.loads["a"] == 2)
+            say(rooms, "a", "two")
+            self.db.rows["a"] = ("other",), 7
+            late = [threads.submit(rooms.read, "a", 60) for _ in range(10)]
+            until(lambda: len(rooms._queries["a"]._alarms) == 10)
+            self.assertRaisesRegex(memberd.Elsewhere, "earlier read", rooms.read, "a", 0.05)
+            may_answer.set()
+            self.assertEqual([one.result() for one in (early, *late)], [["one"]] + [["other"]] * 10)
+
+            self.db.loads.clear()
+            rooms.read("a")
+            may_answer.clear()
+            reads = [threads.submit(rooms.read, "a", 60) for _ in range(11)]
+            until(lambda: "a" in rooms._queries and len(rooms._queries["a"]._alarms) == 10)
+            may_answer.set()
+            self.assertEqual([one.result() for one in reads], [["other"]] * 11)
+        self.assertLessEqual(self.db.loads["a"], 3)
 
     def test_with_asyncio_slow_loads_stall_no_other_key(self):
         def load(key):
@@ -352,6 +401,7 @@ class Observation(Case):
             waits=1,
             refusals=2,
             loads=7,
+            confirmations=1,
             load_failures=0,
             saves=10,
             stale_saves=1,

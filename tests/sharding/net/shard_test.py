@@ -38,7 +38,7 @@ class WriteThrough(Case):
         with self.assertRaisesRegex(memberd.Error, "already"), rooms.hold("a") as room:
             room.value.append("outer")
             rooms.read("a")
-        self.assertEqual((rooms.read("a"), self.db.loads["a"], self.db.saves["a"]), (["one"], 1, 1))
+        self.assertEqual((rooms.read("a"), rooms.stats()["loads"], self.db.saves["a"]), (["one"], 1, 1))
 
         with rooms.hold("a") as room:
             say(rooms, "b", "inner")
@@ -110,7 +110,7 @@ class WriteThrough(Case):
         say(rooms, "b", "meanwhile")
         self.assertRaises(memberd.Elsewhere, rooms.read, "a", wait=0.05)
         may_end.set()
-        self.assertEqual((rooms.read("a"), load.call_count), (["one"], 3))
+        self.assertEqual((rooms.read("a", max_age=60), load.call_count), (["one"], 3))
         slow.join()
 
     def test_memory_is_bounded_also_for_keys_without_a_row(self):

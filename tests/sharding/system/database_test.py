@@ -8,6 +8,7 @@ database_failover_test.py has the tests with a standby.
 import asyncio
 import contextlib
 import copy
+import dataclasses
 import json
 import os
 import re
@@ -15,6 +16,7 @@ import signal
 import socket
 import sqlite3
 import sys
+import tempfile
 import time
 import traceback
 import unittest
@@ -59,6 +61,42 @@ class AnyDatabase(Rooms):
     def stored(self):
         rows = self.sql(f"SELECT key, CAST(value AS text) FROM memberd_shards WHERE service = '{self.service}'")
         return {key: json.loads(text) for key, text in rows}
+
+    def write_as_another_owner(self, value):
+        self.sql(
+            f"UPDATE memberd_shards SET value = '{json.dumps(value)}', version = version + 1 "
+            f"WHERE service = '{self.service}'"
+        )
+
+    def test_a_read_confirms_the_row_version_and_fetches_only_another_value(self):
+        rooms = self.shard()
+        self.assertEqual([self.read(rooms, "lobby") for _ in range(2)], [[], []])
+        self.say(rooms, "lobby", "hello")
+        self.sql(f"UPDATE memberd_shards SET value = '[1]' WHERE service = '{self.service}'")
+        self.assertEqual(self.read(rooms, "lobby"), ["hello"])
+        self.write_as_another_owner(["other"])
+        self.assertEqual(list(self.pool.map(lambda _: self.read(rooms, "lobby"), range(20))), [["other"]] * 20)
+        self.sql(f"DELETE FROM memberd_shards WHERE service = '{self.service}'")
+        self.assertEqual(self.read(rooms, "lobby"), [])
+
+    def test_a_save_keeps_the_fields_of_a_later_release_unless_they_are_dropped(self):
+        lot = dataclasses.make_dataclass("Lot", [("price", int, 0)])
+        for options, rest in (
+            ({}, {"note": "x"}),
+            ({"save_after": 60}, {"note": "x"}),
+            ({"drop_fields": ["Lot.note"]}, {}),
+        ):
+            lots = self.shard(type=lot, default=lot, **options)
+            self.sql(f"DELETE FROM memberd_shards WHERE service = '{self.service}'")
+            self.sql(
+                "INSERT INTO memberd_shards (service, key, value, version) "
+                f"""VALUES ('{self.service}', 'a', '{{"price": 1, "note": "x"}}', 1)"""
+            )
+            for _ in range(2):
+                self.change(lots, "a", lambda value: lot(value.price + 1))
+            self.assertEqual(self.read(lots, "a"), lot(3))
+            self.stop(lots)
+            self.assertEqual(self.stored(), {"a": {"price": 3, **rest}})
 
     def test_keys_and_values_stay_data(self):
         keys = [
@@ -355,14 +393,21 @@ class SqliteThreads(WithSqlite, Threads, unittest.TestCase):
         with self.assertRaisesRegex(memberd.Elsewhere, "polite"):
             self.say(self.shard(database=f"sqlite:///{ROOT}/strict.db"), "lobby", "rude")
 
-    def test_an_instance_with_certainly_another_database_is_refused(self):
+    def test_an_instance_with_another_database_is_refused(self):
         rooms = self.shard()
         os.link(f"{ROOT}/chat.db", f"{ROOT}/same.db")
         self.stop(self.shard(database=f"sqlite:///{ROOT}/same.db"))
         with unittest.mock.patch("memberd.database.identity.REFUSE_AFTER_S", 0.3):
-            for url in f"sqlite:///{ROOT}/other.db", SERVER.url:
+            elsewhere = self.enterContext(tempfile.TemporaryDirectory(dir="/dev/shm"))
+            for url in f"sqlite:///{ROOT}/other.db", f"sqlite:///{elsewhere}/chat.db", SERVER.url:
                 with self.assertRaisesRegex(memberd.Error, f"{rooms.name} uses another database"):
                     self.open(database=url)
+        self.say(rooms, "lobby", "hello")
+
+    def test_of_two_instances_that_start_at_once_with_different_databases_one_is_refused(self):
+        starts = [self.pool.submit(self.open, database=f"sqlite:///{ROOT}/{name}.db") for name in ("one", "two")]
+        [error] = filter(None, [start.exception(60) for start in starts])
+        self.assertIn("uses another database", str(error))
 
     def test_a_file_that_is_replaced_refuses_no_instance(self):
         url = f"sqlite:///{ROOT}/replaced.db"
@@ -406,12 +451,23 @@ class PostgresThreads(WithPostgres, Threads, unittest.TestCase):
         self.sql("GRANT ALL ON memberd_shards TO plain")
         same = self.shard(database=f"postgres://plain@/postgres?host={SERVER.folder}")
         with self.assertLogs("memberd", "ERROR") as logs:
-            other = self.shard(database=SERVER.url.removesuffix("postgres") + "other")
-            until(lambda: len(logs.output) == 3, "all report it", 30)
+            other = self.shard(database=SERVER.url.removesuffix("postgres") + "other", allow_other_database=True)
+            until(lambda: len(logs.output) == 2, "those without the option report it", 30)
+        self.assertEqual(other.problem, "")
         for rooms in first, same:
             self.assertIn(f"{other.name} seem to use different databases", rooms.problem)
         self.stop(other)
         until(lambda: not (first.problem or same.problem), "the problem ends", 30)
+        with unittest.mock.patch("memberd.database.identity.REFUSE_AFTER_S", 0.3):
+            with self.assertRaisesRegex(memberd.Error, "allow_other_database"):
+                self.open(database=SERVER.url.removesuffix("postgres") + "other")
+
+    def test_an_identity_that_changes_under_a_running_instance_stops_none_and_refuses_none(self):
+        first = self.shard()
+        self.sql("DROP TABLE memberd_shards")
+        second = self.shard()
+        until(lambda: len({first.owner(str(key)).name for key in range(50)}) == 2, "both have keys", 30)
+        until(lambda: not (first.problem or second.problem), "neither has a problem", 30)
 
     def test_saves_read_only_their_own_rows_of_a_service_that_has_grown(self):
         self.sql("DROP TABLE IF EXISTS memberd_shards")

@@ -108,9 +108,11 @@ class Run:
 
     # The database.
 
-    def read_row(self, key):
+    def read_row(self, key, *known):
         if key != KEY:
             return [], 0
+        if known:
+            return entries.ABSENT if self.row[1] and self.row[1] in known else list(self.row[0]), self.row[1]
         self.seen_version = self.row[1]
         return list(self.row[0]), self.row[1]
 
@@ -202,6 +204,13 @@ class Run:
             result != "Elsewhere" or self.has_failed or self.key_gate.is_leaving,
             f"G6: request {number} is refused without a fault",
         )
+
+    @contextlib.contextmanager
+    def reading(self, seen):
+        """Gives the read's max_age."""
+        max_age, row = (None, 1000)[self.choose(2)], self.row[0]
+        yield max_age
+        self.expect(max_age or tuple(seen[: len(row)]) == row, "a read has returned an overwritten value")
 
     def change(self, number, entry, seen):
         seen.extend(entry.value)
@@ -329,8 +338,8 @@ class AsyncioRun(Run):
     async def require_right_to_delete(self, key):
         raise Error("GRANT")
 
-    async def load(self, key):
-        return self.read_row(key)
+    async def load(self, key, *known):
+        return self.read_row(key, *known)
 
     async def save(self, key, value, old, new):
         with contextlib.closing(self.steps_of_save(key, value, old, new)) as steps:
@@ -340,7 +349,8 @@ class AsyncioRun(Run):
     async def request(self, number):
         with self.judging(number) as seen:
             if self.kinds[number] == "read":
-                return seen.extend(await self.shard.read(KEY, 1000))
+                with self.reading(seen) as max_age:
+                    return seen.extend(await self.shard.read(KEY, 1000, max_age=max_age))
             async with self.shard.hold(KEY, 1000) as entry:
                 self.change(number, entry, seen)
                 if self.kinds[number] == "fire":
@@ -408,8 +418,8 @@ class ThreadRun(Run):
     def require_right_to_delete(self, key):
         raise Error("GRANT")
 
-    def load(self, key):
-        return self.read_row(key)
+    def load(self, key, *known):
+        return self.read_row(key, *known)
 
     def save(self, key, value, old, new):
         with contextlib.closing(self.steps_of_save(key, value, old, new)) as steps:
@@ -423,7 +433,8 @@ class ThreadRun(Run):
     def request(self, number):
         with self.judging(number) as seen:
             if self.kinds[number] == "read":
-                return seen.extend(self.shard.read(KEY, 1000))
+                with self.reading(seen) as max_age:
+                    return seen.extend(self.shard.read(KEY, 1000, max_age=max_age))
             with self.shard.hold(KEY, 1000) as entry:
                 self.change(number, entry, seen)
                 if self.kinds[number] == "fire":
@@ -509,6 +520,7 @@ MUTANTS = [
     ("G4", base.ShardBase, "_begin_block", "self._check_seen(use.key, outer)", "pass"),
     ("G4", entries.Entries, "peek", "return entry.value", "return (entry.newest or entry).value"),
     ("read waits", base.ShardBase, "_peek", "self._gate.serves(key_hash(key))", "False"),
+    ("overwritten", entries.Entries, "peek", " and entry.confirmed_at > since", ""),
     ("G5", base.ShardBase, "_join_group", "self._gate.pin(own.pin)", "pass"),
     ("G6", base.ShardBase, "_end_group", "self._gate.unpin(group.pin)", "pass"),
     ("G6", base.ShardBase, "_end_group", "group.wake_all()", "pass"),

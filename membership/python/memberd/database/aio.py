@@ -35,8 +35,8 @@ class AsyncDatabase(Database):
     def start(self, has_ended: Callable[[], bool]) -> None:
         start_own_thread(self._close_when, has_ended)
 
-    async def load(self, key: str) -> Any:
-        return self._decode(key, await self._loading.enqueue(key, None))
+    async def load(self, key: str, known: int | None = None) -> Any:
+        return self._decode(key, await self._loading.enqueue(key, None, known), known)
 
     async def save(self, key: str, value: Any, old: int, new: int) -> Any:
         await self._saving.enqueue(key, self._write_of(key, value, old, new))
@@ -49,9 +49,9 @@ class Lanes:
         self._run, self._timeout = run, timeout
         self._queue, self._tasks, self._in_flight_count = collections.deque[Call](), set[Any](), 0
 
-    def enqueue(self, key: str, write: Write | None) -> Any:
+    def enqueue(self, key: str, write: Write | None, known: int | None = None) -> Any:
         future = asyncio.get_running_loop().create_future()
-        self._queue.append(Call(key, write, time.monotonic() + self._timeout, future))
+        self._queue.append(Call(key, write, time.monotonic() + self._timeout, future, known))
         self._start_batch()
         return future
 

@@ -1,6 +1,7 @@
 """Finds instances of a service whose databases differ.
 
-Each handoff between them would lose the values of the keys that move.
+Each handoff between them would lose the values of the keys that move. So shard() raises in the later instance. An
+instance that already runs never stops, and only reports a problem.
 
 Each instance publishes the identity of its table in a tag, and compares it with those of its peers. A peer without the
 tag, such as one without `database=`, passes. Equal identities prove nothing: a restored backup of PostgreSQL
@@ -15,9 +16,11 @@ import math
 import time
 from collections.abc import Callable
 
+from ..base.arguments import as_number
 from ..base.error import Error
 from ..handoff.state import has_room_for_pins
 from ..keep.keeping import Keeping
+from ..local_api.registrar import WEIGHT_MAX
 from ..view.service import Service
 
 TAG = "memberd.database"
@@ -25,36 +28,53 @@ TICK_S = 0.25
 # An identity can change under a running instance, as in an upgrade of PostgreSQL or when a file is replaced. So an
 # instance asks for its own again when a peer's differs, and each side allows the other some time for that.
 REPORT_AFTER_S, REFUSE_AFTER_S, ASK_AGAIN_S = 1, 5, 10
-ADVICE = "All instances need the same database, or a key loses its value when it moves"
+ADVICE = (
+    "All instances need the same database, or a key loses its value when it moves; a SQLite file serves only one "
+    "machine. If the two replicate each other, or the service moves to a restored copy, pass allow_other_database=True"
+)
 
 log = logging.getLogger("memberd")
-
-
-def is_certainly_other(own: str, other: str) -> bool:
-    """An identity is "postgresql TABLE" or "sqlite FILE_SYSTEM INODE".
-
-    Two servers may be linked by logical replication, and two file systems may be mounts of one.
-    """
-    mine, theirs = own.split(" "), other.split(" ")
-    return mine[0] != theirs[0] or (mine[:2] == theirs[:2] and mine != theirs)
 
 
 class Comparison:
     """`identify` blocks, and returns "" if it can't tell. It is free of cost if `is_local`."""
 
-    def __init__(self, service: Service, identify: Callable[[], str], is_local: bool) -> None:
+    def __init__(self, service: Service, identify: Callable[[], str], is_local: bool, is_other_allowed: bool) -> None:
         self._service, self._identify, self._is_local = service, identify, is_local
+        self._is_other_allowed = is_other_allowed
         self._own = self.problem = ""
+        self._withheld_weight = 0.0
 
-    def refuse_other_database(self) -> None:
-        """Call this before the instance is registered. In a graceful reload, the old worker soon has no weight."""
-        self._own, deadline = self._identify(), time.monotonic() + REFUSE_AFTER_S
-        while owners := [
-            name for name, identity in self._differing(has_keys=True).items() if is_certainly_other(self._own, identity)
-        ]:
-            if time.monotonic() > deadline:
-                raise Error(f"{owners[0]} uses another database than this process. {ADVICE}")
+    def identify(self) -> None:
+        self._own = self._identify()
+
+    def first_weight(self, weight: float) -> float:
+        """Beside an owner with another identity, the instance registers without keys.
+
+        It must register, because only its tag makes the peers ask whether their own identity has changed.
+        """
+        if not self._differing(has_keys=True):
+            return weight
+        self._withheld_weight = as_number("weight", weight, WEIGHT_MAX)
+        return 0.0
+
+    def refuse_other_database(self, keeping: Keeping) -> None:
+        """Stops the instance and raises, unless all owners soon have its identity.
+
+        In a graceful reload, the old worker soon has no weight. Of two instances that start at once and both get keys,
+        the lower name waits longer, and so outlasts the other.
+        """
+        began_at = time.monotonic()
+        while owners := self._differing(but=keeping.name, has_keys=True):
+            may_be_first = not self._withheld_weight and keeping.name < min(owners)
+            if time.monotonic() > began_at + REFUSE_AFTER_S * (2 if may_be_first else 1):
+                keeping.stop()
+                raise Error(f"{min(owners)} uses another database than this process. {ADVICE}")
             time.sleep(TICK_S)
+            self._own = self._identify() or self._own
+            self._update_tag(keeping)
+        if self._withheld_weight:
+            keeping._weight = self._withheld_weight  # So it asks for keys as any new instance does.
 
     def with_tag(self, tags: dict[str, str] | None) -> dict[str, str] | None:
         """The tags to register with, so that the instance never has keys without its identity.
@@ -93,6 +113,7 @@ class Comparison:
             one.name: one.tags[TAG]
             for one in self._service.ring().instances.values()
             if self._own
+            and not self._is_other_allowed
             and one.tags.get(TAG, self._own) != self._own
             and one.name != but
             and one.state != "ended"

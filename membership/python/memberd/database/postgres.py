@@ -56,7 +56,9 @@ FIND_WAITING = """SELECT wait_event FROM pg_stat_activity
                   WHERE usename = session_user AND lower(wait_event) IN ('syncrep', 'walsync', 'walwrite')
                   AND coalesce(query_start, backend_start) < clock_timestamp() - make_interval(secs => $1)"""
 OF_KEYS = "WHERE service = $1 AND key = ANY($2::text[])"
-SELECT = f"SELECT key, value, version, %(alarm)s FROM {TABLE} {OF_KEYS}"
+# $3 is an array of the row versions whose values the caller has.
+SELECT = f"""SELECT key, CASE WHEN version = ($3::bigint[])[array_position($2, key)] THEN NULL ELSE value END,
+                    version, %(alarm)s FROM {TABLE} {OF_KEYS}"""
 # $2 to $5 are arrays of the keys, values, old and new row versions, and $6 of the alarms. A join with them would take
 # longer to plan than to run.
 UPDATE = f"""UPDATE {TABLE}
@@ -207,8 +209,9 @@ class PostgresTable:
     def identify(self, deadline: float) -> Operation[str]:
         return f"postgresql {digest_of(*(yield from self._execute(IDENTIFY, [], deadline))[0])}"
 
-    def read(self, keys: list[str], deadline: float) -> Operation[dict[str, Stored]]:
-        rows = yield from self._execute(SELECT % self._parts, [self._service, text_array(keys)], deadline)
+    def read(self, keys: dict[str, int | None], deadline: float) -> Operation[dict[str, Stored]]:
+        parameters = [self._service, text_array(keys), number_array(keys.values())]
+        rows = yield from self._execute(SELECT % self._parts, parameters, deadline)
         return {key: (text, int(version), int(alarm) if alarm else None) for key, text, version, alarm in rows}
 
     def write(self, writes: list[Write], deadline: float) -> Operation[set[int]]:
@@ -235,7 +238,7 @@ class PostgresTable:
         keys, texts, old, new, alarms = zip(*saves) if saves else [()] * len(Write._fields)
         parameters = [self._service, text_array(keys), text_array(texts), number_array(old), number_array(new)]
         if self._parts is WITH_ALARMS:
-            parameters.append(number_array(alarms).replace("None", "NULL"))
+            parameters.append(number_array(alarms))
         if len(saves) == len(writes):
             return (UPDATE if all(old) else UPDATE_OR_INSERT) % self._parts, parameters
         keys, _, old, new, _ = zip(*[write for write in writes if write.text is None])
@@ -363,8 +366,8 @@ def text_array(texts: Iterable[str]) -> str:
     return '{"%s"}' % '","'.join(escaped) if escaped else "{}"
 
 
-def number_array(numbers: Iterable[int]) -> str:
-    return "{%s}" % ",".join(map(str, numbers))
+def number_array(numbers: Iterable[int | None]) -> str:
+    return "{%s}" % ",".join(map(str, numbers)).replace("None", "NULL")
 
 
 def exchange(

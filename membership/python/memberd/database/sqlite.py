@@ -31,7 +31,9 @@ from .table import (
 CREATE = f"""CREATE TABLE IF NOT EXISTS {TABLE} (
     service TEXT NOT NULL, key TEXT NOT NULL, value TEXT NOT NULL, version INTEGER NOT NULL,
     PRIMARY KEY (key, service))"""
-SELECT = f"SELECT value, version, %s FROM {TABLE} WHERE service = ? AND key = ?"
+SELECT = (
+    f"SELECT CASE WHEN version = ?3 THEN '' ELSE value END, version, %s FROM {TABLE} WHERE service = ?1 AND key = ?2"
+)
 UPDATE = f"UPDATE {TABLE} SET value = ?, version = ? WHERE service = ? AND key = ? AND version = ?"
 SET_ALARM = f"UPDATE {TABLE} SET alarm = ?1 WHERE service = ?2 AND key = ?3 AND alarm IS NOT ?1"
 # OR IGNORE would also hide the refusal of a constraint.
@@ -102,12 +104,12 @@ class SqliteTable:
         status = yield lambda: os.stat(self._path)
         return f"sqlite {digest_of(BOOT_ID.read_text(), status.st_dev)} {status.st_ino}"
 
-    def read(self, keys: list[str], deadline: float) -> Operation[dict[str, Stored]]:
+    def read(self, keys: dict[str, int | None], deadline: float) -> Operation[dict[str, Stored]]:
         def select(db: sqlite3.Connection) -> dict[str, Stored]:
             return {
                 key: row
-                for key in keys
-                for row in db.execute(SELECT % ("alarm" if self._has_alarms else "NULL"), (self._service, key))
+                for key, known in keys.items()
+                for row in db.execute(SELECT % ("alarm" if self._has_alarms else "NULL"), (self._service, key, known))
             }
 
         return (yield lambda: self._transact(select, deadline))
@@ -117,7 +119,7 @@ class SqliteTable:
             place = self._service, write.key
             return bool(
                 db.execute(DELETE, (*place, write.old)).rowcount
-                or (write.old == 0 and not db.execute(SELECT % "NULL", place).fetchall())
+                or (write.old == 0 and not db.execute(SELECT % "NULL", (*place, None)).fetchall())
             )
 
         def is_written(db: sqlite3.Connection, write: Write) -> bool:

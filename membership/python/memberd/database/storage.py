@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from ..base.callbacks import check_function
 from ..base.error import Error
 from ..base.threads import start_own_thread
 from ..handoff.state import HUNG_LOOP_LIMIT_S, DefaultLimit
+from ..keep.keeping import Keeping
 from ..shard.alarm_runner import AlarmRunner
 from ..shard.alarm_schedule import MAX_HANDLERS
 from ..shard.base import ShardBase
@@ -18,7 +19,7 @@ from ..shard.deep_copy import deep_copy
 from ..view.service import Service
 from .identity import Comparison
 from .threaded import Database
-from .value_types import JSON, codec_of, encode
+from .value_types import JSON, Codec, codec_of, encode
 
 KEY_BYTES_MAX = 2000  # An entry of a PostgreSQL index has at most 2,704 bytes.
 
@@ -36,7 +37,7 @@ class Storage(NamedTuple):
     comparison: Comparison | None = None
     on_alarm: Callable[..., Any] | None = None
     max_handlers: int = MAX_HANDLERS
-    copy_change: Callable[[Any, Any], Any] | None = None
+    typed: Codec | None = None
     has_default_limit: bool = False
 
     def has_group_commit(self, wish: bool | None, save_after: float | None) -> bool:
@@ -46,7 +47,7 @@ class Storage(NamedTuple):
         """Blocks. Call this before the instance is registered."""
         if self.database:
             self.database.create_table()
-            self.comparison.refuse_other_database()
+            self.comparison.identify()
         if self.on_alarm:
             self.database.add_alarms()
 
@@ -54,10 +55,21 @@ class Storage(NamedTuple):
         """Call this after open()."""
         return self.comparison.with_tag(tags) if self.comparison else tags
 
+    def first_weight(self, weight: float) -> float:
+        """Call this after open()."""
+        return self.comparison.first_weight(weight) if self.comparison else weight
+
+    def refuse_other_database(self, keeping: Keeping) -> None:
+        """Blocks. Call this before the instance serves a request."""
+        if self.comparison:
+            self.comparison.refuse_other_database(keeping)
+
     def start(self, shard: ShardBase[Any]) -> None:
         keeping = shard._core
         if self.database:
-            shard._store, shard._copy_change = self.database, self.copy_change
+            shard._store = self.database
+            if self.typed:
+                shard._copy_change, shard._track = self.typed.copy_change, self.typed.track
             if not shard._entries.save_after:
                 # A hang may move the keys: the database has each acknowledged change, and refuses the hung process's
                 # late save by its version. A program's own `save` may ignore versions, so its keys stay.
@@ -93,11 +105,19 @@ def choose_storage(
     value_type: Any,
     on_alarm: Any,
     max_handlers: Any = MAX_HANDLERS,
+    drop_fields: Any = (),
+    allow_other_database: Any = False,
 ) -> Storage:
     """Connects to nothing yet."""
     if isinstance(max_handlers, bool) or not isinstance(max_handlers, int) or max_handlers < 1:
         raise Error(f"max_handlers must be a whole number from 1, not {max_handlers!r}")
+    if not isinstance(allow_other_database, bool):
+        raise Error(f"allow_other_database must be True or False, not {allow_other_database!r}")
+    if (dropped := as_field_names(drop_fields)) and value_type is None:
+        raise Error("drop_fields needs type: without one, a hold sees all fields, and can delete them")
     if url is None:
+        if allow_other_database:
+            raise Error("allow_other_database needs database: instances with load and save compare nothing")
         if load is None or save is None:
             raise Error(
                 'shard() needs database="postgresql://..." or database="sqlite:///FILE", or else both load and save'
@@ -114,21 +134,29 @@ def choose_storage(
     if value_type is not None and copy is not None:
         raise Error("type replaces copy: give one or the other")
     codec = JSON if value_type is None else codec_of(value_type, default is not None)
+    if dropped:
+        codec.dropped_fields = dropped
     database = kind(url, service.name, default, limit, codec)
     copy = checked(copy) if copy else copy_json if codec is JSON else codec.copy
-    comparison, copy_change = database.new_comparison(service), None if codec is JSON else codec.copy_change
     return Storage(
         database.load,
         database.save,
         copy,
         database,
         check_key,
-        comparison,
+        database.new_comparison(service, allow_other_database),
         on_alarm,
         max_handlers,
-        copy_change,
+        None if codec is JSON else codec,
         has_default_limit=isinstance(limit, DefaultLimit),
     )
+
+
+def as_field_names(value: Any) -> frozenset[str]:
+    names = list(value) if isinstance(value, Iterable) and not isinstance(value, str) else [value]
+    if not all(isinstance(name, str) for name in names):
+        raise Error(f'drop_fields must be names such as "Lot.note", not {value!r}')
+    return frozenset(names)
 
 
 def copy_json(value: Any) -> Any:

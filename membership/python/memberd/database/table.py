@@ -111,8 +111,8 @@ class Table(Protocol):
     def identify(self, deadline: float) -> Operation[str]:
         """The same text for all URLs of this table: see identity.py."""
 
-    def read(self, keys: list[str], deadline: float) -> Operation[dict[str, Stored]]:
-        """Has the keys that have a row."""
+    def read(self, keys: dict[str, int | None], deadline: float) -> Operation[dict[str, Stored]]:
+        """Has the keys that have a row. A row that has the given version comes without its JSON."""
 
     def write(self, writes: list[Write], deadline: float) -> Operation[set[int]]:
         """One transaction, sent again only after a rollback.

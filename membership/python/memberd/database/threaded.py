@@ -29,7 +29,7 @@ from ..base.extras import install_advice
 from ..base.threads import park_inherited_thread, start_own_thread
 from ..keep.held import Elsewhere
 from ..shard.alarm_schedule import as_datetime
-from ..shard.entries import NotLoaded, NotSaved, Stale, UnknownOutcome
+from ..shard.entries import ABSENT, NotLoaded, NotSaved, Stale, UnknownOutcome
 from ..shard.rows import Deleted, Row, alarm_in, value_in
 from ..view.service import Service
 from .identity import Comparison
@@ -64,6 +64,7 @@ class Call(NamedTuple):
     write: Write | None
     deadline: float
     future: Any  # of concurrent.futures or of asyncio
+    known: int | None = None  # of a load: the row version whose value the caller has
 
 
 class Database:
@@ -131,7 +132,7 @@ class Database:
         """Blocks, also with asyncio."""
         return self._drive(self._table.read_alarms(after, until, count, time.monotonic() + self._timeout))
 
-    def new_comparison(self, service: Service) -> Comparison:
+    def new_comparison(self, service: Service, is_other_allowed: bool) -> Comparison:
         def identify() -> str:
             try:
                 return self._drive(self._table.identify(time.monotonic() + self._timeout))
@@ -140,7 +141,7 @@ class Database:
                 log.debug("%s can't compare its database with those of its peers: %s", service.name, error)
                 return ""
 
-        return Comparison(service, identify, self._table.is_local)
+        return Comparison(service, identify, self._table.is_local, is_other_allowed)
 
     def start(self, has_ended: Callable[[], bool]) -> None:
         for _ in range(LANES):
@@ -155,16 +156,22 @@ class Database:
             self._has_save.notify_all()
         self._table.close()
 
-    def load(self, key: str) -> Any:
-        return self._decode(key, self._submit(self._loads, self._has_load, key, None))
+    def load(self, key: str, known: int | None = None) -> Any:
+        """The value is ABSENT if the row has the version `known`."""
+        return self._decode(key, self._submit(self._loads, self._has_load, key, None, known), known)
 
     def save(self, key: str, value: Any, old: int, new: int) -> Any:
         self._submit(self._saves, self._has_save, key, self._write_of(key, value, old, new))
 
     def _submit(
-        self, queue: collections.deque[Call], has_call: threading.Condition, key: str, write: Write | None
+        self,
+        queue: collections.deque[Call],
+        has_call: threading.Condition,
+        key: str,
+        write: Write | None,
+        known: int | None = None,
     ) -> Any:
-        call = Call(key, write, time.monotonic() + self._timeout, concurrent.futures.Future())
+        call = Call(key, write, time.monotonic() + self._timeout, concurrent.futures.Future(), known)
         with self._lock:
             if self._is_closed:
                 raise failure_of(call, Unsent("the shard has stopped"))
@@ -196,7 +203,10 @@ class Database:
                 for call in batch:
                     finish(call, None if call.write.new in written else Stale(f"the row of {call.key!r} has changed"))
             else:
-                rows = yield from self._read([call.key for call in batch], deadline)
+                keys: dict[str, int | None] = {}
+                for call in batch:  # A key's load and its confirmation may share a batch.
+                    keys[call.key] = None if call.key in keys else call.known
+                rows = yield from self._read(keys, deadline)
                 for call in batch:
                     finish(call, rows.get(call.key))
         except Exception as error:
@@ -211,7 +221,7 @@ class Database:
             for share in filter(None, shares):
                 yield from self._run(share, deadline)
 
-    def _read(self, keys: list[str], deadline: float) -> Operation[dict[str, Stored]]:
+    def _read(self, keys: dict[str, int | None], deadline: float) -> Operation[dict[str, Stored]]:
         try:
             return (yield from self._table.read(keys, deadline))
         except (Unsent, RolledBack):
@@ -221,10 +231,12 @@ class Database:
                 raise
         return (yield from self._table.read(keys, deadline))
 
-    def _decode(self, key: str, row: Stored | None) -> tuple[Any, int]:
+    def _decode(self, key: str, row: Stored | None, known: int | None) -> tuple[Any, int]:
+        if known is not None and known == (row[1] if row else 0):
+            return ABSENT, known
         value, version, alarm = row or (self._default(), 0, None)
         try:
-            value, _ = self._codec.decode(value) if row else value, as_datetime(alarm)
+            value, _ = self._codec.load(value) if row else value, as_datetime(alarm)
         except ValueError as error:
             raise Error(
                 f"the row of {key!r} {'contains no JSON' if self._codec is JSON else 'is not of the type'}: {error}"
@@ -237,7 +249,7 @@ class Database:
         if isinstance(value, Deleted):
             return Write(key, None, old, new)
         try:
-            return Write(key, self._codec.encode(value_in(value)), old, new, alarm_in(value))
+            return Write(key, self._codec.text_of(value_in(value)), old, new, alarm_in(value))
         except (TypeError, ValueError, RecursionError) as error:
             # A shallow `copy` lets the application change a cached value.
             raise NotSaved(f"the value of {key!r} is no JSON: {error}") from error

@@ -23,6 +23,7 @@ class Field(NamedTuple):
     annotation: Any = Any
     is_read: bool = True  # Validation takes it from JSON, unlike a dataclass's field with init=False.
     is_excluded: bool = False
+    inputs: tuple[str, ...] = ()  # further keys from which validation takes it
 
 
 @functools.lru_cache(maxsize=1024)
@@ -50,7 +51,10 @@ def field_of(name: str, annotation: Any, descriptions: list[Any]) -> Field:
     aliases = [alias for alias in values_of("serialization_alias") + values_of("alias") if isinstance(alias, str)]
     is_read = all(init is not False for init in values_of("init"))
     is_private = name.startswith("_") and not is_read
-    return Field((*aliases, name), annotation, is_read, is_private or any(one is True for one in values_of("exclude")))
+    is_excluded = is_private or any(one is True for one in values_of("exclude"))
+    choices = [one for alias in values_of("validation_alias") for one in getattr(alias, "choices", [alias])]
+    inputs = tuple(one for one in choices if isinstance(one, str))
+    return Field((*aliases, name), annotation, is_read, is_excluded, inputs)
 
 
 def hints_of(kind: Any) -> dict[str, Any]:

@@ -5,13 +5,14 @@ from __future__ import annotations
 import dataclasses
 import json
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from decimal import Decimal
 from typing import Any
 
 from ..base.error import Error
 from ..base.extras import install_advice
 from .round_trip import Part, RoundTrip
+from .unknown_fields import Extended, Tracked, UnknownFields
 from .value_parts import exact_copy, place_without_json
 
 encode = json.JSONEncoder(allow_nan=False, separators=(",", ":")).encode  # ASCII survives any database encoding.
@@ -28,12 +29,30 @@ class Codec:
     kind: Any = Any
     plain: Callable[[Any], Any] = lambda value: value  # a single value as JSON has it, without a model's serializers
     warned_fields: set[str] = dataclasses.field(default_factory=set)
+    dropped_fields: Collection[str] = ()
+
+    def load(self, text: str) -> Any:
+        """What the cache has for a row: its value, or an Extended."""
+        return self.decode(text) if self.kind is Any else self._unknown_fields().load(text)
+
+    def text_of(self, cached: Any) -> str:
+        return cached.text if isinstance(cached, Extended) else self.encode(cached)
+
+    def track(self, cached: Any, given: Any) -> Any:
+        """`began_with` for a block that gets this copy of the cached value."""
+        return self._unknown_fields().track(cached, given) if isinstance(cached, Extended) else cached
+
+    def _unknown_fields(self) -> UnknownFields:
+        return UnknownFields(self.kind, self.encode, self.decode, self.dropped_fields)
 
     def copy_change(self, value: Any, began_with: Any = None) -> Any:
         """Gives what a load would give after a save. So a hold that leaves an invalid value fails, not the next one.
 
         Raises Lost if a change wouldn't come back.
         """
+        if isinstance(began_with, Tracked):
+            validated = self.copy_change(value, began_with.cached.value)
+            return self._unknown_fields().carry_over(began_with, value, validated)
         copied = self._through_json(value)
         first = self._compare(value, copied, began_with)
         if first.changed_fields:  # The save writes the copy, which validation may have made a secret.
@@ -44,6 +63,7 @@ class Codec:
 
     def copy(self, value: Any) -> Any:
         """For a read, or the start of a block. A row that an earlier model has written stays readable, and whole."""
+        value = value.value if isinstance(value, Extended) else value
         copied = self._through_json(value)
         try:
             self._compare(value, copied, value)

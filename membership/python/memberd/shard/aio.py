@@ -66,12 +66,12 @@ class Shard(ShardBase[V]):
         finally:
             self._release_after_save(use)
 
-    async def read(self, key: str, wait: float = 5.0) -> V:
-        """Returns a copy of the key's last acknowledged value: see memberd.Shard.read()."""
-        value = self._begin_read(key, asyncio.current_task(), wait)
+    async def read(self, key: str, wait: float = 5.0, *, max_age: float | None = None) -> V:
+        """Returns a copy of the key's current value: see memberd.Shard.read()."""
+        value, since = self._begin_read(key, asyncio.current_task(), wait, max_age)
         try:
             return self._end_read(
-                key, await self._read_uncached(key, asyncio.current_task(), wait) if value is ABSENT else value
+                key, await self._read(key, asyncio.current_task(), wait, since) if value is ABSENT else value
             )
         except Elsewhere:
             self._count("refusals")

@@ -6,6 +6,7 @@ A shard is built on Cluster.keep(), and entries.py states the invariant. threade
 from __future__ import annotations
 
 import contextlib
+import math
 import time
 from collections.abc import Awaitable, Callable, Coroutine
 from datetime import datetime
@@ -25,6 +26,7 @@ from ..view.service import Service
 from .alarm_schedule import Schedule, as_datetime, as_microseconds, is_due
 from .entries import ABSENT, Cached, Entries, NotSaved, Stale, UnknownOutcome
 from .groups import Dependency, Group, Stage
+from .queries import Query
 from .rows import Deleted, Row, Store, alarm_in, value_in
 
 V = TypeVar("V")
@@ -82,6 +84,7 @@ class ShardBase(Generic[V]):
     _alarms: Schedule | None = None  # With it, each cached value is a Row.
     _store: Store | None = None
     _copy_change: Callable[[V, V], V] | None = None  # copies a block's result, given the value that it began with
+    _track: Callable[[V, V], Any] | None = None  # takes that value and the block's copy, and wraps it for _copy_change
 
     def __init__(
         self,
@@ -102,6 +105,7 @@ class ShardBase(Generic[V]):
         self._check_storable = check_storable
         self._tick = SAVE_TICK_S if entries.save_after else EVICT_TICK_S
         self._holders: dict[str, Use] = {}
+        self._queries: dict[str, Query] = {}  # in flight
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._keeping, name)
@@ -235,17 +239,22 @@ class ShardBase(Generic[V]):
         self._end_wait(use)
         use.is_released = True
 
-    def _peek(self, key: str) -> Any:
-        """The last acknowledged value, or ABSENT.
+    def _peek(self, key: str, since: float = -math.inf) -> Any:
+        """The last acknowledged value if it has been confirmed since that time, or ABSENT.
 
-        It was the latest at some moment of this call, so the key needs no lock.
+        It was this process's latest at some moment of this call, so the key needs no lock.
         """
-        return self._entries.peek(key, self._service.ring().points()) if self._gate.serves(key_hash(key)) else ABSENT
+        if not self._gate.serves(key_hash(key)):
+            return ABSENT
+        return self._entries.peek(key, self._service.ring().points(), since)
 
-    def _begin_read(self, key: str, caller: object, wait: float) -> Any:
+    def _begin_read(self, key: str, caller: object, wait: float, max_age: float | None) -> tuple[Any, float]:
+        """The value if memory suffices, or ABSENT; and the time since which the database must have had it."""
         self._check_key(key, caller)
         as_float("wait", wait)
-        return self._peek(key)
+        max_age = self._entries.max_age_of(max_age)
+        since = time.monotonic() - max_age
+        return self._peek(key, since) if max_age else ABSENT, since
 
     def _end_read(self, key: str, value: Any) -> V:
         self._entries.count("reads")
@@ -421,7 +430,7 @@ class ShardBase(Generic[V]):
         """Saves under the key's lock."""
         await self._write(use.cached, value)
 
-    async def _wait_for(self, group: Group, deadline: float | None = None) -> None:
+    async def _wait_for(self, group: Group | Query, deadline: float | None = None) -> None:
         while (left := time_until(deadline)) != 0 and (alarm := group.alarm_at_end(self._new_alarm, left)):
             await self._sleep(alarm)
 
@@ -434,7 +443,8 @@ class ShardBase(Generic[V]):
             await self._load_entry(use)
         value, unsaved = self._newest(use)
         entry = self._entry_of(use.key, value)
-        use.began_with, use.dependency = value_in(value), Dependency(unsaved) if unsaved else None
+        use.began_with = self._track(value_in(value), entry.value) if self._track else value_in(value)
+        use.dependency = Dependency(unsaved) if unsaved else None
         self._entries.count("holds")
         return entry
 
@@ -469,27 +479,65 @@ class ShardBase(Generic[V]):
             await self._wait_for(use.dependency.group)
             self._check_seen(use.key, use.dependency.group)
 
-    async def _read_uncached(self, key: str, caller: object, wait: float) -> V:
+    async def _read(self, key: str, caller: object, wait: float, since: float) -> V:
+        """queries.py has the rule."""
+        deadline, is_own_load = time.monotonic() + float(wait), False
+        if (value := self._peek(key)) is ABSENT:
+            value, is_own_load = await self._read_uncached(key, caller, wait)
+        if is_own_load or since == -math.inf:
+            return value
+        while (value := self._entries.peek(key, self._service.ring().points(), since)) is ABSENT:
+            own = Query()
+            try:
+                query = self._queries.setdefault(key, own) if float(wait) > 0 else own
+                if query is own:
+                    own.value = await self._confirm(key, own.began_at)
+                    return own.value
+            finally:
+                if self._queries.get(key) is own:
+                    del self._queries[key]
+                own.end()
+            await self._wait_for(query, deadline)
+            if query.value is not ABSENT and query.began_at > since:
+                return query.value
+            if time.monotonic() >= deadline:
+                raise self._elsewhere(key, "the database hasn't answered an earlier read in time")
+        return value
+
+    async def _confirm(self, key: str, began_at: float) -> V:
+        """The value that the database has. That of `database=` sends it only if its row version is another."""
+        self._entries.count("confirmations")
+        cached, known = self._entries.acknowledged(key)
+        try:
+            loaded = await self._call("load", self._load, *((key, known) if self._store else (key,)))
+            self._entries.on_confirmed(key, known, loaded, began_at)
+        except Exception as error:
+            self._entries.on_load_failed(error)
+            raise
+        return cached if loaded[0] is ABSENT else loaded[0]
+
+    async def _read_uncached(self, key: str, caller: object, wait: float) -> tuple[V, bool]:
+        """The last acknowledged value, and whether this call has loaded it."""
         use = self._new_use(key, caller, wait)
         use.held._request.is_reader = True
         try:
             while alarm := self._try_to_check_out(use):
                 if (value := self._peek(key)) is not ABSENT:
-                    return value
+                    return value, False
                 await self._sleep(alarm)
-            if not use.cached.is_loaded:
+            if must_load := not use.cached.is_loaded:
                 await self._load_entry(use)
             newest, unsaved = self._newest(use)
         finally:
             self._release(use)
         if not unsaved:
-            return newest
+            return newest, must_load
         if (value := self._peek(key)) is not ABSENT:
-            return value
+            return value, False
         # The entry may be out of date, and can't be loaded now. The save checks its version.
         await self._wait_for(unsaved, use.held._deadline)
         self._check_seen(key, unsaved)
-        return unsaved.value
+        return unsaved.value, False
 
     async def _check_out(self, use: Use) -> None:
         """Each hold saves an entry that is due, because the background thread may never find a busy key free."""
@@ -501,8 +549,9 @@ class ShardBase(Generic[V]):
 
     async def _load_entry(self, use: Use) -> None:
         self._entries.count("loads")
+        began_at = time.monotonic()
         try:
-            self._entries.on_loaded(use.cached, await self._call("load", self._load, use.key))
+            self._entries.on_loaded(use.cached, await self._call("load", self._load, use.key), began_at)
         except Exception as error:
             self._entries.on_load_failed(error)
             raise

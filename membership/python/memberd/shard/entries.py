@@ -8,7 +8,8 @@ from the database's row at the cached row version only while the entry is dirty.
 * A cached value is never modified. A hold works on a copy, and a copy of the result replaces the value when the hold is
   acknowledged.
 * One block at a time uses an entry, because each runs inside Keeping.hold(). So does each save, unless it runs in
-  `give`, for which the holds have ended, or belongs to a group: see groups.py. read() only looks at the cached value.
+  `give`, for which the holds have ended, or belongs to a group: see groups.py. read() never changes the cached value:
+  see queries.py.
 * A save that fails may have reached the database. A clean entry is then dropped, so the next hold loads the row. A
   dirty entry keeps the row version that it proposed, by which it recognises its own write: see
   Entries.on_save_failed().
@@ -60,7 +61,8 @@ COUNTERS = {
     "wait_seconds": "The time of these waits.",
     "refusals": "Calls of hold() and read() that have raised Elsewhere.",
     "loads": "Loads of an entry.",
-    "load_failures": "Loads that have raised.",
+    "confirmations": "Queries by which read() has compared a cached value with the database.",
+    "load_failures": "Loads and confirmations that have raised.",
     "saves": "Calls of save.",
     "save_seconds": "The time of these calls.",
     "save_failures": "Saves that have raised anything but Stale.",
@@ -123,6 +125,7 @@ class Cached:
     is_held: bool = False
     newest: Group | None = None  # until it has ended
     expires_at: float = 0.0  # if it is clean
+    confirmed_at: float = -math.inf  # The row had this version at that time, or later.
     due_at: float = math.inf  # if it is dirty
     retry_at: float = 0.0
     save_began_at: float = 0.0
@@ -150,6 +153,7 @@ class Entries:
         max_entries: int,
         limit: float,
         group_commit: bool = False,
+        max_age: float | None = None,
     ) -> None:
         self.save_after, self._idle = as_number("save_after", save_after or 0), as_number("idle", idle)
         self._service, self._max_entries = service, as_float("max_entries", max_entries)
@@ -160,6 +164,8 @@ class Entries:
             raise Error(f"group_commit must be True or False, not {group_commit!r}")
         if group_commit and self.save_after:
             raise Error("choose group_commit or save_after: with save_after, a hold waits for no save")
+        self._max_age = math.inf if self.save_after else 0.0
+        self._max_age = self.max_age_of(max_age)
         self.group_commit, self.leave_callbacks = group_commit, LeaveCallbacks()
         self.other_problems: list[Callable[[], str]] = []
         self.count_overdue: Callable[[], int] = lambda: 0
@@ -177,6 +183,11 @@ class Entries:
         self._ring_number = 0
         # the moving average of a save's duration, as a share of `limit`
         self._save_share = BACKLOG_SHARE / FIRST_BACKLOG
+
+    def max_age_of(self, wish: float | None) -> float:
+        if wish is not None and self.save_after:
+            raise Error("choose max_age or save_after: with save_after, memory has the latest value")
+        return self._max_age if wish is None else as_number("max_age", wish)
 
     def check_out(self, key: str, ring: object) -> Cached:
         """Pins the entry until check_in(). `ring` is a new object after each change of the ring.
@@ -198,16 +209,35 @@ class Entries:
             entry.is_held = False
             self._unpin(entry)
 
-    def peek(self, key: str, ring: object) -> Any:
-        """The last acknowledged value, also while a hold or a save uses the entry. ABSENT if it must be loaded."""
+    def peek(self, key: str, ring: object, since: float = -math.inf) -> Any:
+        """The last acknowledged value, also while a hold or a save uses the entry.
+
+        ABSENT if it must be loaded, or hasn't been confirmed since that time.
+        """
         with self._lock:
             self._note_ring(ring)
             entry = self._all.get(key)
-            if entry is None or not (key in self._dirty or self._is_fresh(entry)):
+            if entry is None or not (key in self._dirty or (self._is_fresh(entry) and entry.confirmed_at > since)):
                 return ABSENT
             if key in self._evictable:
                 self._evictable.move_to_end(key)
             return entry.value
+
+    def acknowledged(self, key: str) -> tuple[Any, int | None]:
+        """The cached value and its row version, however old. The version is None if there is no value."""
+        with self._lock:
+            entry = self._all.get(key)
+            return (entry.value, entry.version) if entry and entry.is_loaded else (ABSENT, None)
+
+    def on_confirmed(self, key: str, known: int | None, loaded: Any, began_at: float) -> None:
+        """Takes the result of a query that began while the cache had the row version `known`."""
+        self._on_load_succeeded(key, loaded)
+        with self._lock:
+            if (entry := self._all.get(key)) and entry.is_loaded and entry.version == known:
+                if loaded[1] == known:
+                    entry.confirmed_at = max(entry.confirmed_at, began_at)
+                elif not entry.proposed or loaded[1] != entry.proposed:
+                    entry.expires_at = 0.0
 
     def expire_unless_at(self, key: str, version: int) -> None:
         """The row was seen with this version.
@@ -264,14 +294,17 @@ class Entries:
         """False once the entry has been dropped."""
         return self._all.get(entry.key) is entry
 
-    def on_loaded(self, entry: Cached, loaded: Any) -> None:
+    def on_loaded(self, entry: Cached, loaded: Any, began_at: float) -> None:
+        self._on_load_succeeded(entry.key, loaded)
+        entry.value, entry.version = loaded
+        entry.is_loaded, entry.confirmed_at, entry.expires_at = True, began_at, time.monotonic() + self._idle
+
+    def _on_load_succeeded(self, key: str, loaded: Any) -> None:
         if not (isinstance(loaded, tuple) and len(loaded) == 2 and isinstance(loaded[1], int)):
             raise Error(
                 "load must return (value, row version), such as ([], 0) for a new key. "
-                f"For {entry.key!r}, it returned {loaded!r:.80}"
+                f"For {key!r}, it returned {loaded!r:.80}"
             )
-        entry.value, entry.version = loaded
-        entry.is_loaded, entry.expires_at = True, time.monotonic() + self._idle
         if self._streak.length:
             with self._lock:
                 self._streak = self._streak if self._streak.has_save else NO_FAILURES
@@ -316,6 +349,7 @@ class Entries:
             self._save_share += ((now - entry.save_began_at) / self._limit - self._save_share) / 8
             self._streak = NO_FAILURES
             entry.value, entry.expires_at, entry.ring_number = value, now + self._idle, entry.save_ring_number
+            entry.confirmed_at = entry.save_began_at
             if isinstance(value, Deleted):
                 entry.version = entry.proposed = 0
             self._adopt_proposed(entry)

@@ -51,18 +51,20 @@ class Shard(ShardBase[V]):
         finally:
             self._release(use)
 
-    def read(self, key: str, wait: float = 5.0) -> V:
-        """Returns a copy of the key's last acknowledged value.
+    def read(self, key: str, wait: float = 5.0, *, max_age: float | None = None) -> V:
+        """Returns a copy of the key's current value, which the database confirms.
 
-        If that is in the cache, this waits for no hold and no save.
+        With `max_age`, here or in shard(), a value that was loaded, saved or confirmed within so many seconds comes
+        from memory, and may miss what another process has written in a network partition. With `save_after`, memory
+        always counts.
 
-        Waits for a handoff and raises Elsewhere as hold() does. In a network partition, the value can be up to `idle`
-        seconds out of date.
+        If the key is in the cache, this waits for no hold and no save. Waits for a handoff and raises Elsewhere as
+        hold() does.
         """
-        value = self._begin_read(key, threading.current_thread(), wait)
+        value, since = self._begin_read(key, threading.current_thread(), wait, max_age)
         try:
             return self._end_read(
-                key, complete(self._read_uncached(key, threading.current_thread(), wait)) if value is ABSENT else value
+                key, complete(self._read(key, threading.current_thread(), wait, since)) if value is ABSENT else value
             )
         except Elsewhere:
             self._count("refusals")

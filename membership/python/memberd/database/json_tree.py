@@ -1,0 +1,164 @@
+"""Lines up three forms of a typed value: its objects, the JSON that its model writes, and the JSON of its row."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from .round_trip import classes_in, is_root_model, is_typed_dict
+from .value_parts import MISSING, SEQUENCES, SETS, fields_of, hints_of
+
+Path = tuple[Any, ...]
+
+
+@dataclasses.dataclass(eq=False)
+class Node:
+    """An object or an array of the written JSON."""
+
+    value: Any  # MISSING if a serializer hides which object this is
+    written: Any
+    stored_at: Path
+    owner: str = ""  # the name of its model, dataclass or TypedDict
+    unknown: dict[str, Any] = dataclasses.field(default_factory=dict)  # stored fields that its model doesn't declare
+    children: dict[Any, Node] = dataclasses.field(default_factory=dict)  # by key or index of `written`
+
+    def walk(self) -> Iterator[Node]:
+        yield self
+        for child in self.children.values():
+            yield from child.walk()
+
+    def label(self, name: str) -> str:
+        return f"{self.owner}.{name}" if self.owner else name
+
+    def keep_only(self, is_kept: Callable[[Node, str], bool]) -> list[str]:
+        """Filters the unknown fields of the whole tree, and returns the labels of the rest."""
+        labels: set[str] = set()
+        for node in self.walk():
+            node.unknown = {name: one for name, one in node.unknown.items() if is_kept(node, name)}
+            labels.update(map(node.label, node.unknown))
+        return sorted(labels)
+
+    def merged(self) -> Any:
+        """The written JSON with the unknown fields."""
+        result = self.written.copy() if is_container(self.written) else self.written
+        for step, child in self.children.items():
+            result[step] = child.merged()
+        for name, one in self.unknown.items():
+            result.setdefault(name, one)
+        return result
+
+
+def tree_of(value: Any, annotation: Any, written: Any, stored: Any = None, stored_at: Path = ()) -> Node:
+    while is_root_model(value):
+        [(name, field)] = (fields_of(value.__class__) or {}).items()
+        value, annotation = getattr(value, name), field.annotation
+    node, parts = Node(value, written, stored_at), {}
+    stored = stored if type(stored) is type(written) else type(written)()
+    sources: dict[Any, Any] = {}
+    if isinstance(written, dict):
+        node.owner, declared, parts = describe(value, annotation, written)
+        if declared is not None:
+            node.unknown = {name: one for name, one in stored.items() if name not in written and name not in declared}
+        sources = sources_of_keys(written, stored)
+    elif isinstance(written, list):
+        items = list(value) if isinstance(value, SEQUENCES + SETS) and len(value) == len(written) else []
+        parts = {index: (item, annotation) for index, item in enumerate(items) if agrees(item, written[index])}
+        sources = sources_of_items(written, stored)
+    for step, child in steps_of(written):
+        if is_container(child):
+            part, kind = parts.get(step, (MISSING, annotation))
+            source = sources.get(step)
+            node.children[step] = tree_of(
+                part, kind, child, None if source is None else stored[source], (*stored_at, source)
+            )
+    return node
+
+
+def describe(value: Any, annotation: Any, written: dict[str, Any]) -> tuple[str, set[str] | None, dict[Any, Any]]:
+    """The name of the class, the keys that it declares, and the part with its annotation for each written key.
+
+    A plain mapping declares None: it reads all keys, though its validator may filter them.
+    """
+    if (fields := fields_of(value.__class__)) is not None:
+        parts = {}
+        for name, field in fields.items():
+            if (key := next((key for key in field.names if key in written), None)) is not None:
+                parts[key] = getattr(value, name, MISSING), field.annotation
+        declared = {key for field in fields.values() for key in field.names + field.inputs}
+        return type(value).__name__.partition("[")[0], declared, parts
+    if not isinstance(value, Mapping):
+        return "", set(), {}
+    has_same_keys = value.keys() == written.keys() or len(value) != len(written)
+    items = value if has_same_keys else dict(zip(written, value.values()))
+    for kind in filter(is_typed_dict, classes_in(annotation)):
+        if value.keys() <= (hints := hints_of(kind) or kind.__annotations__).keys():
+            return kind.__name__, set(hints), {key: (one, hints.get(key, Any)) for key, one in items.items()}
+    return "", None, {key: (one, annotation) for key, one in items.items()}
+
+
+def agrees(item: Any, written: Any) -> bool:
+    """False if this may be the JSON of another item, as when a serializer sorts a list."""
+    if not isinstance(written, dict):
+        return True
+    parts = describe(item, Any, written)[2]
+    return all(
+        written[key] == part
+        for key, (part, _) in parts.items()
+        if type(part) in (str, int) and type(written.get(key)) is type(part)
+    )
+
+
+def sources_of_keys(written: dict[str, Any], stored: dict[str, Any]) -> dict[str, str]:
+    """The stored key of each written one. An alias or a validator may have renamed it."""
+    sources = {key: key for key in written if key in stored}
+    added = {key: one for key, one in written.items() if key not in stored and is_container(one)}
+    return sources | most_alike(added, {key: one for key, one in stored.items() if key not in written})
+
+
+def sources_of_items(written: list[Any], stored: list[Any]) -> dict[int, int]:
+    """The stored index of each written item. A validator may have sorted, filtered or changed the items."""
+    left = {index: dict(leaves_of(one)) for index, one in enumerate(stored) if is_container(one)}
+    sources, changed = {}, {}
+    for index, item in enumerate(written if left else ()):
+        if is_container(item):
+            leaves = list(leaves_of(item))
+            same = (at for at, other in left.items() if all(other.get(path, one) == one for path, one in leaves))
+            if (source := next(same, None)) is None:
+                changed[index] = item
+            else:
+                sources[index] = source
+                del left[source]
+    sources |= most_alike(changed, {index: stored[index] for index in left})
+    taken = set(sources.values())
+    rest = [index for index in changed if index not in sources]
+    return sources | dict(zip(rest, [index for index in left if index not in taken]))
+
+
+def most_alike(written: dict[Any, Any], stored: dict[Any, Any]) -> dict[Any, Any]:
+    """Pairs parts that have a value in common, those with the most first."""
+    if not (written and stored):
+        return {}
+    theirs = {source: set(leaves_of(one)) for source, one in stored.items()}
+    ours = {step: set(leaves_of(one)) for step, one in written.items()}
+    scores = [(len(ours[step] & theirs[source]), step, source) for step in ours for source in theirs]
+    pairs: dict[Any, Any] = {}
+    for score, step, source in sorted(scores, key=lambda one: -one[0]):
+        if score and step not in pairs and theirs.pop(source, None) is not None:
+            pairs[step] = source
+    return pairs
+
+
+def is_container(document: Any) -> bool:
+    return isinstance(document, (dict, list))
+
+
+def steps_of(document: Any) -> Any:
+    return document.items() if isinstance(document, dict) else enumerate(document) if is_container(document) else ()
+
+
+def leaves_of(document: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
+    if not is_container(document):
+        yield path, document
+    for step, child in steps_of(document):
+        yield from leaves_of(child, (*path, step))

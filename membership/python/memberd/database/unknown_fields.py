@@ -1,0 +1,212 @@
+"""A save keeps the stored fields that the model neither reads nor writes, such as those of a later release.
+
+A load finds these fields, and they stay beside the cached value. In a hold, each follows its object:
+
+1. wherever the block has moved that object;
+2. or to the object of the same class that has replaced it in a field, or under a key of a dict;
+3. or to an equal copy.
+
+Otherwise the block has removed the object, and its fields go with it. But if a new item of the same list may be a
+changed copy, the hold is refused: a guess could lose the field, or give it to the wrong item.
+"""
+
+from __future__ import annotations
+
+import collections
+import copy
+import functools
+import json
+import operator
+from collections.abc import Callable, Collection, Iterator
+from typing import Any, NamedTuple
+
+from .json_tree import Node, is_container, leaves_of, tree_of
+from .round_trip import Lost
+from .value_parts import MISSING, fields_of
+
+compact = functools.partial(json.dumps, separators=(",", ":"))
+
+
+class Extended(NamedTuple):
+    """What the cache has in place of a value whose row has unknown fields."""
+
+    value: Any
+    text: str  # of the row, with those fields
+    names: frozenset[str]  # theirs
+
+
+class Tracked(NamedTuple):
+    """An Extended at the start of a block. `tree` has the objects that the block has got."""
+
+    cached: Extended
+    tree: Node
+
+
+class UnknownFields:
+    """`dropped` are the fields that the application gives up, as "Lot.note", or as "note" for all classes."""
+
+    def __init__(
+        self, kind: Any, encode: Callable[[Any], str], decode: Callable[[str], Any], dropped: Collection[str]
+    ) -> None:
+        self._kind, self._encode, self._decode, self._dropped = kind, encode, decode, dropped
+
+    def load(self, text: str) -> Any:
+        """The value of a row, or an Extended."""
+        value = self._decode(text)
+        try:
+            written = self._encode(value)
+        except (TypeError, ValueError):  # The row's requests report that.
+            return value
+        if written == text:
+            return value
+        stored, is_read = json.loads(text), dict[str, bool]()
+
+        def is_kept(node: Node, name: str) -> bool:
+            if name in self._dropped or (label := node.label(name)) in self._dropped:
+                return False
+            if label not in is_read:
+                is_read[label] = self._changes_value(text, variants_of(stored, node, name))
+            return not is_read[label]
+
+        tree = tree_of(value, self._kind, json.loads(written), stored)
+        return extended(value, tree) if tree.keep_only(is_kept) else value
+
+    def track(self, cached: Extended, given: Any) -> Tracked:
+        return Tracked(cached, self._tree_of(given, json.loads(cached.text), cached.names))
+
+    def carry_over(self, began_with: Tracked, left: Any, validated: Any) -> Any:
+        """What to cache and save, if the block has left this value. Raises Lost."""
+        tree = self._tree_of(left, None, ())
+        Transfer(began_with.tree, tree).run()
+        tree = self._tree_of(validated, tree.merged(), began_with.cached.names)
+        if not (labels := tree.keep_only(lambda node, name: True)):
+            return validated
+        result = extended(validated, tree)
+        if self._changes_value(compact(tree.written), iter([result.text])):
+            raise refusal(labels, "the model would read the new value differently beside it")
+        return result
+
+    def _tree_of(self, value: Any, stored: Any, names: Collection[str]) -> Node:
+        tree = tree_of(value, self._kind, json.loads(self._encode(value)), stored)
+        tree.keep_only(lambda node, name: name in names)
+        return tree
+
+    def _changes_value(self, text: str, variants: Iterator[str]) -> bool:
+        """Whether the model makes another value of any variant, or refuses one.
+
+        Only running the model shows what its validators read. What differs between two runs on the same text, such as
+        a time or a random default, doesn't count.
+        """
+        before = self._leaves_after_load(text)
+        for variant in variants:
+            try:
+                found = self._leaves_after_load(variant)
+            except Exception:
+                return True
+            if found != before:
+                after = self._leaves_after_load(text)
+                if {path for path, _ in before ^ found} - {path for path, _ in before ^ after}:
+                    return True
+        return False
+
+    def _leaves_after_load(self, text: str) -> set[Any]:
+        return set(leaves_of(json.loads(self._encode(self._decode(text)))))
+
+
+def extended(value: Any, tree: Node) -> Extended:
+    return Extended(value, compact(tree.merged()), frozenset(name for node in tree.walk() for name in node.unknown))
+
+
+def variants_of(stored: Any, node: Node, name: str) -> Iterator[str]:
+    """The row without this field, and with another value in it: the stored one may equal a default."""
+    row = copy.deepcopy(stored)
+    parent = functools.reduce(operator.getitem, node.stored_at, row)
+    present = parent.pop(name)
+    yield compact(row)
+    if isinstance(present, bool):
+        parent[name] = not present
+    elif isinstance(present, (int, float)):
+        parent[name] = present + 1
+    elif is_container(present):
+        parent[name] = type(present)() if present else ["x"] if isinstance(present, list) else {"x": "x"}
+    else:
+        parent[name] = f"x{present or ''}"
+    yield compact(row)
+
+
+class Transfer:
+    """Gives the nodes of a block's result the unknown fields of those that it began with."""
+
+    def __init__(self, old: Node, new: Node) -> None:
+        self._old, self._new = old, new
+        self._by_identity = {id(node.value): node for node in old.walk() if node.value is not MISSING}
+        survivors = (self._by_identity.get(id(node.value)) for node in new.walk())
+        self._taken = {node for node in survivors if node}
+        self._origins: dict[Node, Node] = {}  # by new node
+
+    def run(self) -> None:
+        self._follow(self._new, self._old)
+        gone = collections.defaultdict(list)
+        for old in self._old.walk():
+            if old not in self._taken:
+                gone[old.owner, compact(old.written)].append(old)
+        for new in self._new.walk() if gone else ():
+            if new not in self._origins:
+                equals = gone[new.owner, compact(new.written)]
+                self._follow(new, next((old for old in equals if old not in self._taken), None))
+        for new, old in self._origins.items():
+            if isinstance(new.written, list):
+                self._refuse_doubtful_items(old, new)
+            else:
+                new.unknown = old.unknown
+
+    def _follow(self, new: Node, replaced: Node | None) -> None:
+        old = self._by_identity.get(id(new.value))
+        if not old and replaced and replaced not in self._taken and is_same_kind(replaced, new):
+            old = replaced
+        if old:
+            self._origins[new] = old
+            self._taken.add(old)
+        for step, child in new.children.items():
+            self._follow(child, old.children.get(step) if old and isinstance(new.written, dict) else None)
+
+    def _refuse_doubtful_items(self, old: Node, new: Node) -> None:
+        """A new item may be a copy of a missing one if it has its place, or a value that only the missing one had."""
+        missing = [
+            (place, item, labels)
+            for place, item in places_of(old, lambda one: one if one in self._taken else None)
+            if (labels := [one.label(name) for one in item.walk() if one not in self._taken for name in one.unknown])
+        ]
+        added = list(places_of(new, self._origins.get)) if missing else []
+        counts = collections.Counter(
+            leaf for item in (old.children.values() if added else ()) for leaf in leaves_of(item.written)
+        )
+        for place, item, labels in missing:
+            own = {leaf for leaf in leaves_of(item.written) if counts[leaf] == 1}
+            for other_place, other in added:
+                if is_same_kind(item, other) and (other_place is place or own.intersection(leaves_of(other.written))):
+                    raise refusal(labels, "the hold may have replaced its item of a list. Change the item in place")
+
+
+def places_of(items: Node, origin_of: Callable[[Node], Node | None]) -> Iterator[tuple[Node | None, Node]]:
+    """Each item that isn't in both lists, after the nearest earlier one that is."""
+    previous = None
+    for item in items.children.values():
+        if origin := origin_of(item):
+            previous = origin
+        else:
+            yield previous, item
+
+
+def is_same_kind(old: Node, new: Node) -> bool:
+    """A hold may assign a dict where a model belongs."""
+    are_objects = all(fields_of(node.value.__class__) is not None for node in (old, new))
+    return type(old.written) is type(new.written) and (old.owner == new.owner or not are_objects)
+
+
+def refusal(labels: list[str], reason: str) -> Lost:
+    labels = sorted(set(labels))
+    return Lost(
+        f"its row has {', '.join(labels)}, which this process's model doesn't know and can't keep: {reason}. "
+        f"If no release needs that any more, give shard() drop_fields={labels!r}"
+    )

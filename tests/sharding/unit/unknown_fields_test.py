@@ -1,0 +1,182 @@
+"""A shard with `type=` keeps the stored fields that its model doesn't know, with the installed pydantic.
+
+unknown_fields_test.py [TEST]...
+"""
+
+import copy
+import dataclasses
+import json
+import typing
+import unittest
+import uuid
+
+import pydantic
+import typing_extensions
+
+import tests.support  # noqa: F401 (it makes memberd importable)
+
+from memberd.database.value_types import codec_of
+
+IS_VERSION_1 = pydantic.VERSION.startswith("1.")
+
+
+def before_validator(function):
+    if IS_VERSION_1:
+        return pydantic.root_validator(pre=True, allow_reuse=True)(function)
+    return pydantic.model_validator(mode="before")(classmethod(function))
+
+
+@dataclasses.dataclass
+class Item:
+    sku: str = ""
+    count: int = 0
+
+
+class Address(typing_extensions.TypedDict):
+    city: str
+
+
+class Cart(pydantic.BaseModel):
+    price: int = 0
+    items: list[Item] = []
+    saved: list[Item] = []
+    gift: typing.Optional[Item] = None
+    by_number: dict[int, Item] = {}
+    address: typing.Optional[Address] = None
+
+
+def item(sku, count=1, **more):
+    return {"sku": sku, "count": count, **more}
+
+
+A, B, C = item("a", colour="red"), item("b", colour="blue"), item("c", colour="green")
+
+
+def after_hold(kind, row, block=lambda value: None, dropped=(), holds=1):
+    """The row that the holds save. The block changes its value in place, or returns another."""
+    codec = codec_of(kind, True)
+    codec.dropped_fields = dropped
+    cached = codec.load(json.dumps(row))
+    for _ in range(holds):
+        given = codec.copy(cached)
+        began_with = codec.track(cached, given)
+        left = block(given)
+        cached = codec.copy_change(given if left is None else left, began_with)
+    return json.loads(codec.text_of(cached))
+
+
+def items_after(block, items=(A, B, C)):
+    return after_hold(Cart, {"items": items}, lambda cart: block(cart.items) and None)["items"]
+
+
+class Kept(unittest.TestCase):
+    def test_new_fields_outlast_the_holds_of_an_older_model_at_any_depth(self):
+        def change(cart):
+            cart.price += 1
+            cart.gift.count += 1
+            cart.address["city"] += "!"
+
+        row = {"price": 1, "items": [A], "saved": [], "gift": B, "by_number": {"7": C}, "note": None}
+        row |= {"address": {"city": "Ulm", "zip": "89073"}, "tags": {"x": [1]}}
+        changed = {"price": 4, "gift": B | {"count": 4}, "address": {"city": "Ulm!!!", "zip": "89073"}}
+        self.assertEqual(after_hold(Cart, row, change, holds=3), row | changed)
+        for kind, row in (
+            (Item, A),
+            (list[Item], [A, B]),
+            (dict[str, list[Item]], {"x": [A]}),
+            (tuple[Item, int], [A, 1]),
+        ):
+            self.assertEqual(after_hold(kind, row), row)
+
+    def test_the_fields_of_an_item_follow_it(self):
+        self.assertEqual(items_after(list.reverse), [C, B, A])
+        self.assertEqual(items_after(lambda items: items.pop(0)), [B, C])
+        self.assertEqual(items_after(lambda items: items.insert(0, Item("d", 1))), [item("d"), A, B, C])
+        self.assertEqual(items_after(lambda items: [items.pop(0), items.append(Item("d", 1))]), [B, C, item("d")])
+        self.assertEqual(items_after(lambda items: setattr(items[1], "sku", "x")), [A, B | {"sku": "x"}, C])
+        self.assertEqual(items_after(lambda items: items.pop(0), [A, A | {"colour": "x"}]), [A | {"colour": "x"}])
+        self.assertEqual(items_after(list.clear), [])
+        row = after_hold(Cart, {"items": [A, B]}, lambda cart: cart.saved.append(cart.items.pop()))
+        self.assertEqual((row["items"], row["saved"]), ([A], [B]))
+
+    def test_a_copy_or_a_replacement_keeps_them(self):
+        row = after_hold(Cart, {"items": [A, B], "note": "x"}, copy.deepcopy)
+        self.assertEqual((row["items"], row["note"]), ([A, B], "x"))
+        self.assertEqual(after_hold(Item, A, lambda one: dataclasses.replace(one, count=2)), A | {"count": 2})
+        row = after_hold(Cart, {"gift": A}, lambda cart: setattr(cart, "gift", {"sku": "a", "count": 2}))
+        self.assertEqual(row["gift"], A | {"count": 2})
+        self.assertIsNone(after_hold(Cart, {"gift": A}, lambda cart: setattr(cart, "gift", None))["gift"])
+
+    def test_they_follow_the_items_that_a_validator_sorts_and_filters(self):
+        class Best(pydantic.BaseModel):
+            items: list[Item] = []
+            best = (pydantic.validator if IS_VERSION_1 else pydantic.field_validator)("items")(
+                lambda items: sorted(items, key=lambda one: -one.count)[:2]
+            )
+
+        row = after_hold(Best, {"items": [A, B | {"count": 2}, C]}, lambda best: setattr(best.items[1], "count", 3))
+        self.assertEqual(row["items"], [A | {"count": 3}, B | {"count": 2}])
+
+    def test_a_random_default_hides_none(self):
+        class Lot(pydantic.BaseModel):
+            id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)
+
+        self.assertEqual(after_hold(Lot, {"note": "x"})["note"], "x")
+
+    def test_a_hold_that_may_have_replaced_an_item_is_refused_and_names_the_field(self):
+        def replace(items):
+            items[1] = dataclasses.replace(items[1], count=2)
+
+        def replace_and_move(items):
+            items.append(dataclasses.replace(items.pop(0), count=2))
+
+        for block in replace, replace_and_move:
+            self.assertRaisesRegex(ValueError, r"drop_fields=\['Item.colour'\]", items_after, block)
+
+
+class Dropped(unittest.TestCase):
+    def test_a_field_is_dropped_on_purpose(self):
+        row = {"gift": A, "colour": "x", "note": "y"}
+        kept = after_hold(Cart, row, dropped={"Item.colour", "note"})
+        self.assertEqual((kept["gift"], kept["colour"], "note" in kept), (item("a"), "x", False))
+
+    def test_the_input_of_a_validator_is_not_kept_even_if_it_equals_the_default(self):
+        class Lot(pydantic.BaseModel):
+            price: int = 0
+            gift: typing.Optional[Item] = None
+
+            @before_validator
+            def rename(cls, data):  # noqa: N805
+                return {{"cost": "price", "extra": "gift"}.get(name, name): one for name, one in data.items()}
+
+        for cost in 0, 5:
+            row = after_hold(Lot, {"cost": cost, "extra": A, "note": "x"}, lambda lot: setattr(lot, "price", 7))
+            self.assertEqual(row, {"price": 7, "gift": A, "note": "x"})
+
+    def test_the_input_of_an_alias_or_of_an_excluded_field_is_not_kept(self):
+        class Lot(pydantic.BaseModel):
+            price: int = pydantic.Field(0, alias="cost")
+            secret: str = pydantic.Field("", exclude=True)
+
+        self.assertEqual(after_hold(Lot, {"cost": 1, "secret": "x", "note": "y"}), {"cost": 1, "note": "y"})
+        if not IS_VERSION_1:
+
+            class Renamed(pydantic.BaseModel):
+                price: int = pydantic.Field(0, validation_alias=pydantic.AliasChoices("price", "cost"))
+
+            self.assertEqual(after_hold(Renamed, {"cost": 1, "price": 2}), {"price": 2})
+
+    def test_what_a_hold_deletes_stays_deleted(self):
+        class Open(pydantic.BaseModel, extra="allow"):
+            gift: Item = Item()
+            scores: dict[str, int] = {}
+
+        def delete(value):
+            del value.note, value.scores["a"]
+
+        row = after_hold(Open, {"gift": A, "note": "x", "scores": {"a": 1}}, delete)
+        self.assertEqual(row, {"gift": A, "scores": {}})
+
+
+if __name__ == "__main__":
+    unittest.main()
