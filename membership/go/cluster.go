@@ -65,6 +65,7 @@ func (config Config) connect(ctx context.Context, timeout time.Duration, agent *
 	first := newFirstContact()
 	f := &follower{view: c.view, dir: config.RuntimeDir, first: first}
 	c.start(func() { f.run(c.ctx) })
+	c.start(func() { (&takeover{view: c.view}).run(c.ctx) })
 	if err := first.wait(ctx, timeout, cmp.Or(config.RuntimeDir, findRuntimeDir())); err != nil {
 		c.Close()
 		return nil, err

@@ -19,7 +19,8 @@ type snapshotDocument struct {
 	Problem problemDocument  `msgpack:"problem"`
 	Members []memberDocument `msgpack:"members"`
 
-	RestartGraceSeconds float64 `msgpack:"restart_grace_s"`
+	RestartGraceSeconds float64          `msgpack:"restart_grace_s"`
+	Takeover            takeoverDocument `msgpack:"takeover"`
 }
 
 type problemDocument struct {

@@ -189,6 +189,9 @@ func (s *session) takeEvents(messages <-chan []byte) error {
 		var epoch, seq uint64
 		var event msgpack.RawMessage
 		err := decodeMessage(message, &name, &epoch, &seq, &event)
+		if err == nil && epoch == s.view.epoch {
+			s.view.noteHeard(time.Now())
+		}
 		switch {
 		case err != nil:
 		case epoch != s.view.epoch:

@@ -14,7 +14,8 @@ import (
 // A registration waits this long for the view to show its own change.
 const ownChangeTimeout = time.Second
 
-// A view is this process's copy of the membership. Only the follower's goroutine changes it.
+// A view is this process's copy of the membership. Only the follower's goroutine changes it, and
+// that of the takeover while the agent is silent.
 type view struct {
 	log      *slog.Logger
 	members  *roster[Member]
@@ -26,6 +27,7 @@ type view struct {
 	changed       chan struct{}           // closed and replaced after each change
 	dropped       map[string]*weakService // see followed.go
 	servicesAdded int
+	contact       agentContact
 
 	// Only the follower's goroutine uses these.
 	epoch     uint64 // identifies the run of the agent
@@ -60,19 +62,41 @@ func (v *view) replace(now time.Time, snapshot *snapshotDocument) {
 		members[snapshot.Members[i].Name] = snapshot.Members[i].member()
 	}
 	v.localName = snapshot.Agent
+	v.mutex.Lock()
+	v.contact.heardAt, v.contact.grace, v.contact.times = now, v.absences.grace, snapshot.Takeover
+	v.mutex.Unlock()
 	v.update(now, members)
 	v.setProblem(snapshot.Problem.problem())
+}
+
+func (v *view) noteHeard(now time.Time) {
+	v.mutex.Lock()
+	defer v.mutex.Unlock()
+	v.contact.heardAt = now
 }
 
 // update takes new records of members, by name, as one change. A nil record removes the member.
 func (v *view) update(now time.Time, members map[string]*Member) {
 	v.mutex.Lock()
 	defer v.mutex.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		v.missing.noteListed(now, name, members[name], name == v.localName)
+	}
+	mayHaveMissed := v.hasGap
+	v.hasGap = false
+	if local := members[v.localName]; local != nil {
+		v.contact.local = local
+		mayHaveMissed = v.absences.noteLocal(now, v.local.Swap(local), local) || mayHaveMissed
+	}
+	v.publish(members, mayHaveMissed)
+}
+
+// publish passes new records on to the program. It needs the mutex.
+func (v *view) publish(members map[string]*Member, mayHaveMissed bool) {
 	var ofMembers []revision[Member]
 	ofServices := map[string][]revision[Instance]{}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		before, after := v.members.find(name), members[name]
-		v.missing.noteListed(now, name, after, name == v.localName)
 		if before == after || before != nil && after != nil && before.equal(after) {
 			continue
 		}
@@ -81,11 +105,6 @@ func (v *view) update(now time.Time, members map[string]*Member) {
 			service := cmp.Or(rev.after, rev.before).Service
 			ofServices[service] = append(ofServices[service], rev)
 		}
-	}
-	mayHaveMissed := v.hasGap
-	v.hasGap = false
-	if local := members[v.localName]; local != nil && v.absences.noteLocal(now, v.local.Swap(local), local) {
-		mayHaveMissed = true
 	}
 	if mayHaveMissed {
 		for _, service := range v.followedServices() {

@@ -1,9 +1,11 @@
 #include "membership/agent/api/long_requests.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include <fmt/format.h>
 
+#include "detector/timing.hpp"
 #include "membership/addons/status/snapshot.hpp"
 #include "membership/addons/status/status.hpp"
 #include "membership/agent/state/documents.hpp"
@@ -21,6 +23,23 @@ constexpr std::size_t kQuestionsMax = 64;
 constexpr std::size_t kPartialOverviewsMax = 8;
 // At most this many requests for the same document wait at once.
 constexpr std::size_t kAudienceMax = 16'384;
+
+// After how long a silence of this agent its peers must have taken over its keys. The libraries and
+// `memberctl run --each` then give them up. A shorter time leaves keys without an owner, and a
+// longer one with two.
+Document takeover_document(const Timing& timing) {
+    // Refused connections prove a death sooner, but a client notices a silence only after 5 s.
+    constexpr Duration kEnded = std::chrono::seconds(6);
+    // A client's last heartbeat may be this much older than the silence.
+    constexpr Duration kHeartbeatAge = std::chrono::seconds(1);
+    const Duration hung =
+        std::max(kEnded, at_threshold(timing, timing.silence_max) + kHeartbeatAge);
+    const Duration alone =
+        timing.local_health.silence + survivor_wait(timing.local_health, 1) + kHeartbeatAge;
+    return {{"ended_s", seconds(kEnded)},
+            {"hung_s", seconds(hung)},
+            {"hung_in_pair_s", seconds(timing.pair_skips_wait ? hung : std::max(hung, alone))}};
+}
 
 }  // namespace
 
@@ -171,9 +190,11 @@ LongRequests::Question LongRequests::question_of(const std::string& op) {
         };
     }
     if (op == "snapshot") {
-        return [view = core_.recorder.shared_view(), grace = core_.config.restart_grace] {
+        return [view = core_.recorder.shared_view(), grace = core_.config.restart_grace,
+                takeover = takeover_document(core_.timing)] {
             LongAnswer answer = answer_snapshot(view);
             answer.document["restart_grace_s"] = seconds(grace);
+            answer.document["takeover"] = takeover;
             return answer;
         };
     }

@@ -42,7 +42,19 @@ Batch AgentSource::poll() {
         news.resynced = news.resynced || !missing_->names.empty();  // No event says that they go.
         missing_.reset();
     }
+    follow_takeover(news);
     return news;
+}
+
+void AgentSource::follow_takeover(Batch& news) {
+    if (takeover_.update(now(), known_view(), client_)) {
+        news.resynced = true;  // No event says that the keys move.
+    }
+    if (!takeover_.has_any()) {
+        taken_over_.reset();
+    } else if (!news.empty()) {
+        taken_over_ = takeover_.without_lost_keys(known_view());
+    }
 }
 
 void AgentSource::keep_missing(const View& before) {
@@ -83,6 +95,7 @@ Problem AgentSource::problem() const {
 
 void AgentSource::leave_to_parent() {
     ClientInternals::close_inherited(client_);
+    takeover_.leave_to_parent();
 }
 
 void AgentSource::take_answers(const std::string& service, const Document& answers) {

@@ -13,6 +13,7 @@
 
 #include "membership/client.hpp"
 #include "membership/client/subscription/source.hpp"
+#include "membership/client/subscription/takeover.hpp"
 
 namespace memberd {
 
@@ -29,7 +30,7 @@ class AgentSource final : public ClusterSource {
     [[nodiscard]] int fd() const override { return client_.fd(); }
 
     [[nodiscard]] const View& view() const override {
-        return missing_ ? missing_->view : client_.view();
+        return taken_over_ ? *taken_over_ : known_view();
     }
 
     [[nodiscard]] bool is_current() const override { return client_.is_current(); }
@@ -60,6 +61,11 @@ class AgentSource final : public ClusterSource {
         bool has_peer = false;
     };
 
+    [[nodiscard]] const View& known_view() const {
+        return missing_ ? missing_->view : client_.view();
+    }
+
+    void follow_takeover(Batch& news);
     void keep_missing(const View& before);
     void note_listed(const MemberInfo& member);
 
@@ -69,6 +75,8 @@ class AgentSource final : public ClusterSource {
     MemberState state_of_unlisted_ = MemberState::Left;
     // A copy of the client's view while a snapshot may replace that.
     std::optional<View> former_;
+    Takeover takeover_;
+    std::optional<View> taken_over_;  // the view without the keys that the peers have taken over
 };
 
 }  // namespace memberd

@@ -15,6 +15,7 @@
 #include "detector/base/random.hpp"
 #include "membership/client/subscription/client_internals.hpp"
 #include "membership/client/subscription/snapshot_reader.hpp"
+#include "membership/client/subscription/takeover.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/local_stream.hpp"
 #include "membership/local_api/page_joiner.hpp"
@@ -96,6 +97,7 @@ struct Client::Impl {
     Clock::time_point starting_until{};
 
     Milliseconds restart_grace{kUsualRestartGraceMs};
+    TakeoverTimes takeover_times;
 
     void begin_wait();
     void ask_whether_starting();
@@ -145,6 +147,10 @@ void Client::Impl::close_inherited() {
 
 void ClientInternals::close_inherited(Client& client) {
     client.impl_->close_inherited();
+}
+
+const TakeoverTimes& ClientInternals::takeover_times(const Client& client) {
+    return client.impl_->takeover_times;
 }
 
 bool Client::Impl::send(std::uint64_t id, std::string_view op, const Document& arguments) {
@@ -222,6 +228,7 @@ void Client::Impl::take_snapshot_page(local::Reply reply) {
     if (std::optional<View> snapshot = reader.take_view()) {
         const auto grace_ms = milli_at(reader.fields(), "restart_grace_s", kRestartGraceMsMax);
         restart_grace = Milliseconds(grace_ms.value_or(kUsualRestartGraceMs));
+        takeover_times = TakeoverTimes::from_snapshot(reader.fields());
         heard_at = Clock::now();
         follow.snapshot(*std::move(snapshot), batch);
     }

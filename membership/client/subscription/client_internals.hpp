@@ -7,6 +7,8 @@
 
 namespace memberd {
 
+struct TakeoverTimes;
+
 struct ClientInternals {
     using EncodedAnswer = Client::EncodedAnswer;
 
@@ -19,6 +21,9 @@ struct ClientInternals {
     // For a fork handler in the child. Otherwise the Client closes its parent's descriptors at its
     // next call, when a daemon may have closed them and given their numbers to its own files.
     static void close_inherited(Client& client);
+
+    // As of the last snapshot.
+    static const TakeoverTimes& takeover_times(const Client& client);
 };
 
 }  // namespace memberd

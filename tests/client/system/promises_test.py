@@ -351,6 +351,39 @@ def test_a_program_is_told_of_a_stale_view_and_its_end(cluster):
         cluster.expect("is told of its end", lambda probe: probe.last("problem") == ["none"])
 
 
+def expect_keys_given_up(cluster):
+    cluster.expect("gives up its keys", lambda probe: probe.owners() == {probe.name("birch")})
+    cluster.expect("hears them leave", lambda probe: probe.own == probe.keys("left"))
+    cluster.expect("leaves the members' ring", lambda probe: set(probe.moved_owners()) == {"birch"})
+
+
+def test_a_program_without_its_agent_gives_up_its_keys_while_a_peer_runs(cluster):
+    ash, birch = serve_beside_birch(cluster)
+    ash.stop_agent(SIGKILL)
+    expect_keys_given_up(cluster)
+    birch.stop_agent(SIGKILL)
+    expect_keys_back(cluster)
+
+
+def test_a_program_with_a_frozen_agent_gives_up_its_keys_only_after_the_takeover(cluster):
+    ash, birch = serve_beside_birch(cluster)
+    ash.agent.send_signal(SIGSTOP)
+    time.sleep(10)  # The only peer waits for 13 s.
+    cluster.check("keeps its keys", lambda probe: not probe.keys("left"))
+    expect_keys_given_up(cluster)
+    cluster.await_state(birch, "ash", "dead")
+    ash.agent.send_signal(SIGCONT)
+    expect_keys_back(cluster)
+
+
+def test_an_announced_restart_costs_no_key_before_its_grace_ends(cluster):
+    ash, _ = serve_beside_birch(cluster, "restart_grace = 12")
+    ash.stop_agent(SIGUSR1)
+    time.sleep(11)
+    cluster.check("gets no ring", lambda probe: not probe.got("ring"))
+    expect_keys_given_up(cluster)
+
+
 def crash_and_find_no_peer(cluster):
     ash, birch = serve_beside_birch(cluster)
     ash.stop_agent(SIGKILL)

@@ -207,6 +207,7 @@ class Follower:
             self._thread.join()
         self.registrar.end()
         self.connection.drop()
+        self.sequence.takeover.close()
         if self.shared_agent:
             self.shared_agent.release()
 
@@ -235,6 +236,7 @@ class Follower:
         """For a child after os.fork()."""
         self.is_here[0] = 0
         self.connection.leave_parent()
+        self.sequence.takeover.leave_parent()
         self.machine.leave()
 
     def elect_successor(self, candidate: Follower) -> Follower:
@@ -274,6 +276,7 @@ class Follower:
             absences.note_awake(time.monotonic())
             is_new = sequence.advance()
             is_new = (self.is_current() and sequence.expire_missing()) or is_new
+            is_new = sequence.follow_takeover(self.is_current()) or is_new
             if is_new and self.agent in self.view:
                 absences.note_own(time.monotonic(), sequence.epoch, self.view[self.agent], sequence.restart_grace_s)
             for service in self._services.values():

@@ -11,6 +11,7 @@ from .connection import INFO_ID, AgentConnection
 from .members import MemberRing, MemberTable
 from .restarts import RESTART_GRACE_S, MissingMembers, is_live
 from .staleness import Staleness
+from .takeover import TAKEOVER_TIMES, Takeover
 
 EVENTS_KEPT_MAX = 65_536
 
@@ -20,7 +21,8 @@ View = dict[str, dict[str, Any]]  # members by name, each as the map of LOCAL_AP
 class EventSequence:
     """Applies each event once and in order, and requires a snapshot after a gap, a new epoch or a silence.
 
-    Invariant: `view` is the agent's after event `seq` of its run `epoch`, plus the members in MissingMembers.
+    Invariant: `view` is the agent's after event `seq` of its run `epoch`, plus the members in MissingMembers, and
+    without the keys that `takeover` has found lost.
     The follower's lock protects it. on_member() gets the name and the services of each member that an event changes.
     """
 
@@ -38,6 +40,7 @@ class EventSequence:
         self.epoch: int | None = None  # None until the first snapshot
         self.agent = ""  # the name of the agent's member
         self.restart_grace_s = RESTART_GRACE_S
+        self.takeover = Takeover()
         self.gaps = 0  # how often this process has lost events
         self.changed_members: set[str] | None = None  # since clear_changed_members(); None: any
         self._has_new_reports = False
@@ -104,6 +107,7 @@ class EventSequence:
         self.agent = payload.get("agent", "")
         self._replace_view(payload["epoch"], payload["seq"], {member["name"]: member for member in members})
         self.restart_grace_s = payload.get("restart_grace_s", RESTART_GRACE_S)
+        self.takeover.times = {**TAKEOVER_TIMES, **payload.get("takeover", {})}
         self.epoch, self.seq = payload["epoch"], payload["seq"]
         self._connection.on_snapshot_applied()
         self._staleness.note_snapshot()
@@ -121,6 +125,16 @@ class EventSequence:
             self._remove(self._missing.names, *verdict)
             self._missing = MissingMembers()
         return bool(verdict)
+
+    def follow_takeover(self, is_current: bool) -> bool:
+        """Returns True if this machine has left a ring, or is back on one, while its agent is silent."""
+        now = time.monotonic()
+        if is_current:
+            self.takeover.end(now)
+        elif own := self.takeover.turn(now, self.view, self.agent, self._staleness.heard_at, self.restart_grace_s):
+            self._put(self.agent, own)
+            return True
+        return False
 
     def _apply_kept(self) -> bool:
         """Applies the kept events that directly follow the view."""

@@ -26,7 +26,7 @@ class Staleness:
         self.problem = Problem()  # as the agent says
         self.absences = Absences()
         self._runtime_dir = runtime_dir
-        self._heard_at = 0.0  # when the agent last confirmed the view
+        self.heard_at = 0.0  # when the agent last confirmed the view
         self._trusted_from = 0.0
         self._lost_agent_at = 0.0  # when the registrar's connection last closed
         self._is_silent = False  # from 5 s without a message until the next snapshot
@@ -34,25 +34,25 @@ class Staleness:
         self._logged_kind = ""  # of the latest problem in the log
 
     def has_heard_lately(self) -> bool:
-        return time.monotonic() - self._heard_at < SILENCE_MAX_S
+        return time.monotonic() - self.heard_at < SILENCE_MAX_S
 
     def has_agent_died(self) -> bool:
         """True if the agent has ended without announcing a restart, and no new agent has sent a message since."""
-        return self._lost_agent_at > self._heard_at and self.absences.restarting_since is None
+        return self._lost_agent_at > self.heard_at and self.absences.restarting_since is None
 
     def may_others_have_keys(self) -> bool:
         """True if other members may have taken over the keys of this machine.
 
         They do so about a second after its agent has died. If it has announced a restart, they wait for it.
         """
-        is_trusted = self._trusted_from <= time.monotonic() < self._heard_at + SILENCE_TRUSTED_S
+        is_trusted = self._trusted_from <= time.monotonic() < self.heard_at + SILENCE_TRUSTED_S
         return self.has_agent_died() or self.problem.kind == "removed" or not is_trusted
 
     def note_heard(self) -> None:
         now = time.monotonic()
-        if self._heard_at and now > self._heard_at + SILENCE_TRUSTED_S:
+        if self.heard_at and now > self.heard_at + SILENCE_TRUSTED_S:
             self._trusted_from = now + CATCH_UP_S
-        self._heard_at = now
+        self.heard_at = now
 
     def note_snapshot(self) -> None:
         """Only a snapshot ends a silence, because the view needs one after it: LOCAL_API.md section 4, step 6."""
@@ -69,7 +69,7 @@ class Staleness:
 
     def detect_silence(self, now: float) -> bool:
         """Returns True if the agent hasn't confirmed the view for SILENCE_MAX_S. The log then reports the silence."""
-        is_overdue = now - self._heard_at > SILENCE_MAX_S
+        is_overdue = now - self.heard_at > SILENCE_MAX_S
         self._is_silent |= is_overdue
         return is_overdue
 
