@@ -26,6 +26,7 @@ struct Offer : ServiceInstance {
     std::vector<std::string> listens;  // such as "10.0.0.9:8080"; empty: as the agent knows it
     std::optional<pid_t> server;       // the process that serves, if it isn't this one; 0: unknown
     bool only_if_known = false;  // The agent may only update an instance that it lists already.
+    bool is_stopping = false;    // The program was told to end, so it should give up its keys.
 
     bool operator==(const Offer&) const = default;
 };

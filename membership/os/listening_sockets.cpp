@@ -143,9 +143,12 @@ std::vector<std::byte> request_for_ports(const std::set<std::uint16_t>& ports,
     body.sdiag_family = static_cast<std::uint8_t>(family);
     body.sdiag_protocol = is_tcp ? IPPROTO_TCP : IPPROTO_UDP;
     body.idiag_states = is_tcp ? kListens : kUnconnected;
-    const std::size_t filter_bytes = port_filter_bytes(ports.size());
     std::vector<std::byte> request;
     append_bytes(request, body);
+    if (ports.empty()) {
+        return request;
+    }
+    const std::size_t filter_bytes = port_filter_bytes(ports.size());
     append_bytes(request, rtattr{static_cast<std::uint16_t>(RTA_LENGTH(filter_bytes)),
                                  INET_DIAG_REQ_BYTECODE});
     append_port_filter(request, std::vector(ports.begin(), ports.end()),
@@ -185,14 +188,9 @@ bool add_listening(const std::set<std::uint16_t>& ports,
     return error == 0;
 }
 
-}  // namespace
-
-std::optional<std::vector<ListeningSocket>> listening_sockets(
-    const std::set<std::uint16_t>& ports) {
+// No `ports` stands for all.
+std::optional<std::vector<ListeningSocket>> sockets_on(const std::set<std::uint16_t>& ports) {
     std::vector<ListeningSocket> all;
-    if (ports.empty()) {
-        return all;
-    }
     for (const int family : {AF_INET, AF_INET6}) {
         for (const bool is_tcp : {true, false}) {
             if (!add_listening(ports, family, is_tcp, all)) {
@@ -203,6 +201,17 @@ std::optional<std::vector<ListeningSocket>> listening_sockets(
     std::stable_sort(all.begin(), all.end(),
                      [](const auto& a, const auto& b) { return a.address.port < b.address.port; });
     return all;
+}
+
+}  // namespace
+
+std::optional<std::vector<ListeningSocket>> listening_sockets(
+    const std::set<std::uint16_t>& ports) {
+    return ports.empty() ? std::vector<ListeningSocket>() : sockets_on(ports);
+}
+
+std::optional<std::vector<ListeningSocket>> all_listening_sockets() {
+    return sockets_on({});
 }
 
 std::vector<ListeningSocket> sockets_in_table(std::istream& table,
@@ -222,7 +231,7 @@ std::vector<ListeningSocket> sockets_in_table(std::istream& table,
             break;  // The kernel lists these first. There may be many thousand connections.
         }
         const auto address = address_in_table(columns[1]);
-        if (address && ports.contains(address->port) && columns[3] == state) {
+        if (address && (ports.empty() || ports.contains(address->port)) && columns[3] == state) {
             found.push_back(
                 {*address, std::strtoull(columns[9].c_str(), nullptr, 10),
                  static_cast<std::uint32_t>(std::strtoul(columns[7].c_str(), nullptr, 10)),

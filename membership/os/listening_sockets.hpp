@@ -29,7 +29,11 @@ struct ListeningSocket {
 // agent's loop by opening many.
 std::optional<std::vector<ListeningSocket>> listening_sockets(const std::set<std::uint16_t>& ports);
 
+// The same on all ports.
+std::optional<std::vector<ListeningSocket>> all_listening_sockets();
+
 // The same from the first 16,384 lines of /proc/net/tcp, tcp6, udp or udp6, which is slower.
+// No `ports` stands for all.
 std::vector<ListeningSocket> sockets_in_table(std::istream& table,
                                               const std::set<std::uint16_t>& ports,
                                               bool is_tcp);

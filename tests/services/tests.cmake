@@ -1,4 +1,6 @@
 memberd_add_script(net run-service net/run_service_test.py ${memberd} ${memberctl})
+memberd_add_script(net work net/work_test.py ${memberd} ${memberctl})
+memberd_mark_long(net:work)
 memberd_add_script(net outlier-ejection net/outlier_ejection_test.py ${memberd})
 memberd_add_script(net outlier-votes net/outlier_votes_test.py ${memberd} ${memberctl})
 memberd_mark_long(net:run-service net:outlier-votes)

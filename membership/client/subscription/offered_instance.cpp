@@ -89,6 +89,9 @@ Document OfferedInstance::serve() {
     if (server) {
         line["process"] = *server;
     }
+    if (is_stopping) {
+        line["stopping"] = true;
+    }
     if (only_if_known) {
         line["only_if_known"] = true;
     }

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "gossip/wire/service.hpp"
+#include "membership/addons/services/registry/key_loss.hpp"
 
 namespace memberd {
 namespace {
@@ -69,7 +70,7 @@ TEST_F(InstanceStatusTest, AFailingCheckIsTheReasonUnlessTheProgramHasSaidOne) {
     EXPECT_EQ(shown().reason, "its check fails: no answer");
     EXPECT_EQ(shown().weight_milli, kRingWeightMilliOne);
 
-    status.check.has_lost_keys = true;
+    status.key_loss.has_lost_keys = true;
     EXPECT_EQ(shown().weight_milli, 0U);
     status.by_program.set(ServiceState::Unhealthy, "no disk");
     EXPECT_EQ(shown().reason, "no disk");

@@ -167,6 +167,18 @@ TEST_F(ListenProbeTest, AProgramThatNeverListensIsReadyAfterTenSeconds) {
     EXPECT_EQ(after(2s).host, "127.0.0.2") << "it listens after all";
 }
 
+TEST_F(ListenProbeTest, ASlowStarterGetsNoRequestsBesideAnInstanceThatServes) {
+    const std::uint16_t port = port_of(listener_at("127.0.0.1"));
+    offer(port);
+    all[0].status.has_serving_sibling = true;
+    EXPECT_EQ(after(10s).state, ServiceState::Unhealthy);
+    EXPECT_EQ(after(1h).state, ServiceState::Unhealthy);
+
+    const OwnedFd redirected = listener_at("127.0.0.1");
+    EXPECT_EQ(after(2s).state, ServiceState::Ready) << "a firewall may redirect its port";
+    EXPECT_EQ(after(2s).reason, "");
+}
+
 TEST_F(ListenProbeTest, AStartEndsAfterTenSecondsAlthoughTheSocketsCannotBeListed) {
     const std::uint16_t port = port_of(listener_at("127.0.0.1"));
     offer(port);
@@ -294,7 +306,7 @@ TEST_F(ListenProbeTest, SocketsOfAnotherUserChangeNothing) {
     const std::uint16_t port = port_of(listener_at("127.0.0.1"));
     const IdleProgram program;
     offer(port, program.pid);
-    const ServiceInstance usual = after(10s);
+    ServiceInstance usual = after(10s);
     ASSERT_EQ(usual.state, ServiceState::Ready);
 
     for (const char* ip : {"127.0.0.1", "192.0.2.2"}) {
@@ -307,6 +319,7 @@ TEST_F(ListenProbeTest, SocketsOfAnotherUserChangeNothing) {
     const IdleProgram with_socket;
     all.clear();
     offer(port, with_socket.pid);
+    usual.reason.clear();  // This program has a port, so it isn't called starting.
     EXPECT_TRUE(after(10s) == usual) << "also in the program's own process tree";
 }
 

@@ -28,6 +28,7 @@ AgentLink::AgentLink(FindSocket find_socket, const ServiceInstance& offer)
 void AgentLink::want(ServiceState state, const std::string& reason) {
     if (state != ServiceState::Draining) {
         offered_.until.reset();
+        offered_.is_stopping = false;
     } else if (!offered_.until) {
         offered_.until = Offer::Time::clock::now() + kDrainingMax;
     }

@@ -38,6 +38,9 @@ class AgentLink {
     // As want(), but registers nothing new: only updates an instance that the agent already lists.
     void want_if_known(ServiceState state, const std::string& reason);
 
+    // Says that the draining program was told to end. That lasts until another state is wanted.
+    void set_stopping() { offered_.is_stopping = offered_.state == ServiceState::Draining; }
+
     // Deregisters the instance.
     void end();
 

@@ -56,6 +56,10 @@ class Presence {
 
     // The program is about to stop. Tells the agent at once, so that clients no longer pick it.
     void drain(Instant now, const std::string& reason);
+
+    // After drain(): the program is told to end now. The agent moves its keys; see key_loss.hpp.
+    void give_up_keys() { agent_link_.set_stopping(); }
+
     // The program has ended, or doesn't run yet. `reason` says why, for `memberctl checks`.
     void end(const std::string& reason = "");
 

@@ -109,6 +109,7 @@ bool ServiceProgram::set_process(Instant now,
     } else if (state.is_stopping) {
         hangs_at_ = now + kStopsWithin;
         presence_.drain(now, "it is about to stop");
+        presence_.give_up_keys();
     } else if (is_new) {
         presence_.end();
         ports_ = PortWatch(file_.offer.port, state.process);

@@ -73,8 +73,8 @@ bool may_lose_keys(const std::vector<Sibling>& siblings, const Hang& hang) {
 // A program with a check has asked for its keys to move when that fails, whatever it may lose.
 bool are_keys_due(Instant now, const RegisteredService& registered) {
     const Duration hold = std::chrono::milliseconds(registered.offered.hold_ms);
-    return registered.status.check.has_timed_out ||
-           (registered.is_recoverable && now >= registered.status.hang.since + hold);
+    return (registered.status.check.has_timed_out || registered.is_recoverable) &&
+           now >= registered.status.hang.since + hold;
 }
 
 }  // namespace

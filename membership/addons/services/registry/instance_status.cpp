@@ -26,6 +26,11 @@ const std::vector<Endpoint>& addresses_of(const InstanceStatus& status) {
     return status.seen && !status.seen->empty() ? *status.seen : status.pod;
 }
 
+std::string starting_text(std::uint16_t port) {
+    return fmt::format("{}: nothing listens on port {} yet", wording_of(ReasonCode::Starting),
+                       port);
+}
+
 // Cleans and truncates an instance's status texts: peers accept only plain text of a limited size.
 void fit_texts(ServiceInstance& instance) {
     instance.problem = wire::plain_text(instance.problem, kProblemBytesMax);
@@ -127,6 +132,14 @@ std::string InstanceStatus::hang_reason() const {
                                : reported_hang;
 }
 
+bool InstanceStatus::is_check_failing() const {
+    // `memberctl` runs the checks of service files and of `run`, and sets the state itself.
+    const std::string* const reason = by_program.unhealthy();
+    return check.is_rejected() || !reported.empty() ||
+           (reason != nullptr &&
+            reason_code(ReasonField::Instance, *reason) == ReasonCode::CheckFails);
+}
+
 bool InstanceStatus::lacks_address() const {
     const auto is_wildcard = [](const Endpoint& address) { return address.is_wildcard(); };
     return listens.empty() ||
@@ -153,8 +166,7 @@ std::string address_problem(const InstanceStatus& status,
                             std::uint16_t port,
                             const Endpoint& member) {
     if (status.is_starting()) {
-        return fmt::format("{}: nothing listens on port {} yet", wording_of(ReasonCode::Starting),
-                           port);
+        return starting_text(port);
     }
     if (status.is_silent()) {
         return fmt::format("{} on port {} any more", wording_of(ReasonCode::PortClosed), port);
@@ -213,23 +225,19 @@ bool may_be_ejected(const SharedView& view,
     return others < std::max<std::size_t>(1, all / kPart);
 }
 
-bool gives_up_keys(const SharedView& view,
-                   std::string_view member,
-                   const ServiceInstance& instance) {
-    const std::string own = instance_name(member, instance);
-    std::size_t all = 0;
-    std::size_t sick_before = 0;
+bool has_serving_sibling(const SharedView& view,
+                         std::string_view member,
+                         const ServiceInstance& instance) {
     for (const auto& [name, info] : view.members()) {
         for (const ServiceInstance& other : info.services) {
-            if (other.service == instance.service) {
-                ++all;
-                sick_before +=
-                    other.state == ServiceState::Unhealthy && instance_name(name, other) < own ? 1
-                                                                                               : 0;
+            if (other.service == instance.service && other.state == ServiceState::Ready &&
+                other.request_weight() > 0 && (name != member || other.number != instance.number) &&
+                reason_code(ReasonField::Instance, other.reason) != ReasonCode::Starting) {
+                return true;
             }
         }
     }
-    return sick_before < all / 2;
+    return false;
 }
 
 ServiceInstance shown_instance(ServiceInstance offered,
@@ -261,7 +269,9 @@ ServiceInstance shown_instance(ServiceInstance offered,
         (!hang.empty() && !unhealthy && (status.hang.has_lost_requests || draining != nullptr))) {
         unhealthy = hang;
     }
-    if (status.check.has_lost_keys || status.hang.has_lost_keys) {
+    // The keys return with the state, not at the next judgement.
+    if ((status.key_loss.has_lost_keys && (status.is_check_failing() || status.is_stopping)) ||
+        status.hang.has_lost_keys) {
         offered.weight_milli = 0;
     }
     if (!status.complaints.empty() && status.do_outlier_reports_count && !unhealthy) {
@@ -281,6 +291,8 @@ ServiceInstance shown_instance(ServiceInstance offered,
     }
     if (offered.state == ServiceState::Ready) {
         offered.problem = hang.empty() ? status.complaints : hang;
+        offered.reason =
+            status.has_no_port && status.lacks_address() ? starting_text(offered.port) : "";
     }
     fit_texts(offered);
     return offered;

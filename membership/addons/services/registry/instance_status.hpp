@@ -63,7 +63,6 @@ class RequestedState {
 struct RequestedCheck {
     std::string wanted;                  // as in LOCAL_API.md section 6; empty: none
     std::optional<std::string> problem;  // empty if it passes; nothing before the first result
-    bool has_lost_keys = false;          // because it fails: see gives_up_keys()
     bool has_timed_out =
         false;  // `problem` is a timeout of a program that was ready: see hangs.hpp
     // Until this time or the first result, the program counts as starting.
@@ -94,6 +93,12 @@ struct Hang {
     bool has_lost_keys = false;
 };
 
+// What judge_keys() has decided.
+struct KeyLoss {
+    Instant failing_since = kNever;  // of a health check
+    bool has_lost_keys = false;
+};
+
 struct InstanceStatus {
     RequestedState by_program;
     RequestedState by_operator;
@@ -103,6 +108,8 @@ struct InstanceStatus {
     pid_t stopped_pid = 0;      // of the process, while StopDetector finds it stopped
     std::string reported_hang;  // what the program says with `hangs`
     Hang hang;
+    bool is_stopping = false;  // as the registration says
+    KeyLoss key_loss;
     std::string reported;           // why a check fails that a client reports; see ClientReports
     std::vector<Endpoint> listens;  // as stated in the registration; empty if it states none
     // Where the kernel says that the program listens, if `listens` doesn't say; see ListenProbe.
@@ -111,6 +118,13 @@ struct InstanceStatus {
     // If the program has a network of its own that other machines reach: its addresses there.
     std::vector<Endpoint> pod;
     bool has_listened = false;  // ListenProbe has seen it listen before
+    // Its time to start is over, and ListenProbe sees that its processes listen on no port at all.
+    bool has_no_port = false;
+    bool has_serving_sibling = false;  // as of the latest judgement; only until it has listened
+
+    // True if a health check fails, whichever process runs it. For the timeouts of `check`, see
+    // hang_reason().
+    [[nodiscard]] bool is_check_failing() const;
 
     // Why the program seems to hang. Empty if it doesn't.
     [[nodiscard]] std::string hang_reason() const;
@@ -120,7 +134,10 @@ struct InstanceStatus {
 
     [[nodiscard]] bool is_silent() const { return lacks_address() && seen && seen->empty(); }
 
-    [[nodiscard]] bool is_starting() const { return is_silent() && !has_listened; }
+    [[nodiscard]] bool is_starting() const {
+        return (is_silent() && !has_listened) ||
+               (has_no_port && has_serving_sibling && lacks_address());
+    }
 };
 
 // The address at which other members reach a program that listens on `listens`; null if they can't.
@@ -144,12 +161,11 @@ bool may_be_ejected(const SharedView& view,
                     const ServiceInstance& instance,
                     bool is_ejected);
 
-// True if an instance of `member` whose health check fails should announce weight 0, and so lose
-// its keys. All instances may fail for a common cause, but each key needs an owner. So at most half
-// of a service's instances lose their keys: the unhealthy ones with the lowest names.
-bool gives_up_keys(const SharedView& view,
-                   std::string_view member,
-                   const ServiceInstance& instance);
+// True if another instance of the service is ready, and not only presumed to be. Instances that
+// never listen would otherwise take each other out in turn.
+bool has_serving_sibling(const SharedView& view,
+                         std::string_view member,
+                         const ServiceInstance& instance);
 
 // The instance as it is announced to the cluster. `offered` is what the program has registered.
 ServiceInstance shown_instance(ServiceInstance offered,

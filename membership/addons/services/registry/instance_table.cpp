@@ -5,6 +5,7 @@
 
 #include "gossip/wire/service.hpp"
 #include "membership/addons/services/registry/hangs.hpp"
+#include "membership/addons/services/registry/key_loss.hpp"
 #include "membership/instance.hpp"
 #include "membership/service_document.hpp"
 
@@ -118,10 +119,13 @@ std::vector<const RegisteredService*> InstanceTable::judge_failures(Instant now,
         if (registered.has_ended()) {
             continue;
         }
-        RequestedCheck& check = registered.status.check;
-        const bool loses = check.is_rejected() && gives_up_keys(view, member_, registered.offered);
-        const bool had_lost = std::exchange(check.has_lost_keys, loses);
-        if (judge_hang(now, view, member_, registered) || had_lost != loses) {
+        InstanceStatus& status = registered.status;
+        const bool was_starting = status.is_starting();
+        status.has_serving_sibling = (was_starting || status.has_no_port) &&
+                                     has_serving_sibling(view, member_, registered.offered);
+        const bool have_keys_moved = judge_keys(now, view, member_, registered);
+        if (judge_hang(now, view, member_, registered) || have_keys_moved ||
+            status.is_starting() != was_starting) {
             changed.push_back(&registered);
         }
     }

@@ -8,6 +8,7 @@
 #include <span>
 #include <string>
 #include <sys/stat.h>
+#include <unistd.h>
 #include <utility>
 
 #include "membership/os/own_addresses.hpp"
@@ -135,6 +136,31 @@ Instant start_ends(const ProbedPort& port) {
            (kStartTimeoutStep - ends.time_since_epoch() % kStartTimeoutStep) % kStartTimeoutStep;
 }
 
+// True if the program's processes certainly listen on no port. The agent may not read the files of
+// another user's process, and then goes by the sockets of that user. Nothing: no time in this pass.
+std::optional<bool> listens_nowhere(pid_t process, ListenProbe::Pass& pass) {
+    if (pass.steps >= kSearchStepsInPass) {
+        return std::nullopt;
+    }
+    if (!pass.sockets) {
+        pass.sockets = all_listening_sockets();
+    }
+    if (!pass.sockets) {
+        pass.steps = kSearchStepsInPass;  // Don't ask the kernel again for each program.
+        return false;
+    }
+    if (::access(("/proc/" + std::to_string(process) + "/fd").c_str(), R_OK) != 0) {
+        return std::ranges::none_of(*pass.sockets, [user = user_of(process)](const auto& socket) {
+            return socket.user == user;
+        });
+    }
+    SocketSearch search(process, *pass.sockets);
+    pass.steps += search.advance(kSearchStepsInPass);
+    return search.is_done() && std::ranges::none_of(*pass.sockets, [&](const auto& socket) {
+               return search.has_found(socket);
+           });
+}
+
 // Records where an instance listens. Returns true if the member must announce the instance again.
 bool update_listeners(Instant now,
                       const Endpoint& member,
@@ -149,13 +175,16 @@ bool update_listeners(Instant now,
         classify_sockets(port);
     }
     std::optional<std::vector<Endpoint>> seen = served_addresses(now, member, port, pass);
+    const bool had_no_port = status.has_no_port;
     if (!seen->empty()) {
         status.has_listened = true;
+        status.has_no_port = false;
         port.silent_since = now;
     } else if (!status.has_listened && now >= start_ends(port)) {
         seen.reset();
+        status.has_no_port = listens_nowhere(registered.owner.pid, pass).value_or(had_no_port);
     }
-    return std::exchange(status.seen, seen) != seen;
+    return std::exchange(status.seen, seen) != seen || status.has_no_port != had_no_port;
 }
 
 Instant next_check(Instant now, const RegisteredService& registered) {
@@ -246,7 +275,7 @@ void ListenProbe::begin(Instant now, const Endpoint& member, RegisteredService& 
         registered.port = {};
         registered.port.begun_at = registered.port.silent_since = now;
         registered.status.seen.reset();
-        registered.status.has_listened = false;
+        registered.status.has_listened = registered.status.has_no_port = false;
         poll(now, member, registered);
     } else if (needs_pod_probe(registered)) {  // The registration may have changed `listens`.
         next_ = now;
@@ -317,6 +346,7 @@ void ListenProbe::advance(Instant now,
             // Presume a starting program ready after its timeout even if the agent can't list the
             // listening sockets: any user can open so many that the listing fails.
             registered.status.seen.reset();
+            registered.status.has_no_port = false;
             announce(registered);
         }
         next_ = std::min(next_, next_check(now, registered));

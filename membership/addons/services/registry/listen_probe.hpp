@@ -12,7 +12,8 @@
 // one of a program's own sockets, it attributes all sockets of that user to the program.
 //
 // A working program may never have a listening socket: a firewall can redirect its port, or it may
-// bypass the kernel. So after 10 s without a listener, the program counts as ready.
+// bypass the kernel. So after 10 s without a listener, the program counts as ready. But one that
+// listens on no port at all is probably still starting, and stays so while another instance serves.
 //
 // The kernel doesn't list the sockets of another network namespace. If the program has stated its
 // addresses there, as in a pod, this class connects to the port at the member's address, where a
@@ -22,6 +23,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <optional>
 #include <vector>
 
 #include "detector/base/time.hpp"
@@ -56,6 +58,7 @@ class ListenProbe {
     struct Pass {
         std::size_t steps = 0;                // of SocketSearch
         std::vector<OwnAddress> addresses{};  // of this machine; read when first needed
+        std::optional<std::vector<ListeningSocket>> sockets{};  // on all ports; likewise
     };
 
   private:

@@ -181,6 +181,7 @@ RegisteredService* LocalServices::insert_or_replace(RegisteredService wanted,
         if (known->is_replaced_by(wanted) &&
             known->status.check.wanted == wanted.status.check.wanted) {
             wanted.status.check = known->status.check;  // The helper reports only changes.
+            wanted.status.key_loss = known->status.key_loss;
         }
         *known = std::move(wanted);
         watch(*known);

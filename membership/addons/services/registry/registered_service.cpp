@@ -49,6 +49,15 @@ void restore_hang(Instant now, const Document& saved, RegisteredService& registe
     }
 }
 
+void restore_key_loss(Instant now, const Document& saved, InstanceStatus& status) {
+    status.is_stopping = true_at(saved, "stopping");
+    status.key_loss.has_lost_keys = true_at(saved, "has_lost_keys");
+    if (const Document* const since = value_of(saved, "failing_since")) {
+        status.key_loss.failing_since =
+            std::min(now, Instant(Duration(since->get<std::int64_t>())));
+    }
+}
+
 }  // namespace
 
 Instant RegisteredService::next_deadline() const {
@@ -71,6 +80,7 @@ void RegisteredService::apply_options(const Document& request) {
     has_only_copy = true_at(request, "only_copy");
     is_recoverable = is_recoverable_in(request, *this);
     status.reported_hang = text_at(request, "hangs");
+    status.is_stopping = true_at(request, "stopping");
 }
 
 void RegisteredService::apply_check_result(const Document& request) {
@@ -90,6 +100,7 @@ void RegisteredService::apply_status(Instant now, const Document& request) {
     if (const auto state = state_in(request)) {
         const Document* limit = value_of(request, "for");
         const bool has_limit = limit != nullptr && limit->is_number();
+        status.is_stopping = status.is_stopping && *state != ServiceState::Ready;
         status.by_program.set(*state, text_at(request, "reason"),
                               has_limit ? now + from_seconds(limit->get<double>()) : kNever);
     }
@@ -128,7 +139,13 @@ Document RegisteredService::saved(const Moment& now, const std::string& member_n
     entry["strict_readiness"] = true;
     entry["check"] = status.check.wanted;
     entry["check_problem"] = status.check.problem.value_or(status.reported);
-    entry["has_lost_keys"] = status.check.has_lost_keys;
+    entry["has_lost_keys"] = status.key_loss.has_lost_keys;
+    if (status.key_loss.failing_since != kNever) {
+        entry["failing_since"] = status.key_loss.failing_since.time_since_epoch().count();
+    }
+    if (status.is_stopping) {
+        entry["stopping"] = true;
+    }
     entry["listens"] = Document::array();
     for (const Endpoint& address : status.listens) {
         entry["listens"].push_back(to_string(address));
@@ -175,8 +192,8 @@ std::optional<RegisteredService> RegisteredService::from_saved(const Moment& now
         result.status.reported = problem;
     } else if (!problem.empty()) {
         result.status.check.problem = problem;
-        result.status.check.has_lost_keys = saved.value("has_lost_keys", false);
     }
+    restore_key_loss(now.at, saved, result.status);
     if (const Document* by_operator = value_of(saved, "by_operator")) {
         result.status.by_operator = RequestedState::from_saved(now, *by_operator);
         result.status.by_program =
@@ -210,6 +227,7 @@ bool can_restore_services(std::string_view saved) {
         "hold_s": 0.5, "tags": {"*": ""}, "pid": 0, "started": 0, "?state_ends": -1, "?host": "",
         "?reason": "", "?problem": "", "?request_weight": 0.5, "?keys": {}, "?for_other": true,
         "?from_file": true, "?strict_readiness": true, "?check": "", "?check_problem": "",
+        "?failing_since": -1, "?stopping": true,
         "?has_lost_keys": true, "?listens": [""], "?addresses": [""], "?has_listened": true,
         "?is_starting": true, "?recoverable": true, "?hang": {"since": -1, "reported": "",
         "has_timed_out": true, "has_lost_requests": true, "has_lost_keys": true, "?cpu_ns": 0})";

@@ -102,7 +102,7 @@ bool is_applied(const Document& request, std::string_view key, const Document& v
            (op == "serve" &&
             (is_among({"port", "hold_s", "process", "check", "keys", "only_if_known"}) ||
              (key == "hangs" && value.is_string()) ||
-             (is_among({"only_copy", "recoverable"}) && value.is_boolean())));
+             (is_among({"only_copy", "recoverable", "stopping"}) && value.is_boolean())));
 }
 
 }  // namespace
