@@ -409,7 +409,7 @@ class Trial:
         )
 
     def check_database(self):
-        """Only this proves a loss: after a false suspicion, read() may answer from a cache that is out of date."""
+        """Only this proves a loss: no cache outlasts a restart of all."""
         self.restart_all()
         try:
             self.check("a restart of all")

@@ -117,11 +117,16 @@ class Kept(unittest.TestCase):
         row = after_hold(Best, {"items": [A, B | {"count": 2}, C]}, lambda best: setattr(best.items[1], "count", 3))
         self.assertEqual(row["items"], [A | {"count": 3}, B | {"count": 2}])
 
+    def test_an_older_model_puts_no_default_beside_a_field_that_has_been_renamed(self):
+        row = {"name": "a", "count": 1}
+        self.assertEqual(after_hold(Item, row, lambda one: setattr(one, "count", 2), holds=2), row | {"count": 2})
+        self.assertEqual(after_hold(Item, row, lambda one: setattr(one, "sku", "b")), row | {"sku": "b"})
+
     def test_a_random_default_hides_none(self):
         class Lot(pydantic.BaseModel):
             id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)
 
-        self.assertEqual(after_hold(Lot, {"note": "x"})["note"], "x")
+        self.assertEqual(after_hold(Lot, {"note": "x"}).keys(), {"id", "note"})
 
     def test_a_hold_that_may_have_replaced_an_item_is_refused_and_names_the_field(self):
         def replace(items):

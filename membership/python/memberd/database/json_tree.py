@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from .round_trip import classes_in, is_root_model, is_typed_dict
-from .value_parts import MISSING, SEQUENCES, SETS, fields_of, hints_of
+from .value_parts import MISSING, SCALARS, SEQUENCES, SETS, fields_of, hints_of
 
 Path = tuple[Any, ...]
 
@@ -21,6 +21,7 @@ class Node:
     stored_at: Path
     owner: str = ""  # the name of its model, dataclass or TypedDict
     unknown: dict[str, Any] = dataclasses.field(default_factory=dict)  # stored fields that its model doesn't declare
+    unset: set[str] = dataclasses.field(default_factory=set)  # fields that aren't stored, and have their defaults
     children: dict[Any, Node] = dataclasses.field(default_factory=dict)  # by key or index of `written`
 
     def walk(self) -> Iterator[Node]:
@@ -40,12 +41,17 @@ class Node:
         return sorted(labels)
 
     def merged(self) -> Any:
-        """The written JSON with the unknown fields."""
+        """The written JSON with the unknown fields.
+
+        One of those may be an unset field under its new name, and the default must not replace it for the next release.
+        """
         result = self.written.copy() if is_container(self.written) else self.written
         for step, child in self.children.items():
             result[step] = child.merged()
         for name, one in self.unknown.items():
             result.setdefault(name, one)
+        for name in self.unset if self.unknown else ():
+            del result[name]
         return result
 
 
@@ -60,6 +66,8 @@ def tree_of(value: Any, annotation: Any, written: Any, stored: Any = None, store
         node.owner, declared, parts = describe(value, annotation, written)
         if declared is not None:
             node.unknown = {name: one for name, one in stored.items() if name not in written and name not in declared}
+        if node.unknown:
+            node.unset = {key for key in keys_with_defaults(value) if key in written and key not in stored}
         sources = sources_of_keys(written, stored)
     elif isinstance(written, list):
         items = list(value) if isinstance(value, SEQUENCES + SETS) and len(value) == len(written) else []
@@ -95,6 +103,15 @@ def describe(value: Any, annotation: Any, written: dict[str, Any]) -> tuple[str,
         if value.keys() <= (hints := hints_of(kind) or kind.__annotations__).keys():
             return kind.__name__, set(hints), {key: (one, hints.get(key, Any)) for key, one in items.items()}
     return "", None, {key: (one, annotation) for key, one in items.items()}
+
+
+def keys_with_defaults(value: Any) -> Iterator[str]:
+    """A factory's default counts only if it is empty: another one may be a time, or an id."""
+    for name, field in (fields_of(value.__class__) or {}).items():
+        part = getattr(value, name, MISSING)
+        is_empty = isinstance(part, (list, dict, set)) and not part
+        if is_empty or any(one is part or (type(part) in SCALARS and one == part) for one in field.defaults):
+            yield from field.names
 
 
 def agrees(item: Any, written: Any) -> bool:

@@ -81,10 +81,13 @@ class UnknownFields:
         tree = self._tree_of(validated, tree.merged(), began_with.cached.names)
         if not (labels := tree.keep_only(lambda node, name: True)):
             return validated
-        result = extended(validated, tree)
-        if self._changes_value(compact(tree.written), iter([result.text])):
-            raise refusal(labels, "the model would read the new value differently beside it")
-        return result
+        for _ in range(2):
+            result = extended(validated, tree)
+            if not self._changes_value(compact(tree.written), iter([result.text])):
+                return result
+            for node in tree.walk():  # A validator may tell a missing field from its default.
+                node.unset = set()
+        raise refusal(labels, "the model would read the new value differently beside it")
 
     def _tree_of(self, value: Any, stored: Any, names: Collection[str]) -> Node:
         tree = tree_of(value, self._kind, json.loads(self._encode(value)), stored)
@@ -159,6 +162,7 @@ class Transfer:
                 self._refuse_doubtful_items(old, new)
             else:
                 new.unknown = old.unknown
+                new.unset = {name for name in old.unset if new.written.get(name, MISSING) == old.written[name]}
 
     def _follow(self, new: Node, replaced: Node | None) -> None:
         old = self._by_identity.get(id(new.value))

@@ -24,6 +24,7 @@ class Field(NamedTuple):
     is_read: bool = True  # Validation takes it from JSON, unlike a dataclass's field with init=False.
     is_excluded: bool = False
     inputs: tuple[str, ...] = ()  # further keys from which validation takes it
+    defaults: tuple[Any, ...] = ()  # what its descriptions give as its constant default
 
 
 @functools.lru_cache(maxsize=1024)
@@ -54,7 +55,7 @@ def field_of(name: str, annotation: Any, descriptions: list[Any]) -> Field:
     is_excluded = is_private or any(one is True for one in values_of("exclude"))
     choices = [one for alias in values_of("validation_alias") for one in getattr(alias, "choices", [alias])]
     inputs = tuple(one for one in choices if isinstance(one, str))
-    return Field((*aliases, name), annotation, is_read, is_excluded, inputs)
+    return Field((*aliases, name), annotation, is_read, is_excluded, inputs, tuple(values_of("default")))
 
 
 def hints_of(kind: Any) -> dict[str, Any]:

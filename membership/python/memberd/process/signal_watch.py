@@ -24,15 +24,15 @@ def watch_signal(number: int, on_signal: Callable[[], None]) -> None:
     An event loop that has the wakeup descriptor, now or later, keeps it: that loop wakes the main thread. So does
     gevent's.
     """
-    if pipe or "gevent.monkey" in sys.modules:
+    if "gevent.monkey" in sys.modules:
         return
     with contextlib.suppress(OSError):  # The process has no descriptor left.
-        pipe.extend(os.pipe2(os.O_CLOEXEC))
-        os.set_blocking(pipe[1], False)
-        if (other := signal.set_wakeup_fd(pipe[1], warn_on_full_buffer=False)) != -1:
-            signal.set_wakeup_fd(other)
-            return close_pipe()
-        start_own_thread(read_signals, pipe[0], number, on_signal, name="memberd-signals")
+        if not pipe:
+            pipe.extend(os.pipe2(os.O_CLOEXEC))
+            os.set_blocking(pipe[1], False)
+            start_own_thread(read_signals, pipe[0], number, on_signal, name="memberd-signals")
+        if (other := signal.set_wakeup_fd(pipe[1], warn_on_full_buffer=False)) not in (pipe[1], -1):
+            signal.set_wakeup_fd(other, warn_on_full_buffer=False)
 
 
 def read_signals(descriptor: int, number: int, on_signal: Callable[[], None]) -> None:
@@ -48,10 +48,6 @@ def end_watch_in_child() -> None:
         if (other := signal.set_wakeup_fd(-1)) not in (pipe[1], -1):
             with contextlib.suppress(OSError, ValueError):  # The event loop has closed it.
                 signal.set_wakeup_fd(other)
-        close_pipe()
-
-
-def close_pipe() -> None:
     while pipe:
         with contextlib.suppress(OSError):
             os.close(pipe.pop())

@@ -16,10 +16,11 @@ from ..keep.held import Elsewhere
 from ..keep.task_alarm import TaskAlarm
 from ..view.service import Service
 from .alarm_schedule import Schedule
-from .base import Entry, ShardBase, Use, V
+from .base import Entry, ShardBase, V
 from .django_connections import QueryThreads, like_a_request
 from .entries import ABSENT, Entries
 from .groups import Group
+from .use import Use
 
 THREADS_MAX = 32  # for plain functions. The loop's default executor has as few as 5, which slow loads would use up.
 

@@ -28,6 +28,7 @@ from .entries import ABSENT, Cached, Entries, NotSaved, Stale, UnknownOutcome
 from .groups import Dependency, Group, Stage
 from .queries import Query
 from .rows import Deleted, Row, Store, alarm_in, value_in
+from .use import Use
 
 V = TypeVar("V")
 ARRIVAL_TICK_S = 0.02
@@ -54,19 +55,6 @@ class Entry(Generic[V]):
         `value` stays readable. If the block changes it afterwards, or sets an alarm, the hold raises Error.
         """
         self.alarm, self._deleted_as = None, repr(self.value)
-
-
-class Use:
-    """One request for a key, from its wait for the key's lock to the release."""
-
-    __slots__ = "key", "held", "caller", "cached", "began_with", "dependency", "slept_at", "is_released"
-
-    def __init__(self, key: str, held: Held, caller: object) -> None:
-        self.key, self.held, self.caller, self.is_released = key, held, caller, False
-        self.cached: Cached | None = None
-        self.began_with: Any = None  # the value of which the block has got a copy
-        self.dependency: Dependency | None = None
-        self.slept_at = 0.0  # when it began to wait
 
 
 class ShardBase(Generic[V]):

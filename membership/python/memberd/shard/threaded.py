@@ -13,10 +13,11 @@ from ..base.threads import start_thread
 from ..handoff.ranges import Keys
 from ..keep.held import Elsewhere
 from ..keep.key_locks import ThreadAlarm
-from .base import Entry, ShardBase, Use, V
+from .base import Entry, ShardBase, V
 from .django_connections import close_connections, like_a_request
 from .entries import ABSENT
 from .groups import Group, Stage
+from .use import Use
 
 T = TypeVar("T")
 
