@@ -3,8 +3,6 @@
 //
 //     kv_store --port PORT --host HOST --runtime-dir DIRECTORY
 #include <algorithm>
-#include <arpa/inet.h>
-#include <array>
 #include <chrono>
 #include <cstdio>
 #include <map>
@@ -21,63 +19,17 @@
 #include <nlohmann/json.hpp>
 
 #include "membership/cluster.hpp"
+#include "tests/sharding/programs/json_lines.hpp"
 
 namespace {
 
+using memberd::tests::address_of;
+using memberd::tests::Lines;
 using nlohmann::json;
 using namespace std::chrono_literals;
 
 constexpr std::size_t kCopies = 3;
 constexpr auto kTimeout = 2s;
-
-// Lines of JSON over a socket.
-class Lines {
-  public:
-    explicit Lines(int connection) : connection_(connection) {}
-
-    Lines(const Lines&) = delete;
-    Lines& operator=(const Lines&) = delete;
-
-    ~Lines() { ::close(connection_); }
-
-    std::optional<json> read() {
-        std::array<char, 65536> part{};
-        while (text_.find('\n') == std::string::npos) {
-            const ssize_t size = ::recv(connection_, part.data(), part.size(), 0);
-            if (size <= 0) {
-                return std::nullopt;
-            }
-            text_.append(part.data(), static_cast<std::size_t>(size));
-        }
-        const std::string line = text_.substr(0, text_.find('\n'));
-        text_.erase(0, line.size() + 1);
-        return json::parse(line);
-    }
-
-    void write(const json& document) const {
-        const std::string line = document.dump() + '\n';
-        for (std::size_t sent = 0; sent < line.size();) {
-            const ssize_t size =
-                ::send(connection_, line.data() + sent, line.size() - sent, MSG_NOSIGNAL);
-            if (size <= 0) {
-                throw std::runtime_error("the connection has closed");
-            }
-            sent += static_cast<std::size_t>(size);
-        }
-    }
-
-  private:
-    int connection_;
-    std::string text_;
-};
-
-sockaddr_in address_of(const std::string& host, std::uint16_t port) {
-    sockaddr_in address{};
-    address.sin_family = AF_INET;
-    address.sin_port = htons(port);
-    ::inet_pton(AF_INET, host.c_str(), &address.sin_addr);
-    return address;
-}
 
 json ask(const memberd::Instance& store, const json& request) {
     const int connection = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
