@@ -35,8 +35,8 @@ type ServeOptions struct {
 	ZeroWeight bool
 	// Tags are shown to all clients of the service. [Registration.SetTags] changes them.
 	Tags map[string]string
-	// Hold is how long the instance retains its keys after its end. If the program restarts within
-	// this time no key moves, but until then nothing serves those keys.
+	// Hold is how long the instance retains its keys after its end, or after its Check has failed. If
+	// the program is back within this time no key moves, but until then nothing serves those keys.
 	Hold time.Duration
 	// Check is a health check, by which the agent detects that the process hangs: a path such as
 	// "/health" for HTTP, "grpc" for the server's health service, or "tcp". After three failures in
