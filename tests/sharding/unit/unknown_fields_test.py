@@ -138,6 +138,21 @@ class Kept(unittest.TestCase):
         for block in replace, replace_and_move:
             self.assertRaisesRegex(ValueError, r"drop_fields=\['Item.colour'\]", items_after, block)
 
+    def test_a_changed_copy_in_another_list_or_under_another_key_is_refused_too(self):
+        def move(cart):
+            cart.saved.append(dataclasses.replace(cart.items.pop(), count=2))
+
+        def renumber(cart):
+            cart.by_number[8] = dataclasses.replace(cart.by_number.pop(7), count=2)
+
+        def exchange(cart):
+            cart.by_number = {8: Item("d", 1)}
+
+        row = {"items": [A], "by_number": {"7": B}}
+        for block in move, renumber:
+            self.assertRaisesRegex(ValueError, r"drop_fields=\['Item.colour'\]", after_hold, Cart, row, block)
+        self.assertEqual(after_hold(Cart, row, exchange)["by_number"], {"8": item("d")})
+
 
 class Dropped(unittest.TestCase):
     def test_a_field_is_dropped_on_purpose(self):

@@ -166,6 +166,18 @@ def most_alike(written: dict[Any, Any], stored: dict[Any, Any]) -> dict[Any, Any
     return pairs
 
 
+def has_all_keys(written: Any, stored: Any) -> bool:
+    """Whether each stored key is written in its place. This takes linear time, unlike lining up changed items."""
+    if not is_container(stored):
+        return True
+    if type(written) is not type(stored) or len(written) < len(stored):
+        return False
+    return all(
+        (isinstance(stored, list) or step in written) and has_all_keys(written[step], child)
+        for step, child in steps_of(stored)
+    )
+
+
 def is_container(document: Any) -> bool:
     return isinstance(document, (dict, list))
 

@@ -6,8 +6,8 @@ A load finds these fields, and they stay beside the cached value. In a hold, eac
 2. or to the object of the same class that has replaced it in a field, or under a key of a dict;
 3. or to an equal copy.
 
-Otherwise the block has removed the object, and its fields go with it. But if a new item of the same list may be a
-changed copy, the hold is refused: a guess could lose the field, or give it to the wrong item.
+Otherwise the block has removed the object, and its fields go with it. But if a new object may be a changed copy of
+it, the hold is refused: a guess could lose the field, or give it to the wrong object.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ import operator
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, NamedTuple
 
-from .json_tree import Node, is_container, leaves_of, tree_of
+from .json_tree import Node, has_all_keys, is_container, leaves_of, tree_of
 from .round_trip import Lost
 from .value_parts import MISSING, fields_of
 
@@ -57,7 +57,7 @@ class UnknownFields:
             written = self._encode(value)
         except (TypeError, ValueError):  # The row's requests report that.
             return value
-        if written == text:
+        if written == text or has_all_keys(json.loads(written), json.loads(text)):
             return value
         stored, is_read = json.loads(text), dict[str, bool]()
 
@@ -157,9 +157,11 @@ class Transfer:
             if new not in self._origins:
                 equals = gone[new.owner, compact(new.written)]
                 self._follow(new, next((old for old in equals if old not in self._taken), None))
+        self._refuse_changed_copies(list(self._old.walk()), list(self._new.walk()))
         for new, old in self._origins.items():
             if isinstance(new.written, list):
-                self._refuse_doubtful_items(old, new)
+                self._refuse_replaced_items(old, new)
+                self._refuse_changed_copies(old.children.values(), new.children.values())
             else:
                 new.unknown = old.unknown
                 new.unset = {name for name in old.unset if new.written.get(name, MISSING) == old.written[name]}
@@ -174,22 +176,33 @@ class Transfer:
         for step, child in new.children.items():
             self._follow(child, old.children.get(step) if old and isinstance(new.written, dict) else None)
 
-    def _refuse_doubtful_items(self, old: Node, new: Node) -> None:
-        """A new item may be a copy of a missing one if it has its place, or a value that only the missing one had."""
-        missing = [
-            (place, item, labels)
-            for place, item in places_of(old, lambda one: one if one in self._taken else None)
-            if (labels := [one.label(name) for one in item.walk() if one not in self._taken for name in one.unknown])
-        ]
-        added = list(places_of(new, self._origins.get)) if missing else []
-        counts = collections.Counter(
-            leaf for item in (old.children.values() if added else ()) for leaf in leaves_of(item.written)
-        )
-        for place, item, labels in missing:
-            own = {leaf for leaf in leaves_of(item.written) if counts[leaf] == 1}
-            for other_place, other in added:
-                if is_same_kind(item, other) and (other_place is place or own.intersection(leaves_of(other.written))):
-                    raise refusal(labels, "the hold may have replaced its item of a list. Change the item in place")
+    def _refuse_replaced_items(self, old: Node, new: Node) -> None:
+        """A new item of a list may be a changed copy of the missing one whose place it has."""
+        added = collections.defaultdict(list)
+        for place, item in places_of(new, self._origins.get):
+            added[place].append(item)
+        for place, item in places_of(old, lambda one: one if one in self._taken else None):
+            self._refuse_doubt(item, added[place])
+
+    def _refuse_changed_copies(self, olds: Collection[Node], news: Collection[Node]) -> None:
+        """A new object may be a changed copy of a missing one if it has a value that only the missing one had."""
+        missing = [old for old in olds if old not in self._taken and self._labels_at_risk(old)]
+        added = collections.defaultdict(list)
+        for new in news if missing else ():
+            for leaf in leaves_of(new.written) if new not in self._origins else ():
+                added[leaf].append(new)
+        counts = collections.Counter((old.owner, leaf) for old in olds if added for leaf in leaves_of(old.written))
+        for old in missing:
+            for leaf in leaves_of(old.written):
+                if counts[old.owner, leaf] == 1:
+                    self._refuse_doubt(old, added[leaf])
+
+    def _refuse_doubt(self, missing: Node, successors: list[Node]) -> None:
+        if any(is_same_kind(missing, one) for one in successors) and (labels := self._labels_at_risk(missing)):
+            raise refusal(labels, "the hold may have replaced its object with a changed copy. Change it in place")
+
+    def _labels_at_risk(self, old: Node) -> list[str]:
+        return [one.label(name) for one in old.walk() if one not in self._taken for name in one.unknown]
 
 
 def places_of(items: Node, origin_of: Callable[[Node], Node | None]) -> Iterator[tuple[Node | None, Node]]:
