@@ -32,6 +32,10 @@ endif()
 add_executable(failover_model model/failover.cpp model/failover_model.cpp)
 memberd_compile_for_speed(failover_model)
 target_link_libraries(failover_model PRIVATE memberd_options)
+# The same for a new lock, in a store that loses records.
+add_executable(new_lock_model model/new_lock_model.cpp)
+memberd_compile_for_speed(new_lock_model)
+target_link_libraries(new_lock_model PRIVATE memberd_options)
 # Schedules of faults on three hot standbys, with the product's supervisor.
 file(GLOB SUPERVISOR_MODEL_SOURCES CONFIGURE_DEPENDS model/supervisor/*.cpp)
 add_executable(supervisor_model ${SUPERVISOR_MODEL_SOURCES})

@@ -25,6 +25,7 @@ SUITES = {
     "witness": googletest("failover_unit_tests", "Witness*:FailoverRequests*")
     + googletest("agent_unit_tests", "SavingTest.*"),
     "lease": googletest("failover_unit_tests", "*LeaseMachine*:LeaseValidity.*:Witness*:Survivors.*:SwitchedOff.*"),
+    "new-lock": [*googletest("failover_unit_tests", "NewLock.*"), "new_lock_model"],
     "standbys": googletest(
         "failover_unit_tests", "DriverFailover.*:HotUnit.*:Demotion.*:SwitchedOff.*", "*Standbys.*:Failback.*"
     ),
@@ -45,6 +46,7 @@ SUITES = {
             "etcd-unchecked",
             "etcd-disk",
             "etcd-fence",
+            "etcd-stop",
         )
     ],
     "rotation-rules": googletest("security_unit_tests", "RotationRules*:RotationAfterALeak.*"),
@@ -70,7 +72,7 @@ GROUPS = {
     "cut-off": Group(cut_off_mutants.CUT_OFF, "cut-off"),
     "ablation": Group(ablation_mutants.ABLATION, "ablation"),
     "witnesses": Group(mutants.WITNESSES, "witness"),
-    "failover": Group(mutants.FAILOVER, "lease,cluster,storm"),
+    "failover": Group(mutants.FAILOVER, "lease,new-lock,cluster,storm"),
     "supervisor": Group(supervisor_mutants.SUPERVISOR, "standbys,cluster,supervisor"),
     "rotation": Group(mutants.ROTATION, "rotation-rules,rotation"),
     "handoff": Group(mutants.HANDOFF, "sharding,handoff"),

@@ -323,6 +323,17 @@ FAILOVER = (
            ("membership/addons/leases/rules/lease_candidate.cpp",
             "return grants_.has_own_grant(key, silent) ? silent : alone;",
             "return std::min(silent, alone);")),
+    mutant("store-age-rounded-up", "a countdown that is rounded down proves one second less",
+           ("membership/addons/leases/rules/store_age.hpp",
+            "whole - remaining - std::chrono::seconds(1)", "whole - remaining")),
+    mutant("young-store-is-trusted", "a new lock waits until the writes that its store has lost have expired",
+           ("membership/addons/leases/rules/store_age.hpp",
+            "now + kTakeoverDelay - std::min(age, kTakeoverDelay)", "now - std::min(age, kTakeoverDelay)")),
+    mutant("new-lock-needs-no-grant", "a new lock waits unless its own agent grants it",
+           ("membership/addons/leases/rules/lease_candidate.cpp",
+            "grants_.has_own_grant(key, vouched)", "vouched != kNever")),
+    mutant("deleted-lock-is-new", "a candidate that has seen a deleted record waits for its holder",
+           ("membership/addons/leases/rules/lease_view.hpp", " && !has_seen_used_lease", "")),
 )
 
 ROTATION_RULES = "membership/addons/keys/rotation/rotation_rules.cpp"
