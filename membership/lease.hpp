@@ -33,9 +33,16 @@ struct LeaseOptions {
     // its own, and must not destroy the lease.
     std::function<void(const std::string&)> on_end = {};
     // For a job that several processes start, but only one must run. If the job began less than
-    // this time ago, lease() returns a Lease that isn't held. The job counts as done after
-    // release(), but not if its holder dies.
+    // this time ago, lease() returns a Lease that isn't held. See Lease::release() for the
+    // job's result. If its holder dies, it stays due.
     std::optional<std::chrono::milliseconds> once = std::nullopt;
+};
+
+// How a job of LeaseOptions::once has ended.
+enum class JobEnd : std::uint8_t {
+    Done,
+    Failed,       // No process repeats it, and the cluster's status shows the failure.
+    Interrupted,  // It stays due, as it should when the program is told to end.
 };
 
 struct LeaseState;
@@ -64,8 +71,15 @@ class Lease {
     // waits. Any thread may call it.
     [[nodiscard]] bool is_held() const;
 
-    // Releases the lease, and returns when a candidate can acquire it. So does the destructor.
+    // Where, when and why the job has failed, if that is why a lease with `once` isn't held. Else
+    // it is empty.
+    [[nodiscard]] std::string job_failure() const;
+
+    // Releases the lease, and returns when a candidate can acquire it. So does the destructor. A
+    // job then counts as done. But it has failed while an exception unwinds the stack, and is
+    // interrupted once on_end has been called.
     void release();
+    void release(JobEnd end);
 
   private:
     explicit Lease(std::unique_ptr<LeaseState> state);

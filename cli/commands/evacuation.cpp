@@ -140,15 +140,15 @@ std::vector<std::string> busy_clients(const std::set<std::uint16_t>& ports) {
 class Evacuation {
   public:
     // `store` must outlive this object.
-    Evacuation(Session& session, std::string self, const Result<failover::StoreAddress>& store)
+    Evacuation(Session& session, std::string self, const StoreChoice& store)
         : session_(session),
           self_(std::move(self)),
-          store_(store),
+          store_(store.address),
           is_here_(session.options().drain.member.empty()),
           awaits_starts_(!session.options().drain.force) {
-        if (store) {
+        if (store_) {
             jobs_.emplace(
-                session, *store, self_, is_here_ ? "here" : "on " + self_,
+                session, store, self_, is_here_ ? "here" : "on " + self_,
                 JobMover::Observer{[this](const std::string& service) { note_move(service); },
                                    [this] { return ask_for_maintenance() && has_ended_; },
                                    awaits_starts_});
@@ -413,9 +413,7 @@ class Evacuation {
 
 }  // namespace
 
-Evacuated evacuate(Session& session,
-                   const std::string& member,
-                   const Result<failover::StoreAddress>& store) {
+Evacuated evacuate(Session& session, const std::string& member, const StoreChoice& store) {
     return Evacuation(session, member, store).run();
 }
 

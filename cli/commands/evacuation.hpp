@@ -11,9 +11,9 @@
 #include <map>
 #include <string>
 
+#include "cli/commands/store_admin/run_store.hpp"
 #include "detector/base/result.hpp"
 #include "detector/base/time.hpp"
-#include "membership/addons/failover/store/store_address.hpp"
 
 namespace memberd::ctl {
 
@@ -30,8 +30,6 @@ struct Evacuated {
 };
 
 // `member` has just entered maintenance. With --member, it is remote and may be faulty.
-Evacuated evacuate(Session& session,
-                   const std::string& member,
-                   const Result<failover::StoreAddress>& store);
+Evacuated evacuate(Session& session, const std::string& member, const StoreChoice& store);
 
 }  // namespace memberd::ctl

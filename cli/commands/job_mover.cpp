@@ -29,12 +29,12 @@ constexpr Duration kLookAtMaintenanceEvery = std::chrono::milliseconds(500);
 }  // namespace
 
 JobMover::JobMover(Session& session,
-                   failover::StoreAddress address,
+                   StoreChoice store,
                    const std::string& member,
                    std::string place,
                    Observer observer)
     : session_(session),
-      address_(std::move(address)),
+      store_(std::move(store)),
       member_(failover::name_in_store(member)),
       place_(std::move(place)),
       observer_(std::move(observer)),
@@ -50,6 +50,9 @@ std::string JobMover::work(const std::set<std::string>& services,
         const auto entries = failover::find_holders(*job.store, job.holders, timeout_);
         if (!entries) {
             return entries.error().text;
+        }
+        if (!store_.check_owner(*entries)) {
+            continue;  // The other cluster's holder may have this machine's name.
         }
         for (const auto& [key, entry] : *entries) {
             const failover::LeaseRecord value = failover::parse_record(entry.value);
@@ -84,6 +87,9 @@ Result<std::set<std::string>> JobMover::find_recorded(const std::set<std::string
         if (!entries) {
             return entries.error();
         }
+        if (!store_.check_owner(*entries)) {
+            continue;
+        }
         for (const auto& [key, entry] : *entries) {
             const failover::LeaseRecord record = failover::parse_record(entry.value);
             if (failover::is_lease_key(key) && record.state == state && record.member == member_) {
@@ -97,9 +103,9 @@ Result<std::set<std::string>> JobMover::find_recorded(const std::set<std::string
 JobMover::Job& JobMover::job_of(const std::string& service) {
     Job& job = jobs_[service];
     if (job.store == nullptr) {
-        job.store = open_store(session_, address_, service);
+        job.store = open_store(session_, *store_.address, service);
         job.holders = failover::Holders(witnessed_leases_of(session_, service),
-                                        failover::properties_of(address_));
+                                        failover::properties_of(*store_.address));
         job.successor.emplace(session_, service, member_, place_);
     }
     return job;
@@ -213,7 +219,7 @@ std::string JobMover::follow_move(const std::string& service,
         return stuck.empty() ? fmt::format("{} has not stopped {} yet", service, place_) : stuck;
     }
     const Status arrived = arrival.wait(
-        store, move, failover::properties_of(address_).poll_interval,
+        store, move, failover::properties_of(*store_.address).poll_interval,
         [&] { return (observer_.awaits_starts && os_now() >= limit) || is_cancelled(); });
     (arrived ? moved_ : missing_)[service] =
         arrived ? failover::name_from_store(move.to) : arrived.error().text;

@@ -9,10 +9,10 @@
 #include <string>
 #include <vector>
 
+#include "cli/commands/store_admin/run_store.hpp"
 #include "cli/commands/successor.hpp"
 #include "detector/base/time.hpp"
 #include "membership/addons/failover/lease_client/switchover.hpp"
-#include "membership/addons/failover/store/store_address.hpp"
 #include "membership/addons/failover/store/store_client.hpp"
 #include "membership/addons/leases/rules/lease_record.hpp"
 
@@ -31,9 +31,10 @@ class JobMover {
         bool awaits_starts = false;
     };
 
-    // `session` must outlive this object. Sentences call the machine `place`, such as "here".
+    // `session` must outlive this object, and `store` must have an address. Sentences call the
+    // machine `place`, such as "here".
     JobMover(Session& session,
-             failover::StoreAddress address,
+             StoreChoice store,
              const std::string& member,
              std::string place,
              Observer observer);
@@ -89,7 +90,7 @@ class JobMover {
                             Instant limit);
 
     Session& session_;
-    failover::StoreAddress address_;
+    StoreChoice store_;
     std::string member_;
     std::string place_;
     Observer observer_;

@@ -138,7 +138,8 @@ Result<Document> witnessed_holders(Session& session,
 }  // namespace
 
 int run_leader(Session& session) {
-    const auto address = find_store(session).address;
+    const StoreChoice choice = find_store(session);
+    const auto& address = choice.address;
     if (!address) {
         const Result<Document> kept =
             session.options().leader.watch
@@ -155,6 +156,9 @@ int run_leader(Session& session) {
     failover::Holders holders(witnessed_leases_of(session, lease_name),
                               failover::properties_of(*address));
     const auto entries = failover::find_holders(*store, holders, session.options().timeout);
+    if (const Status own = entries ? choice.check_owner(*entries) : Status(); !own) {
+        return session.fail(own.error());
+    }
     const Result<Document> found =
         entries ? holders.list() : witnessed_holders(session, lease_name, entries.error());
     if (!found) {

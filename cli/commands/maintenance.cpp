@@ -114,10 +114,10 @@ int run_maintenance_on(Session& session) {
     if (!name) {
         return must_stay("this machine", name.error().text);
     }
-    const Result<failover::StoreAddress> store = find_store(session).address;
-    if (!store && store.error().code == ErrorCode::Unavailable) {
+    const StoreChoice store = find_store(session);
+    if (!store.address && store.address.error().code == ErrorCode::Unavailable) {
         // While the lease store is unreachable, a job may run on the machine unnoticed.
-        return must_stay(*name, store.error().text);
+        return must_stay(*name, store.address.error().text);
     }
     const Result<std::string> own_name = is_here ? name : ask_for_name(session);
     const OwnedFd mark = own_name && *own_name == *name ? units::mark_lease_wait("") : OwnedFd();

@@ -327,7 +327,8 @@ int carry_out(Session& session,
 }  // namespace
 
 int run_move(Session& session) {
-    const auto address = find_store(session).address;
+    const StoreChoice choice = find_store(session);
+    const auto& address = choice.address;
     if (!address) {
         return session.fail(address.error());
     }
@@ -338,6 +339,9 @@ int run_move(Session& session) {
     const auto entries = failover::find_holders(*store, holders, session.options().timeout);
     if (!entries) {
         return session.fail(entries.error());
+    }
+    if (const Status own = choice.check_owner(*entries); !own) {
+        return session.fail(own.error());
     }
     // Force would put the address of a followed service on a replica. Without --force, the replica
     // refuses the move by itself.

@@ -14,8 +14,8 @@ int run_service(Session& session);
 // command is left.
 void free_lease_of_killed(Session& session);
 
-// Keeps candidates from that lease, because the file system of this mount unit is still in use.
+// Keeps candidates from that lease, because of a file system or an ExecStop=, as `cause` says.
 // False if the lease store doesn't answer.
-bool keep_lease_of_killed(Session& session, const std::string& mount_unit);
+bool keep_lease_of_killed(Session& session, const std::string& cause);
 
 }  // namespace memberd::ctl

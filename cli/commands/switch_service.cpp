@@ -27,13 +27,17 @@ bool is_only_machine(Session& session, const failover::Entries& entries) {
 int change_switch(Session& session,
                   const failover::Transaction& change,
                   const std::function<int(Switch&)>& await) {
-    const auto address = find_store(session).address;
+    const StoreChoice choice = find_store(session);
+    const auto& address = choice.address;
     if (!address) {
         return session.fail(address.error());
     }
     const RunOptions& options = session.options().run;
     const auto store = open_store(session, *address, options.lease_name);
     auto entries = failover::ask_store(*store, {}, session.options().timeout);
+    if (const Status own = entries ? choice.check_owner(*entries) : Status(); !own) {
+        return session.fail(own.error());
+    }
     if (entries && !entries->contains(failover::keys::kService)) {
         return session.refuse(
             fmt::format("the lease store knows no service {}: only one with `active` can be "

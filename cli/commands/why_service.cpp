@@ -8,6 +8,7 @@
 
 #include <fmt/format.h>
 
+#include "cli/commands/checks.hpp"
 #include "cli/commands/events.hpp"
 #include "cli/commands/history_query.hpp"
 #include "cli/commands/info.hpp"
@@ -525,7 +526,8 @@ int run_why_service(Session& session) {
         warn_of_problem(session, at(about.overview, "info"));
     }
     std::string stuck;
-    const auto store = find_store(session).address;
+    const StoreChoice choice = find_store(session);
+    const auto& store = choice.address;
     about.has_store = static_cast<bool>(store);
     if (store) {
         const auto client = open_store(session, *store, about.service);
@@ -534,6 +536,11 @@ int run_why_service(Session& session) {
         Instant answered_at = os_now();
         while (!holders.is_sure() && os_now() < answered_at + kStoreTimeout) {
             const failover::StoreReply reply = client->run({});
+            if (const Status own = choice.check_owner(reply.entries); !own) {
+                stuck = own.error().text;
+                about.has_store = false;
+                break;
+            }
             if (reply.is_answered) {
                 answered_at = os_now();
                 if (const Status polled = holders.poll(answered_at, reply.entries); !polled) {
@@ -552,15 +559,18 @@ int run_why_service(Session& session) {
         return session.fail(failing.error());
     }
     const std::string reason = units::reason_here(about.service);
-    return session.print({{"service", about.service},
-                          {"holders", about.holders ? *about.holders : Document()},
-                          {"turns", terms_document(about)},
-                          {"obstacles", obstacles_of(about)},
-                          {"failing_items", *failing}},
-                         why_service_text(about, os_wall_time(), session.console().look()) +
-                             failing_items_text(*failing, session.console().look()) +
-                             (stuck.empty() ? "" : '\n' + printable(stuck) + ".\n") +
-                             (reason.empty() ? "" : "\nOn this machine: " + reason + ".\n"));
+    return session.print(
+        {{"service", about.service},
+         {"holders", about.holders ? *about.holders : Document()},
+         {"turns", terms_document(about)},
+         {"obstacles", obstacles_of(about)},
+         {"failing_items", *failing}},
+        why_service_text(about, os_wall_time(), session.console().look()) +
+            failing_items_text(*failing, session.console().look()) +
+            check_output_text(session, about.service, text_at(at(about.overview, "info"), "name"),
+                              instances_of(array_at(about.overview, "members"), about.service)) +
+            (stuck.empty() ? "" : '\n' + printable(stuck) + ".\n") +
+            (reason.empty() ? "" : "\nOn this machine: " + reason + ".\n"));
 }
 
 }  // namespace memberd::ctl

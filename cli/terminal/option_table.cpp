@@ -123,7 +123,8 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
          "repeated"},
         {"run", "--every", "TIME", &run.every, "the interval of the health checks, 5s by default"},
         {"run", "--hold", "TIME", &run.hold,
-         "how long the instance keeps its shard keys after the command has exited, 0s by default"},
+         "how long the instance keeps its shard keys after the command has exited or its check has "
+         "failed, 0s by default"},
         {"run", "--drain-before-stop", "TIME", &run.drain_before_stop,
          "after SIGTERM, the command keeps running for this time, but is drained: it gets no new "
          "requests. A systemd unit needs KillMode=mixed for this. Default: 0s"},
@@ -195,8 +196,7 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
          "repeated: the other candidates exit with 125"},
         {"lock", "--retry", "", &run.retries,
          "runs a job again that has failed. Add it to the job's command line. Without a command, "
-         "it "
-         "only makes the job due, for a program that calls lease()"},
+         "it only makes the job due, for a program that calls lease()"},
         {"lock", "--dismiss", "", &run.dismisses,
          "runs no command, but lets a job that has failed count as done"},
         {"lock", "--report", "", &run.reports,

@@ -40,7 +40,8 @@ With --active: run the same command line on every candidate machine. Only a hold
 active. Read FAILOVER.md first, and DATABASES.md for a database. Needs a lease store: `memberctl
 setup --store` makes one. For your own etcd, the address is etcd://[USER@]HOST:PORT,... with any of
 the parameters ?password=FILE&ca=FILE&cert=FILE&key=FILE. For an S3 bucket, it is
-s3://BUCKET/FOLDER, with any of ?endpoint=URL&region=NAME&keys=FILE&ca=FILE.
+s3://BUCKET/FOLDER, with any of ?endpoint=URL&region=NAME&keys=FILE&ca=FILE. Both also take
+prefix=PREFIX, for a store that several clusters use.
 
 The command finds MEMBERD_SERVICE in its environment, and with --active also MEMBERD_TOKEN: the
 fencing token, a number that grows each time another machine takes over.
@@ -177,8 +178,8 @@ inline constexpr CommandHelp kStartHelp{
 Switches a service on again after `memberctl stop`. Exit code 1 if no machine has acquired its lease
 after 30 s. To start the agent, see `memberctl help setup`.
 
-After `memberctl store restore`, a service with one lease, whose hot standbys keep state, starts
-only once `memberctl move SERVICE --to MEMBER --force` has chosen the machine that has its data.
+After `memberctl store restore`, a service whose hot standbys keep state starts only once
+`memberctl move SERVICE --to MEMBER --force` has chosen the machine that has its data.
 
 {start}
 

@@ -312,6 +312,7 @@ LocalFacts StatusAnnouncer::local_facts() const {
     for (const Document& sentence : parts_.snapshots.missing_servers()) {
         findings.push_back({finding::kServer, "", sentence.get<std::string>()});
     }
+    findings.insert(findings.end(), failed_jobs_.findings().begin(), failed_jobs_.findings().end());
     if (!core_.config.has_service_files) {
         local.declared.emplace();
     } else if (const Document* const files = parts_.services.declared()) {
@@ -340,6 +341,7 @@ void StatusAnnouncer::tick() {
         told_ = std::move(now);
     }
     compare_keys();
+    failed_jobs_.observe(parts_.services.job_results(), core_.recorder.view().members());
     parts_.keeper.observe(core_.recorder.shared_view(), core_.moment());
     parts_.keeper.account_for(core_.saved.peers);
     forget_ephemeral_members();
@@ -351,6 +353,10 @@ void StatusAnnouncer::tick() {
     const std::size_t lost = count_long_lost(core_.recorder.view(), core_.wall, core_.saved.lost);
     for (std::size_t i = 0; lost > 0 && i + 1 < choices.size(); ++i) {  // The last must always fit.
         choices[i].emplace_back(kLostTag, std::to_string(lost));
+    }
+    const std::string settled = settled_jobs_text(parts_.services.job_results());
+    for (std::size_t i = 0; !settled.empty() && i + 1 < choices.size(); ++i) {
+        choices[i].emplace_back(kSettledJobsTag, settled);
     }
     announce(with_ended_terms(std::move(choices), announced_terms_));
     ping_returned_holders();

@@ -12,6 +12,7 @@
 
 #include "membership/addons/keys/rotation/key_rotation.hpp"
 #include "membership/addons/services/offered_services.hpp"
+#include "membership/addons/status/failed_jobs.hpp"
 #include "membership/addons/status/held_vips.hpp"
 #include "membership/addons/status/key_groups.hpp"
 #include "membership/addons/status/status_keeper.hpp"
@@ -136,6 +137,7 @@ class StatusAnnouncer {
     std::vector<MemberFinding> on_disks_;
     const std::string vips_path_;
     HeldVips held_vips_;
+    FailedJobs failed_jobs_;
     static constexpr std::size_t kHolderPingsMax = 32;
     Pending<std::string> pinged_holders_{kHolderPingsMax};
 };

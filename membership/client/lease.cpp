@@ -6,12 +6,14 @@
 #include <condition_variable>
 #include <csignal>
 #include <ctime>
+#include <exception>
 #include <mutex>
 #include <new>
 #include <poll.h>
 #include <pthread.h>
 #include <set>
 #include <sstream>
+#include <string_view>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <system_error>
@@ -87,7 +89,7 @@ struct LeaseState {
     LeaseState& operator=(const LeaseState&) = delete;
 
     ~LeaseState() {
-        release();
+        release(implied_end());
         if (::getpid() != owner) {
             // A forked child can't join or detach its parent's thread, so it leaks the handle.
             new (&thread) Thread;
@@ -106,10 +108,12 @@ struct LeaseState {
     void update();
     void on_line(const std::string& line);
     void end(const std::string& reason);
-    void release();
+    [[nodiscard]] JobEnd implied_end() const;
+    void release(JobEnd job_end);
 
     const std::function<void(const std::string&)> on_end;
     bool is_job = false;
+    const int earlier_exceptions = std::uncaught_exceptions();
     const pid_t owner = ::getpid();
     OwnedFd socket;  // to the helper
     pid_t helper = -1;
@@ -121,6 +125,7 @@ struct LeaseState {
     // Protected by the mutex.
     std::string received;
     std::string problem;  // why it has ended, or should end
+    std::string job_failure;
     bool has_ended = false;
     bool is_done = false;    // Another process has done the job.
     bool is_closed = false;  // The helper has ended.
@@ -129,6 +134,7 @@ struct LeaseState {
     Thread thread;
     Thread stand_in;  // reads the renewals while `thread` runs on_end
     std::atomic<bool> is_in_on_end{false};
+    std::atomic<bool> has_called_on_end{false};
 };
 
 void LivingLeases::leave_to_parent() {
@@ -170,6 +176,7 @@ void LeaseState::follow() {
 // A holder that is asked to release its lease may take long in on_end. The helper would take it for
 // frozen if no thread read the renewals meanwhile.
 void LeaseState::call_on_end(const std::string& reason) {
+    has_called_on_end = true;
     is_in_on_end = true;
     Result<Thread> reading = Thread::start([this] {
         while (is_in_on_end && deadline_ns != 0) {
@@ -231,6 +238,8 @@ void LeaseState::on_line(const std::string& line) {
         problem = text;
     } else if (what == "lost") {
         end(text);
+    } else if (what == "failed") {  // `done` follows.
+        job_failure = "failed " + text;
     } else if (what == "done") {
         is_done = true;
         end("it is done");
@@ -245,14 +254,24 @@ void LeaseState::end(const std::string& reason) {
     }
 }
 
-void LeaseState::release() {
+JobEnd LeaseState::implied_end() const {
+    if (has_called_on_end) {  // The program may have left its work undone for that reason.
+        return JobEnd::Interrupted;
+    }
+    return std::uncaught_exceptions() > earlier_exceptions ? JobEnd::Failed : JobEnd::Done;
+}
+
+void LeaseState::release(JobEnd job_end) {
     if (::getpid() != owner) {
         return;  // After fork(), the lease still belongs to the parent.
     }
     {
         const std::lock_guard lock(mutex);
-        if (is_job && !has_ended) {
-            [[maybe_unused]] const ssize_t size = ::send(socket.get(), "done\n", 5, MSG_NOSIGNAL);
+        if (is_job && !has_ended && job_end != JobEnd::Interrupted) {
+            const std::string_view line =
+                job_end == JobEnd::Done ? "done\n" : "failed its program has reported a failure\n";
+            [[maybe_unused]] const ssize_t size =
+                ::send(socket.get(), line.data(), line.size(), MSG_NOSIGNAL);
         }
         released_ns = boot_now_ns();
         has_ended = true;
@@ -339,8 +358,16 @@ bool Lease::is_held() const {
     return boot_now_ns() < state_->deadline_ns;
 }
 
+std::string Lease::job_failure() const {
+    return state_->job_failure;  // It is written only before take() returns.
+}
+
 void Lease::release() {
-    state_->release();
+    state_->release(state_->implied_end());
+}
+
+void Lease::release(JobEnd end) {
+    state_->release(end);
 }
 
 }  // namespace memberd

@@ -27,6 +27,7 @@ bool may_defragment(std::vector<std::string> ids, const std::string& own, std::i
 int run_setup_store(ctl::Session& session);
 
 int run_store(ctl::Session& session);
+int run_store_assign(ctl::Session& session);
 int run_store_backup(ctl::Session& session);
 int run_store_restore(ctl::Session& session);
 int run_store_check(ctl::Session& session);
@@ -36,6 +37,7 @@ inline constexpr std::string_view kHelp =
     R"(Usage: memberctl store
        memberctl store backup FILE
        memberctl store restore [FILE]
+       memberctl store assign NAME
        memberctl store check
        memberctl store may-start
 
@@ -51,6 +53,10 @@ its quorum for good. With /dev/null as FILE, it restores no backup. Before a res
 everything that runs with --active, and stop the store on all other machines. Afterwards, run
 `memberctl setup --store` on those machines again. The services that FILE or this machine's own copy
 name stay switched off until `memberctl start`. The new store's fencing tokens exceed the old ones.
+
+assign gives the name of a lock or service to this machine's cluster, as after the cluster's
+renaming. A name belongs to the first cluster that has acquired it, and others can't use it. A
+holder that runs isn't stopped.
 
 check and may-start are internal. The agent runs check every 30 s. systemd runs may-start before
 etcd: its exit code is 1 on a clone of a machine whose etcd answers.

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <utility>
 
-#include "membership/addons/failover/store/etcd_gateway.hpp"
+#include "membership/addons/failover/store/store_address.hpp"
 #include "membership/addons/leases/rules/lease_record.hpp"
 #include "membership/addons/leases/rules/standbys.hpp"
 
@@ -38,7 +38,7 @@ std::uint64_t revision_in(std::string_view key) {
     return result;
 }
 
-// The protobuf message mvccpb.KeyValue, without the etcd lease, which memberd's keys never have.
+// The protobuf message mvccpb.KeyValue, without the etcd lease, which no key of a service has.
 struct KeyValue {
     std::string key;
     std::uint64_t created = 0;  // a revision

@@ -181,6 +181,14 @@ class NotifyingStore final : public failover::StoreClient {
 
 }  // namespace
 
+Status StoreChoice::check_owner(const failover::Entries& entries) const {
+    const std::string other = failover::other_cluster_in(entries, cluster);
+    if (!other.empty()) {
+        return Error{ErrorCode::Conflict, failover::other_cluster_text(other)};
+    }
+    return {};
+}
+
 StoreChoice find_store(Session& session) {
     std::string named = session.options().run.store;
     auto info = session.ask_quietly("info", Document::value_t::object);
@@ -193,12 +201,12 @@ StoreChoice find_store(Session& session) {
         named = environment_variable("MEMBERD_STORE");
     }
     if (!named.empty()) {
-        return {failover::parse_store_address(named),
-                member,
-                false,
-                is_setting,
-                true,
-                info ? clock_behind_of(*info) : Duration::zero()};
+        StoreChoice result{failover::parse_store_address(named), member, false, is_setting, true};
+        if (info && result.address) {
+            result.clock_behind = clock_behind_of(*info);
+            result.cluster = result.address->names_prefix ? "" : text_at(*info, "cluster");
+        }
+        return result;
     }
     // After a boot, this machine may still offer a store that a restore has replaced. Acquiring a
     // lease there would make two holders, so first wait for gossip about a newer store.
@@ -219,6 +227,7 @@ StoreChoice find_store(Session& session) {
     result.may_come = !result.address && (result.address.error().code == ErrorCode::Unavailable ||
                                           uptime_of(*info) < kAlone);
     result.clock_behind = clock_behind_of(*info);
+    result.cluster = text_at(*info, "cluster");
     return result;
 }
 
@@ -238,13 +247,14 @@ void follow_setting(Session& session, StoreChoice& choice) {
             id = etcd_cluster_id(*first);
             first = id.empty() ? first : nullptr;  // Closes its connection.
         }
-        if (!named || id.empty() || setting == refused || named->endpoints == used.endpoints) {
+        if (!named || id.empty() || setting == refused ||
+            (named->endpoints == used.endpoints && named->prefix == used.prefix)) {
             return used.endpoints;
         }
         failover::StoreAddress next = used;
         next.endpoints = named->endpoints;
         std::string next_id = "no etcd";
-        if (!next.endpoints.empty()) {
+        if (!next.endpoints.empty() && named->prefix == used.prefix) {
             store::Admin admin(next);
             next_id = etcd_cluster_id(admin);
         }

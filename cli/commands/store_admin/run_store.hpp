@@ -20,6 +20,12 @@ struct StoreChoice {
     bool is_setting = false;  // The address is the agent's setting, which a reload may change.
     bool is_named = false;    // A flag, setting or variable names it, so there is no other.
     Duration clock_behind = Duration::zero();  // this machine's, against those of the other members
+    // The cluster that must own the names in the store. Empty: no agent answers, or the address
+    // names a prefix, which clusters may share.
+    std::string cluster = {};
+
+    // Fails if these are the records of another cluster's lock or service.
+    [[nodiscard]] Status check_owner(const failover::Entries& entries) const;
 };
 
 // From --store, else the agent's setting `store`, else the environment variable MEMBERD_STORE, else

@@ -67,6 +67,8 @@ class OfferedServices {
 
     [[nodiscard]] const Document* declared() const { return offers_.programs.declared(); }
 
+    [[nodiscard]] const ReportedJobs& job_results() const { return offers_.programs.job_results(); }
+
     // The jobs that have ended on this machine, for the answer of the op `info`.
     [[nodiscard]] Document jobs(const Moment& now) const;
 

@@ -84,7 +84,8 @@ inline constexpr const char* kUndemoted = "undemoted";    // `detail`: the error
 inline constexpr const char* kUnpromoted = "unpromoted";  // `detail`: the error of its promotion
 inline constexpr const char* kUnchecked = "unchecked";    // `detail`: why its driver can't tell
 // The subject is a job of `lock --once`.
-inline constexpr const char* kOverdue = "overdue";  // It still runs here, and is due again.
+inline constexpr const char* kOverdue = "overdue";       // It still runs here, and is due again.
+inline constexpr const char* kFailedJob = "failed-job";  // `detail`: where, when and why
 // The subject is a lease that an application holds.
 inline constexpr const char* kFrozenHolder = "frozen-holder";  // `detail`: its process id
 // The subject is a member that answers, but to which new connections fail.

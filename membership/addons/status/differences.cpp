@@ -51,6 +51,10 @@ constexpr std::array kFindingWords{
                  "The job {1} is overdue on {0}: it has run for longer than its --once, and no "
                  "machine runs it again before it has ended.",
                  "pgrep -af {0}"},
+    FindingWords{finding::kFailedJob,
+                 "The job {1} has failed {2}. No machine repeats it. Run it again, or let it count "
+                 "as done with `memberctl lock NAME --dismiss`.",
+                 "memberctl lock {0} --once TIME --retry -- COMMAND"},
     FindingWords{finding::kFrozenHolder,
                  "The holder of the lease {1} is frozen on {0}: process {2} has stopped reading "
                  "its renewals, but still holds it. Resume or kill that process.",

@@ -270,8 +270,8 @@ class Exclusive(ManyCase):
         may_expire_at = time.monotonic() + 4  # A job whose lease has expired is rightly repeated.
         codes = sorted(process.wait(LIMIT_S) for process in [self.start(*job) for _ in range(4)])
         expect_safe(codes.count(3) <= 1 or time.monotonic() > may_expire_at, f"one candidate runs the job: {codes}")
-        self.assertEqual(codes, [0, 0, 0, 3])
-        self.assertEqual(self.run_to_end(*job), (0, "", ""))
+        self.assertEqual(codes, [3, 125, 125, 125])
+        self.assertEqual(self.run_to_end(*job), (125, "", ""))
         self.assertEqual(self.path("log").read_text(), "done\n")
         self.assertEqual([process.stderr.read() for process in self.started[:4]], [""] * 4)
 
@@ -477,7 +477,7 @@ class Exclusive(ManyCase):
         process = self.lock("gone", "sleep", "60")
         wait_until(lambda: self.run_to_end("leader", "gone")[0] == 0, "held")
         self.etcd.delete("memberd/failover/gone/")
-        self.assertEqual(process.wait(LIMIT_S), -signal.SIGKILL)
+        self.assertEqual(process.wait(LIMIT_S), 125)
 
     @TAKES_LONG
     def test_moves_only_to_a_member_that_waits(self):
@@ -512,8 +512,10 @@ class Exclusive(ManyCase):
         self.free_slot("nightly-lease")
         with memberd.Lease("nightly-lease", self.folder, 30, None, 600) as first:
             self.assertTrue(first.is_held())
-        with memberd.Lease("nightly-lease", self.folder, 30, None, 600) as second:
-            self.assertFalse(second.is_held())
+        second = memberd.Lease("nightly-lease", self.folder, 30, None, 600)
+        self.assertFalse(second.is_held())
+        with self.assertRaises(memberd.JobDone), second:
+            self.fail("the job runs again")
 
     def test_a_lease_ends_with_its_program(self):
         self.free_slot("program")

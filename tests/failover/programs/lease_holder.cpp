@@ -2,17 +2,45 @@
 //
 //     lease_holder NAME RUNTIME_DIR [FREEZE_TIMEOUT_S]
 //
-// With a timeout, its on_end takes twice as long as that.
+// With a timeout, its on_end takes twice as long as that. Or it runs a job, which ends as named:
+//
+//     lease_holder NAME RUNTIME_DIR --job done|throw|interrupt
 #include <chrono>
 #include <csignal>
 #include <iostream>
+#include <stdexcept>
 #include <string>
 #include <thread>
 
 #include "membership/lease.hpp"
 #include "tests/support/separator_locale.hpp"
 
+namespace {
+
+int run_job(const std::string& name, const std::string& runtime_dir, const std::string& end) try {
+    auto lease = memberd::Lease::take(name, runtime_dir, {.once = std::chrono::hours(1)});
+    if (!lease) {
+        return 1;
+    }
+    std::cout << (lease->is_held() ? "it runs" : "not held " + lease->job_failure()) << '\n';
+    if (end == "throw") {
+        throw std::runtime_error("the job fails");
+    }
+    if (end == "interrupt") {
+        lease->release(memberd::JobEnd::Interrupted);
+    }
+    return 0;
+
+} catch (const std::runtime_error&) {
+    return 1;
+}
+
+}  // namespace
+
 int main(int argc, char** argv) {
+    if (argc == 5) {
+        return run_job(argv[1], argv[2], argv[4]);
+    }
     if (argc != 3 && argc != 4) {
         return 2;
     }

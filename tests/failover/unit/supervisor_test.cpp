@@ -279,7 +279,7 @@ TEST(Supervisor, LetsOneMachineDoAJobAndTheOthersEndWithoutIt) {
     ash.command_ends(7 << 8);
     cluster.pass(seconds(1));
     ASSERT_TRUE(elm.outcome());
-    EXPECT_EQ(elm.outcome()->exit_code, 0);
+    EXPECT_EQ(elm.outcome()->exit_code, 125) << "the job has failed";
     EXPECT_EQ(ash.outcome()->status, 7 << 8);
 
     const FakeMachine& late = cluster.add("oak", nightly_job());

@@ -6,6 +6,7 @@
 #include <optional>
 #include <poll.h>
 #include <string>
+#include <string_view>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -14,6 +15,7 @@
 
 #include "detector/base/owned_fd.hpp"
 #include "membership/addons/failover/lease_client/application_output.hpp"
+#include "membership/addons/failover/lease_client/job_report.hpp"
 #include "membership/addons/failover/lease_client/links.hpp"
 #include "membership/addons/leases/rules/lease_machine.hpp"
 #include "membership/addons/services/files/agent_link.hpp"
@@ -40,10 +42,22 @@ int open_application_pidfd() {
     return pid ? static_cast<int>(::syscall(SYS_pidfd_open, *pid, 0)) : -1;
 }
 
+// The reason in the application's line `failed REASON`. Empty for `done`.
+std::string failure_in_line(std::string_view line) {
+    constexpr std::string_view kWord = "failed";
+    line = line.substr(0, line.find('\n'));
+    if (!line.starts_with(kWord)) {
+        return "";
+    }
+    return std::string(line.size() > kWord.size() + 1 ? line.substr(kWord.size() + 1)
+                                                      : "no reason given");
+}
+
 class LeaseHelper {
   public:
     LeaseHelper(const LeaseMachineOptions& options, Links& links, const LeaseHelperOptions& helper)
         : lease_(options),
+          once_(options.once),
           links_(links),
           options_(helper),
           application_(open_application_pidfd()),
@@ -63,6 +77,11 @@ class LeaseHelper {
             const Instant now = os_now();
             step(now);
             if (is_over(now)) {
+                if (once_ && !lease_.is_refused()) {
+                    JobReporter{options_.find_services_socket, options_.name,
+                                utc_seconds(now, *once_)}
+                        .report_result(lease_.entries());
+                }
                 return !is_lost_;
             }
             links_.send_requests(now, lease_);
@@ -104,6 +123,9 @@ class LeaseHelper {
 
     void wait_for_lease(Instant now) {
         if (lease_.is_job_done(now)) {
+            if (const auto failure = failure_in(lease_.entries())) {
+                say("failed " + describe(*failure));
+            }
             say("done");
             is_ending_ = true;
             return;
@@ -186,14 +208,16 @@ class LeaseHelper {
         if (ready[0].revents != 0) {
             const ssize_t size = ::read(STDIN_FILENO, said.data(), said.size());
             is_ending_ = size <= 0;
-            if (size > 0 && is_granted_) {  // Only "done" has a meaning.
-                lease_.on_job_done();
+            if (size > 0 && is_granted_ && !lease_.has_done_job()) {
+                lease_.on_job_ended(os_now(),
+                                    failure_in_line({said.data(), static_cast<std::size_t>(size)}));
             }
         }
         is_ending_ = is_ending_ || ready[3].revents != 0;
     }
 
     LeaseMachine lease_;
+    const std::optional<Once> once_;
     Links& links_;
     const LeaseHelperOptions& options_;
     ApplicationOutput output_;

@@ -30,9 +30,11 @@ struct LeaseHelperOptions {
 //                          renewal repeats this line with a later time.
 //     asked SENTENCE       The application should soon let go.
 //     lost SENTENCE        The lease is no longer ours, or never was. This is the last line.
-//     done                 With --once: another one has done the job. This is the last line.
+//     failed TEXT          With --once: where, when and why the job has failed. `done` follows.
+//     done                 With --once: another process has run the job. This is the last line.
 //
-// With --once, the application says "done" when it has done the job.
+// With --once, the application says "done" or "failed REASON" when the job has ended. If it says
+// neither, the job stays due.
 //
 // No watchdog can kill an application. So the application's deadline is when a command would be
 // asked to stop: 4 s after the last confirmed renewal, while candidates wait for 5.5 s.

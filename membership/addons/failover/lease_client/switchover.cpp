@@ -162,7 +162,7 @@ Status choose_next_holder(StoreClient& store,
                           Duration timeout) {
     const std::string lease = lease_key(0);
     const bool was_restored = has_restored_set(entries, lease);
-    if (count_in(entries) != "1" || !(was_restored || fitness_in(entries, member))) {
+    if (!was_restored && (count_in(entries) != "1" || !fitness_in(entries, member))) {
         return Error{ErrorCode::NotFound,
                      name_from_store(member) +
                          " has never been a hot standby of it, or it has several leases"};
@@ -173,11 +173,16 @@ Status choose_next_holder(StoreClient& store,
                      name_from_store(record.member) + " has not released the lease yet"};
     }
     Transaction request;
-    request.conditions = {{lease, entries.at(lease).revision},
-                          {keys::kOff, entries.at(keys::kOff).revision}};
+    request.conditions = {{keys::kOff, entries.at(keys::kOff).revision}};
     if (was_restored) {
-        reserve_restored_lease(entries, lease, member, request);
+        for (const auto& [key, entry] : entries) {
+            if (is_lease_key(key)) {
+                request.conditions.push_back({key, entry.revision});
+                reserve_restored_lease(entries, key, member, request);
+            }
+        }
     } else {
+        request.conditions.push_back({lease, entries.at(lease).revision});
         reserve_lease(lease, member, request);
     }
     const std::string move = to_text(MoveRequest{MoveState::Ready, member, lease, true});
@@ -191,9 +196,8 @@ Status choose_next_holder(StoreClient& store,
 
 bool needs_next_holder(const Entries& entries) {
     const MoveRequest move = parse_move(value_in(entries, keys::kMove));
-    return entries.contains(keys::kOff) && count_in(entries) == "1" &&
-           has_restored_set(entries, lease_key(0)) && !are_all_stateless(entries) &&
-           !(move.state == MoveState::Ready && move.is_forced);
+    return entries.contains(keys::kOff) && has_restored_set(entries, lease_key(0)) &&
+           !are_all_stateless(entries) && !(move.state == MoveState::Ready && move.is_forced);
 }
 
 std::string unfit_text(const std::string& service, const Entries& entries, const LeaseMove& move) {

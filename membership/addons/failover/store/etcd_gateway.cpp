@@ -44,7 +44,8 @@ constexpr std::array kEtcdAnswers{
     EtcdAnswer{0, "authentication failed", kRefused, ""},
     EtcdAnswer{0, "authentication is not enabled", kRefused, ""},
     EtcdAnswer{0, "permission denied", kRefused,
-               "its user may not read and write all keys that begin with memberd/failover/"},
+               "its user may not read and write all keys that begin with memberd/failover/, or "
+               "with the address's prefix"},
 
     // Errors of an etcd that is busy, has no leader, or has just started or stopped.
     EtcdAnswer{0, "too many requests", kTransient, ""},

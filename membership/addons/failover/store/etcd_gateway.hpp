@@ -19,9 +19,6 @@
 
 namespace memberd::failover {
 
-// The keys of a service or lock begin with this, its name, and a slash.
-inline constexpr const char* kEtcdPrefix = "memberd/failover/";
-
 // Classifies etcd's replies, by the errors that etcd 3.4 and later document for memberd's requests.
 // A reply of a proxy or web server in etcd's place says nothing about the lease store's state.
 enum class EtcdMeaning : std::uint8_t {

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -10,11 +11,13 @@
 #include "detector/base/number.hpp"
 #include "detector/base/result.hpp"
 #include "membership/addons/failover/store/base64.hpp"
+#include "membership/addons/failover/store/etcd_age.hpp"
 #include "membership/addons/failover/store/etcd_client.hpp"
 #include "membership/addons/failover/store/etcd_gateway.hpp"
 #include "membership/addons/failover/store/http_client.hpp"
 #include "membership/addons/failover/store/store_address.hpp"
 #include "membership/addons/failover/store/store_client.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
 #include "membership/addons/leases/rules/lease_timing.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/parse_json.hpp"
@@ -51,15 +54,19 @@ bool read_entry(const Document& kv, std::size_t prefix_size, std::string& key, E
 
 // Misspelt fields are ignored by the gateway, and a misspelt condition always holds. The tests with
 // a real store check each of them.
+Document comparison_of(const Transaction::Condition& condition, const std::string& prefix) {
+    Document result = {{"key", to_base64(prefix + condition.key)}, {"result", "EQUAL"}};
+    const bool is_missing = condition.revision == 0;
+    result["target"] = is_missing ? "CREATE" : "MOD";
+    result[is_missing ? "create_revision" : "mod_revision"] = std::to_string(condition.revision);
+    return result;
+}
+
 Document request_of(const Transaction& transaction, const std::string& prefix) {
     const Document read = {{"request_range", key_range(prefix, prefix)}};
     Document compare = Document::array();
     for (const auto& condition : transaction.conditions) {
-        Document one = {{"key", to_base64(prefix + condition.key)}, {"result", "EQUAL"}};
-        const bool is_missing = condition.revision == 0;
-        one["target"] = is_missing ? "CREATE" : "MOD";
-        one[is_missing ? "create_revision" : "mod_revision"] = std::to_string(condition.revision);
-        compare.push_back(one);
+        compare.push_back(comparison_of(condition, prefix));
     }
     Document success = Document::array();
     for (const auto& [key, value] : transaction.writes) {
@@ -135,6 +142,10 @@ class EtcdStore final : public StoreClient {
             result.entries[key] = entry;
         }
         result.is_answered = true;
+        if (transaction.asks_for_age &&
+            value_in(result.entries, lease_key(0)) == kUnreservedRecord) {
+            result.age = find_age({lease_key(0), result.entries.at(lease_key(0)).revision});
+        }
         return result;
     }
 
@@ -175,6 +186,17 @@ class EtcdStore final : public StoreClient {
     }
 
   private:
+    // Without an age, the candidate only waits longer. So a failure isn't reported.
+    std::optional<Duration> find_age(const Transaction::Condition& unchanged) {
+        const AskEtcd ask_etcd = [this](const char* path, const Document& request) {
+            return parse_json(asked_
+                                  .post({path, request.dump(), "", answer_limit_},
+                                        EtcdClient::Relogin::AfterJitter)
+                                  .text);
+        };
+        return find_etcd_age(ask_etcd, address_.prefix, comparison_of(unchanged, prefix_));
+    }
+
     // Returns the answer's text.
     Result<std::string> ask(const std::string& body, bool is_urgent) {
         const EtcdGateway::Answer answer =
@@ -210,7 +232,7 @@ class EtcdStore final : public StoreClient {
 std::unique_ptr<StoreClient> open_etcd_store(const StoreAddress& address,
                                              const std::string& service,
                                              milliseconds answer_limit) {
-    return std::make_unique<EtcdStore>(address, kEtcdPrefix + service + '/', answer_limit);
+    return std::make_unique<EtcdStore>(address, address.prefix + service + '/', answer_limit);
 }
 
 }  // namespace memberd::failover

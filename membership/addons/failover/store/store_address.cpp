@@ -39,15 +39,34 @@ std::string values_text(const std::vector<std::pair<std::string, std::string>>& 
     return result;
 }
 
+// A name whose keys begin with another prefix would overlap all names under that prefix.
+Status set_etcd_prefix(std::string prefix, StoreAddress& address) {
+    if (prefix.empty()) {
+        return {};
+    }
+    prefix += prefix.ends_with('/') ? "" : "/";
+    if (prefix != address.prefix &&
+        (prefix.starts_with(address.prefix) || address.prefix.starts_with(prefix))) {
+        return Error{ErrorCode::BadInput, "the store's prefix overlaps the default one, " +
+                                              address.prefix +
+                                              ": choose one beside it, such as memberd/staging/"};
+    }
+    address.prefix = std::move(prefix);
+    address.names_prefix = true;
+    return {};
+}
+
 Result<StoreAddress> parse_s3_address(std::string rest) {
     S3Address bucket;
+    std::string prefix;
     const Error wrong{ErrorCode::BadInput,
                       "the store must be s3://BUCKET/FOLDER, then perhaps '?' and "
-                      "endpoint=URL&region=NAME&keys=FILE&ca=FILE"};
+                      "endpoint=URL&region=NAME&keys=FILE&ca=FILE&prefix=PREFIX"};
     if (!take_values(rest, {{"endpoint", &bucket.endpoint},
                             {"region", &bucket.region},
                             {"keys", &bucket.keys_file},
-                            {"ca", &bucket.authority}})) {
+                            {"ca", &bucket.authority},
+                            {"prefix", &prefix}})) {
         return wrong;
     }
     const std::size_t slash = std::min(rest.find('/'), rest.size());
@@ -57,6 +76,11 @@ Result<StoreAddress> parse_s3_address(std::string rest) {
         return wrong;
     }
     StoreAddress result;
+    result.names_prefix = !prefix.empty();
+    prefix.erase(prefix.find_last_not_of('/') + 1);
+    if (!prefix.empty()) {
+        bucket.folder = bucket.prefix() + prefix;
+    }
     result.bucket = std::move(bucket);
     return result;
 }
@@ -88,11 +112,17 @@ Result<StoreAddress> parse_store_address(const std::string& text) {
                 "etcd://USER@HOST:PORT?password=FILE");
         }
     }
+    std::string prefix;
     if (!take_values(rest, {{"ca", &result.authority},
                             {"cert", &result.certificate},
                             {"key", &result.key},
-                            {"password", &result.password_file}})) {
-        return wrong(", then perhaps '?' and files, such as ca=FILE&cert=FILE&key=FILE");
+                            {"password", &result.password_file},
+                            {"prefix", &prefix}})) {
+        return wrong(
+            ", then perhaps '?' and files, such as ca=FILE&cert=FILE&key=FILE, or prefix=PREFIX");
+    }
+    if (const Status set = set_etcd_prefix(prefix, result); !set) {
+        return set.error();
     }
     result.has_tls = name == "etcds" || !result.authority.empty() || !result.certificate.empty();
     for (std::size_t begin = 0; begin <= rest.size();) {
@@ -115,7 +145,8 @@ std::string to_text(const StoreAddress& address) {
                values_text({{"endpoint=", bucket.endpoint},
                             {"region=", bucket.region},
                             {"keys=", bucket.keys_file},
-                            {"ca=", bucket.authority}});
+                            {"ca=", bucket.authority},
+                            {"prefix=", address.names_prefix ? "/" : ""}});
     }
     std::string result = address.has_tls ? "etcds://" : "etcd://";
     if (!address.user.empty()) {
@@ -127,7 +158,8 @@ std::string to_text(const StoreAddress& address) {
     return result + values_text({{"password=", address.password_file},
                                  {"ca=", address.authority},
                                  {"cert=", address.certificate},
-                                 {"key=", address.key}});
+                                 {"key=", address.key},
+                                 {"prefix=", address.names_prefix ? address.prefix : ""}});
 }
 
 }  // namespace memberd::failover

@@ -10,6 +10,9 @@
 
 namespace memberd::failover {
 
+// By default, the keys of a service or lock in etcd begin with this, its name, and a slash.
+inline constexpr const char* kEtcdPrefix = "memberd/failover/";
+
 struct ObjectReply;
 
 struct ObjectRequest {
@@ -42,7 +45,7 @@ struct Reply {
 };
 
 struct StoreAddress {
-    std::optional<S3Address> bucket;     // If set, all other fields are ignored.
+    std::optional<S3Address> bucket;     // If set, the fields for etcd are ignored.
     std::vector<std::string> endpoints;  // HOST:PORT; any of them will do
     bool has_tls = false;
     bool has_no_users = false;  // The cluster's own store has none.
@@ -60,11 +63,14 @@ struct StoreAddress {
     std::function<Reply(
         const std::string& endpoint, const std::string& path, const std::string& body)>
         ask;
+    std::string prefix = kEtcdPrefix;  // of all keys in etcd; ends with a slash
+    // The address has prefix=, so clusters may share its names. For a bucket, it is in the folder.
+    bool names_prefix = false;
 };
 
 // Reads etcd://[USER@]HOST:PORT[,HOST:PORT]...[?password=FILE&ca=FILE&cert=FILE&key=FILE]. With
 // etcds://, ca or cert, it uses TLS. Or reads
-// s3://BUCKET[/FOLDER][?endpoint=URL&region=NAME&keys=FILE&ca=FILE].
+// s3://BUCKET[/FOLDER][?endpoint=URL&region=NAME&keys=FILE&ca=FILE]. Both take prefix=PREFIX.
 Result<StoreAddress> parse_store_address(const std::string& text);
 
 std::string to_text(const StoreAddress& address);

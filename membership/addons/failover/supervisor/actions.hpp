@@ -11,6 +11,7 @@
 
 #include "detector/base/time.hpp"
 #include "membership/addons/failover/process/programs.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
 #include "membership/addons/leases/rules/store.hpp"
 #include "membership/addons/leases/rules/witness_messages.hpp"
 
@@ -36,6 +37,9 @@ struct Health {
     // Why this machine can't succeed another holder, whose `free` wouldn't confirm an unmount. The
     // last holder itself may go on, so that this obstacle stops no service.
     std::string takeover_obstacle = {};
+    bool has_stop_command = false;  // See LeaseMachine::set_has_stop_command().
+    // Set while a unit runs its ExecStop=: the work that this command ends may still go on.
+    std::optional<Stuck> running_stop = std::nullopt;
 };
 
 // A signal that this process has received.

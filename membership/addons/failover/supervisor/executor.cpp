@@ -47,8 +47,8 @@ class Executor {
         while (true) {
             read_events();
             Health health = find_health();
-            if (options_.shares_disk) {
-                health.shares_disk = options_.shares_disk();
+            if (options_.add_units) {
+                options_.add_units(health);
             }
             const Actions actions = supervisor_.work(os_now(), health);
             if (options_.note_wait && !supervisor_.is_waiting()) {
@@ -76,6 +76,9 @@ class Executor {
             if (supervisor_.outcome()) {
                 host_.systemd().end_soon();
                 host_.leave();
+                if (options_.on_end) {
+                    options_.on_end(supervisor_);
+                }
                 return *supervisor_.outcome();
             }
             wait();
@@ -382,6 +385,7 @@ class Executor {
                 break;
             case action::Show::Part::Stopping:
                 presence.drain(os_now(), show.reason);
+                presence.give_up_keys();
                 break;
             case action::Show::Part::Nothing:
                 presence.end();

@@ -30,8 +30,10 @@ struct ExecutorOptions {
     std::function<std::string()> find_run;
     // Optional. Whether the systemd that runs the units has stopped answering.
     std::function<bool()> is_systemd_silent;
-    // Optional. Health::shares_disk.
-    std::function<std::optional<bool>()> shares_disk;
+    // Optional. In any role, adds what Health says about disks and stop commands.
+    std::function<void(Health& health)> add_units;
+    // Optional. Called once, when the supervisor has its outcome.
+    std::function<void(const Supervisor& supervisor)> on_end;
     // What else the user should know, once each. May be empty.
     std::function<std::string()> take_message;
 };

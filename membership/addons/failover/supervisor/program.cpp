@@ -83,7 +83,9 @@ bool Program::on_survivors(Instant now, const Survivors& left, LeaseMachine& lea
     if (lease.is_held() && !lease.is_stuck() &&
         (left.is_blocked || now >= killing->since + kEndsAnyway)) {
         lease.set_stuck(Stuck{left.ids, left.text});
+        killing->is_unkillable = true;
     }
+    killing->is_unkillable = killing->is_unkillable || left.is_blocked;
     if (now < killing->since + kNameSurvivors ||
         std::exchange(killing->has_named_survivors, true)) {
         return false;
@@ -94,6 +96,14 @@ bool Program::on_survivors(Instant now, const Survivors& left, LeaseMachine& lea
     out.emplace_back(action::Say{left.text + (bars_standbys ? effect : "")});
     out.emplace_back(action::Show{action::Show::Part::Stopping, left.text});
     return true;
+}
+
+// Most such commands end at once, and until then the holder renews its lease if it can.
+void Program::on_running_stop(Instant now, const Stuck& stop, LeaseMachine& lease) const {
+    if (lease.is_held() && !lease.is_stuck() &&
+        now > std::get<Killing>(state_).since + kFindSurvivors) {
+        lease.set_stuck(stop);
+    }
 }
 
 bool Program::on_gone(std::int32_t number) {

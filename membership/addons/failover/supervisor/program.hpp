@@ -28,6 +28,7 @@ class Program {
         Instant find_survivors_at;
         bool is_lease_lost = false;
         bool has_named_survivors = false;
+        bool is_unkillable = false;       // A process may never end.
         Instant force_again_at = kNever;  // set once the supervisor kills without the watchdog
     };
 
@@ -56,6 +57,8 @@ class Program {
     // The holder marks its lease as stuck if a killed process may never end, so that no candidate
     // takes over while that process can write. Returns true once: when the survivors are logged.
     bool on_survivors(Instant now, const Survivors& left, LeaseMachine& lease, Actions& out);
+    // The same for an ExecStop= that outlasts the kill.
+    void on_running_stop(Instant now, const Stuck& stop, LeaseMachine& lease) const;
     // False if the report answers an earlier kill.
     bool on_gone(std::int32_t number);
 

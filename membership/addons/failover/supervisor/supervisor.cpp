@@ -5,6 +5,7 @@
 
 #include "detector/base/check.hpp"
 #include "membership/addons/failover/process/programs.hpp"
+#include "membership/addons/leases/rules/job_failure.hpp"
 
 namespace memberd::failover {
 namespace {
@@ -31,12 +32,16 @@ Supervisor::Supervisor(const SupervisorOptions& options, Instant now)
 Actions Supervisor::work(Instant now, const Health& health) {
     worked_at_ = now;
     lease_.set_shares_disk(health.shares_disk.value_or(true));
+    lease_.set_has_stop_command(health.has_stop_command);
     if (term_.in<Term::Releasing>() && now >= term_.in<Term::Releasing>()->until && !is_killing()) {
         release(now);
     }
     if (is_killing()) {
         if (now >= program_.force_at(now, lease_)) {
             force(now);
+        }
+        if (health.running_stop) {
+            program_.on_running_stop(now, *health.running_stop, lease_);
         }
         program_.find_survivors(now, out_);
     } else if (term_.is_open()) {
@@ -68,8 +73,9 @@ Actions Supervisor::work(Instant now, const Health& health) {
 }
 
 Instant Supervisor::leave_survivors_at() const {
-    const bool may_leave =
-        is_killing() && exit_.ending() && exit_.ending()->is_ordered && lease_.has_written_stuck();
+    const bool may_leave = is_killing() && program_.in<Program::Killing>()->is_unkillable &&
+                           exit_.ending() && exit_.ending()->is_ordered &&
+                           lease_.has_written_stuck();
     return may_leave ? program_.in<Program::Killing>()->since + kLeaveSurvivors : kNever;
 }
 
@@ -162,7 +168,7 @@ void Supervisor::wait(Instant now, const Health& health) {
         force(now);
         return;
     } else if (lease_.is_job_done(now)) {
-        exit_.decide({std::nullopt, 0});
+        exit_.decide(failure_in(lease_.entries()) ? kFailure : Outcome{std::nullopt, 0});
     } else if (lease_.is_refused() && !exit_.ending()) {
         say(lease_.problem());
         exit_.decide(kFailure);
@@ -218,7 +224,7 @@ void Supervisor::give_up(Instant now) {
 void Supervisor::keep_standby(Instant now, const Health& health) {
     const Upkeep::Step step = upkeep_.find_step(now, program_, role_, lease_, health);
     if (now >= program_.kill_at()) {
-        kill(now, "its end takes too long");
+        kill_overdue(now);
         return;
     }
     switch (exit_.ending() ? Upkeep::Step::None : step) {
@@ -260,7 +266,7 @@ void Supervisor::hold(Instant now, const Health& health) {
     drain_.kill_overdue_hook(now, out_);
     if (now >= program_.kill_at()) {
         count_failure(now, "its end takes too long", kFailure);
-        kill(now, "its end takes too long");
+        kill_overdue(now);
     } else if (now >= role_.hook_deadline() && role_.in<Role::Promoting>()) {
         fail(now, "--on-active takes too long");
     } else if (now >= role_.hook_deadline()) {
@@ -413,6 +419,11 @@ void Supervisor::kill(Instant now, const std::string& reason) {
     cancel_drain();
     term_.stop(now, reason, out_);
     program_.kill(now, out_);
+}
+
+void Supervisor::kill_overdue(Instant now) {
+    out_.emplace_back(action::KillHook{kCommand});  // An ExecStop= has had its time.
+    kill(now, "its end takes too long");
 }
 
 void Supervisor::force(Instant now) {

@@ -98,6 +98,8 @@ class Supervisor {
     // What keeps this candidate from a takeover, apart from the standby checks. May be empty.
     [[nodiscard]] std::string obstacle(const Health& health) const;
 
+    [[nodiscard]] const LeaseMachine& lease() const { return lease_; }
+
     [[nodiscard]] bool reports_role() const { return lease_.reports_role(); }
 
     // The supervisor will exit because of a stop signal, or because its command has succeeded.
@@ -175,6 +177,7 @@ class Supervisor {
     // Ends the term at once, in the least destructive way.
     void fence(Instant now, const std::string& reason);
     void kill(Instant now, const std::string& reason);
+    void kill_overdue(Instant now);
     void force(Instant now);
     void cancel_drain();
     void close_term(Instant now, bool has_watchdog);

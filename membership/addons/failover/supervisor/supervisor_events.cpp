@@ -37,6 +37,9 @@ void Supervisor::on_signal(Instant now, const Signal& signal) {
         out_.emplace_back(action::PassOn{signal});
         return;
     }
+    if (options_.runs_once && term_.in<Term::Stopping>()) {
+        exit_.decide(kFailure);  // A lost lease or a move has interrupted the command already.
+    }
     exit_.on_signal(signal);
     if (options_.is_hot && (is_active() || (options_.has_driver && term_.in<Term::Serving>()))) {
         drain_and_stop(now, "it was told to end");
@@ -163,7 +166,7 @@ void Supervisor::on_restarting(Instant now) {
 void Supervisor::on_command_ended(Instant now, int status) {
     const bool has_finished = !exit_.ending() && term_.in<Term::Serving>();
     if (has_finished) {
-        lease_.on_job_done();
+        lease_.on_job_ended(now, status == 0 ? "" : failure_text(status));
     }
     // A --once job that was stopped by the loss of its lease isn't done. This machine becomes a
     // candidate again, because the other machines may have lost the lease too.
@@ -171,9 +174,11 @@ void Supervisor::on_command_ended(Instant now, int status) {
     if (is_interrupted) {
         exit_.set_give_up_at(options_.wait ? now + *options_.wait : kNever);
     }
-    if ((options_.runs_once && !is_interrupted) ||
-        (WIFSIGNALED(status) && WTERMSIG(status) == passed_signal_)) {
+    if (WIFSIGNALED(status) && WTERMSIG(status) == passed_signal_) {
         exit_.decide({status, 0});
+    } else if (options_.runs_once && !is_interrupted) {
+        // A command that was stopped may end tidily, with only a part of its work done.
+        exit_.decide(has_finished && lease_.is_held() ? Outcome{status, 0} : kFailure);
     }
     if (is_killing()) {
         return;

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "detector/base/time.hpp"
+#include "membership/addons/leases/rules/job_failure.hpp"
 #include "membership/addons/leases/rules/lease_record.hpp"
 #include "membership/addons/leases/rules/lease_validity.hpp"
 #include "membership/addons/leases/rules/lease_view.hpp"
@@ -87,7 +88,7 @@ class LeaseHolder {
 
     [[nodiscard]] bool has_written_stuck(const LeaseView& view) const;
 
-    void on_job_done(const LeaseView& view) { has_done_job_ = view.options.once.has_value(); }
+    void on_job_ended(Instant now, const LeaseView& view, const std::string& failure);
 
     [[nodiscard]] bool has_done_job() const { return has_done_job_; }
 
@@ -113,7 +114,8 @@ class LeaseHolder {
     std::optional<Held> held_;
     LeaseValidity validity_;
     bool is_releasing_ = false;  // only while `held_`
-    bool has_done_job_ = false;
+    bool has_done_job_ = false;  // also if it has failed
+    std::optional<JobFailure> failure_;
     std::optional<Stuck> stuck_;
     std::uint64_t refused_move_ = 0;  // the revision of the move request that was refused
 };

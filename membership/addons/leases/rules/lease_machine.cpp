@@ -18,6 +18,7 @@ std::optional<Transaction> LeaseMachine::next_transaction(Instant now) {
     }
     auto result = is_held() ? holder_.next_transaction(now, view_, store_) : next_as_candidate(now);
     if (result) {
+        result->asks_for_age = is_wanted_ && view_.trusts_store_age();
         store_.on_sent(now);
     }
     return result;
@@ -25,6 +26,11 @@ std::optional<Transaction> LeaseMachine::next_transaction(Instant now) {
 
 std::optional<Transaction> LeaseMachine::next_as_candidate(Instant now) {
     candidate_.fast_grants().drop_expired(now);
+    if (!view_.other_cluster().empty()) {  // This process only reads, until the name is reassigned.
+        must_write_note_ = false;
+        return !view_.has_read || now >= store_.read_at() ? std::optional(Transaction())
+                                                          : std::nullopt;
+    }
     const bool must_report = view_.has_read && now >= view_.standbys.report_at(view_.entries);
     if (candidate_.pop_priority_write() || !view_.has_read || now >= store_.read_at() ||
         must_report) {
@@ -79,7 +85,7 @@ std::optional<Transaction> LeaseMachine::next_as_candidate(Instant now) {
 }
 
 Instant LeaseMachine::next_as_candidate_at() const {
-    if (!view_.has_read) {
+    if (!view_.has_read || !view_.other_cluster().empty()) {
         return store_.read_at();
     }
     Instant result = std::min(store_.read_at(), view_.standbys.report_at(view_.entries));
@@ -112,6 +118,10 @@ void LeaseMachine::on_store_reply(Instant now, const StoreReply& reply) {
         schedule_.ask_at_once(now);  // The questions pass the new revision on to the witnesses.
     }
     on_entries_changed(now);
+    if (reply.age) {
+        view_.on_store_age(now, reply);
+        schedule_.ask_at_once(now);
+    }
     if (candidate_.pop_acquisition() && !is_held()) {
         candidate_.increase_backoff();
     }
@@ -259,7 +269,8 @@ std::string LeaseMachine::ordinary_wait() const {
                    : "waiting for the job: it runs on " + names +
                          (is_job_overdue(store_.replied_at()) ? ", and is overdue" : "");
     }
-    return is_wanted_ && !is_off() && value_in(view_.entries, lease_key(0)) == kUnreservedRecord
+    return is_wanted_ && !is_off() && value_in(view_.entries, lease_key(0)) == kUnreservedRecord &&
+                   !may_acquire_soon(store_.replied_at())
                ? "the name is new, so this machine waits out one lease period, in case an earlier "
                  "holder still runs"
                : "";

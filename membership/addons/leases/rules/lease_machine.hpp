@@ -76,6 +76,10 @@ class LeaseMachine {
     // takes over from a silent holder only after on_fenced(), even if it has no --fence.
     void set_shares_disk(bool shares_disk) { view_.shares_disk = shares_disk; }
 
+    // Whether the holder's work may outlive a kill, until a unit's ExecStop= has ended it. The
+    // grant of the holder's agent then doesn't replace --fence.
+    void set_has_stop_command(bool has_one) { view_.has_stop_command = has_one; }
+
     [[nodiscard]] bool has_fence() const { return view_.options.fences; }
 
     // The holder that this candidate must fence before it can take over. Empty: none.
@@ -97,12 +101,16 @@ class LeaseMachine {
 
     [[nodiscard]] bool has_written_stuck() const { return holder_.has_written_stuck(view_); }
 
-    // The holder's job has ended by itself. Call this before release().
-    void on_job_done() { holder_.on_job_done(view_); }
+    // The holder's job has ended by itself. `failure` is empty after a success. Call this before
+    // release().
+    void on_job_ended(Instant now, const std::string& failure) {
+        holder_.on_job_ended(now, view_, failure);
+    }
 
     [[nodiscard]] bool has_done_job() const { return holder_.has_done_job(); }
 
-    // True if another holder has finished the job, and the job isn't due again yet.
+    // True if another holder has finished the job, and the job isn't due again yet. failure_in()
+    // says whether it has failed.
     [[nodiscard]] bool is_job_done(Instant now) const {
         return !is_held() && candidate_.is_job_done(now, view_);
     }
@@ -216,8 +224,12 @@ class LeaseMachine {
 
     [[nodiscard]] bool is_job() const { return view_.options.once.has_value(); }
 
-    // True if a service already uses this lock's name. The candidate can then never acquire it.
-    [[nodiscard]] bool is_refused() const { return view_.is_refused(); }
+    // True if a service already uses this lock's name, or another cluster the name. The candidate
+    // then gives up. A holder goes on.
+    [[nodiscard]] bool is_refused() const { return !is_held() && view_.is_refused(); }
+
+    // The records, as last read.
+    [[nodiscard]] const Entries& entries() const { return view_.entries; }
 
     // Why this candidate can't acquire a lease, in words. Empty if there is just another holder.
     [[nodiscard]] std::string obstacle() const {

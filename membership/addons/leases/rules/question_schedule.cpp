@@ -56,7 +56,7 @@ void QuestionSchedule::add_questions(Instant now, const Asker& asker, std::vecto
         for (const std::string& member : asker.holder.members_to_ask()) {
             ask(Question::Kind::Extend, member, asker.holder.key());
         }
-    } else if (!asker.holder.is_held() && asker.is_wanted &&
+    } else if (!asker.holder.is_held() && asker.is_wanted && view.other_cluster().empty() &&
                !view.standbys.is_report_overdue(now, view.entries)) {
         ask_for_grants(now, view, ask);
     }
@@ -74,6 +74,11 @@ void QuestionSchedule::ask_for_grants(Instant now, const LeaseView& view, const 
             // `memberctl start` and `move --force` tell these agents of their writes.
             ask(Question::Kind::Notify, "", key);
             ask(Question::Kind::Notify, value.member, key);
+        }
+        if (const Instant vouched = view.vouched_at(key); now >= vouched) {
+            ask(Question::Kind::Takeover, "", key);
+        } else {
+            ask_at_ = std::min(ask_at_, vouched);
         }
         if (!is_lease_key(key) || value.state == RecordState::Free ||
             (value.state != RecordState::Held && asks_only_if_held)) {
@@ -129,7 +134,8 @@ void QuestionSchedule::add_fast_questions(Instant now,
     }
     for (const auto& [key, entry] : view.entries) {
         const LeaseRecord value = parse_record(entry.value);
-        if (!asker.is_wanted || !is_lease_key(key) || !value.is_fast) {
+        if (!asker.is_wanted || !is_lease_key(key) || !value.is_fast ||
+            !view.other_cluster().empty()) {
             continue;
         }
         if (const Instant ask_at = view.seen.at(key).first_at + kFastAskAfter; now < ask_at) {

@@ -131,11 +131,14 @@ void reserve_restored_lease(const Entries& entries,
                             const std::string& lease,
                             const std::string& member,
                             Transaction& transaction) {
-    if (const auto set = in_sync_set(entries, lease)) {
-        transaction.writes[set_key(lease)] = set_text({set->run, HolderState::Changing, {member}});
-    }
-    if (parse_record(value_in(entries, lease)).state == RecordState::Free) {
-        transaction.writes[lease] = free_record(member);
+    // A lease that has never had a holder gets a set too: without one, any standby may take it.
+    const LeaseRecord record = parse_record(value_in(entries, lease));
+    const bool has_run = record.state == RecordState::Held || record.state == RecordState::Stuck;
+    const std::string run = has_run ? record.run : kRestoredPrefix;
+    transaction.writes[set_key(lease)] = set_text({run, HolderState::Changing, {member}});
+    if (!has_run) {
+        transaction.writes[lease] =
+            record.state == RecordState::Free ? free_record(member) : reserved_record(member, run);
     }
 }
 

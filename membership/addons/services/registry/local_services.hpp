@@ -112,6 +112,8 @@ class LocalServices {
 
     [[nodiscard]] std::vector<FailedProgram> failures() const { return reports_.failures(); }
 
+    [[nodiscard]] const ReportedJobs& job_results() const { return reports_.job_results(); }
+
     [[nodiscard]] const std::vector<EndedJob>& jobs() const { return reports_.jobs(); }
 
     // What the helper says about the operator's service files. Null before it has read them.

@@ -50,6 +50,23 @@ void ProgramReports::on_job_ended(Instant now, const Document& job) {
     }
 }
 
+// A report that is late replaces neither a newer failure nor the end of its own.
+void ProgramReports::on_job_result(Instant now, const Document& result) {
+    constexpr std::size_t kTextBytesMax = 200;
+    const std::string name = wire::plain_text(text_at(result, "name"), kTextBytesMax);
+    if (name.empty() || (job_results_.size() >= kJobsMax && !job_results_.contains(name))) {
+        return;
+    }
+    ReportedJob reported{wire::plain_text(text_at(result, "failure"), kTextBytesMax),
+                         count_at(result, "ended_s").value_or(0),
+                         now + std::chrono::seconds(uint32_at(result, "lasts_s"))};
+    ReportedJob& known = job_results_[name];
+    if (reported.ended_s > known.ended_s ||
+        (reported.ended_s == known.ended_s && reported.failure.empty())) {
+        known = std::move(reported);
+    }
+}
+
 void ProgramReports::on_term_ended(const Document& term, const std::string& reason) {
     constexpr std::size_t kTimeBytesMax = 32;
     constexpr std::size_t kEndBytesMax = 160;
@@ -69,6 +86,7 @@ void ProgramReports::on_report(Instant now, int connection, Document report) {
     if (const Document* const job = value_of(report, "job")) {
         on_job_ended(now, *job);
     }
+    on_job_result(now, at(report, "job_result"));
     const std::string service = text_at(report, "service");
     const std::string reason = text_at(report, "outage");
     const std::uint64_t count = std::max(1U, uint32_at(report, "outages"));
@@ -146,6 +164,7 @@ void ProgramReports::expire(Instant now) {
         term.expires_at = std::min(term.expires_at, now + kEndedTermLasts);
     }
     std::erase_if(ended_terms_, [now](const EndedTerm& term) { return now >= term.expires_at; });
+    std::erase_if(job_results_, [now](const auto& job) { return now >= job.second.expires_at; });
     std::erase_if(jobs_, [now](const EndedJob& job) {
         const auto age = std::chrono::duration_cast<std::chrono::seconds>(now - job.at);
         return age >= kJobLastsMin && age >= 3 * std::chrono::seconds(job.period_s);

@@ -42,6 +42,15 @@ struct EndedJob {
     std::uint32_t period_s = 0;  // It is due again this long after it began.
 };
 
+// What a program has read in the lease store about the latest failure of a job.
+struct ReportedJob {
+    std::string failure;        // where, when and why. Empty: it no longer counts
+    std::uint64_t ended_s = 0;  // orders the failures of a job
+    Instant expires_at;
+};
+
+using ReportedJobs = std::map<std::string, ReportedJob>;  // by job
+
 // Why a supervisor of this machine no longer holds a service's lease.
 struct EndedTerm {
     std::string service;
@@ -83,6 +92,8 @@ class ProgramReports {
     // The latest end of each job, by name and result.
     [[nodiscard]] const std::vector<EndedJob>& jobs() const { return jobs_; }
 
+    [[nodiscard]] const ReportedJobs& job_results() const { return job_results_; }
+
     // Newest first.
     [[nodiscard]] const std::vector<EndedTerm>& ended_terms() const { return ended_terms_; }
 
@@ -101,11 +112,13 @@ class ProgramReports {
 
     Failure* find_or_add_failure(const std::string& service);
     void on_job_ended(Instant now, const Document& job);
+    void on_job_result(Instant now, const Document& result);
     void on_term_ended(const Document& term, const std::string& reason);
 
     std::map<int, Document> reports_;                       // by connection
     std::map<std::string, Failure, std::less<>> failures_;  // by service
     std::vector<EndedJob> jobs_;
+    ReportedJobs job_results_;
     std::vector<EndedTerm> ended_terms_;
     CandidateReports candidates_;
 };

@@ -161,7 +161,7 @@ class Lease:
             raise JobDone(f"another process has done the job {self.name}")
 
     def _result_line(self, error: BaseException | None) -> bytes:
-        if not self._is_job or threading.current_thread() is self._caller:  # on_end() interrupts the job.
+        if not self._is_job or (self._on_end and self.problem):  # on_end() may have cut the job short.
             return STILL_DUE
         return result_line(None if error is self._earlier_error else error)
 
