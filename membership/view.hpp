@@ -21,6 +21,7 @@
 #include "membership/problem.hpp"
 #include "membership/ring/change.hpp"
 #include "membership/ring/ring.hpp"
+#include "membership/silence.hpp"
 
 namespace memberd {
 
@@ -38,6 +39,7 @@ enum class EventType : std::uint8_t {
     Other,    // from a later version of the API; the view stays the same
     Problem,  // the reason why the view may be stale has changed or ended
     Keys,     // an instance's handoff state has changed
+    Silence,  // a seed or a member has fallen silent, or no longer is
 };
 
 std::string_view to_string(EventType type);
@@ -95,6 +97,10 @@ struct Event {
     // Only for type Keys, which has no `member`: the name of the instance, and its handoff state.
     std::string keeper{};
     KeyReport keys{};
+
+    // Only for type Silence, which has no `member`. Its `members` are only those that have changed,
+    // without a service if they are no longer silent.
+    memberd::Silence silence{};
 };
 
 MEMBERD_ABI Document to_document(const Event& event);
@@ -162,6 +168,11 @@ class View {
 
     void set_problem(Problem problem) { problem_ = std::move(problem); }
 
+    // The seeds and members that may be running beyond a network partition.
+    [[nodiscard]] const Silence& silence() const MEMBERD_BORROWED { return silence_; }
+
+    void set_silence(Silence silence) { silence_ = std::move(silence); }
+
     // Builds the ring of all members that are alive or suspect. O(m log m + p log p) for m members
     // with p points: build it once after each change, not for each key.
     [[nodiscard]] MEMBERD_ABI Ring build_ring() const;
@@ -174,6 +185,7 @@ class View {
     std::string agent_;
     Majority majority_ = Majority::NotSet;
     Problem problem_;
+    Silence silence_;
 };
 
 // Convert a view to the answer of the op `snapshot`, and back.

@@ -4,6 +4,7 @@
 #include <array>
 #include <cstdlib>
 #include <filesystem>
+#include <future>
 #include <netinet/in.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -19,6 +20,7 @@
 #include "membership/addons/keys/rotation/key_rotation.hpp"
 #include "membership/embedded/embedded_member.hpp"
 #include "membership/member/bootstrap/initial_sync.hpp"
+#include "membership/member/core/forget_member.hpp"
 #include "membership/member/machine_network.hpp"
 #include "membership/os/resolver.hpp"
 
@@ -28,6 +30,7 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr Duration kWaitMax = 1s;
+constexpr Duration kForgetTimeout = 10s;
 // At most this many log lines wait for the application's log callback; further ones are dropped.
 constexpr std::size_t kLinesMax = 1000;
 // An embedded member needs two threads for libzmq, one for the resolver, and one for its loop.
@@ -323,6 +326,35 @@ void JoinedSource::work(std::chrono::milliseconds timeout) {
     } else {
         loop_->wake_at(running_->waiter.wait(0ms) ? os_now() : running_->due);
     }
+}
+
+Status JoinedSource::forget(const std::string& name) {
+    if (const std::string refused = refusal(); !refused.empty() || running_ == nullptr) {
+        return Error{ErrorCode::Unavailable, refused};
+    }
+    // Shared, because the member's thread may run it after this call has given up.
+    const auto task = std::make_shared<std::packaged_task<bool()>>([this, name] {
+        ClusterMember& member = running_->member->member;
+        const bool was_silent = member.silence.forget(name);
+        const MemberInfo* const listed = member.core.recorder.view().find(name);
+        const bool was_known =
+            listed == nullptr ? member.absent.forget(name) : forget_member(member.core, *listed);
+        if (was_silent || was_known) {
+            member.cordons.forget(name);
+            running_->rotation->forget(name);
+        }
+        return was_silent || was_known;
+    });
+    std::future<bool> result = task->get_future();
+    running_->inbox->put([task] { (*task)(); });
+    work(0ms);
+    if (result.wait_for(is_driven() ? Duration::zero() : kForgetTimeout) !=
+        std::future_status::ready) {
+        return Error{ErrorCode::Unavailable, name_ + " doesn't answer"};
+    }
+    return result.get()
+               ? Status()
+               : Error{ErrorCode::NotFound, name + " is neither a silent member nor a silent seed"};
 }
 
 void JoinedSource::watch(int fd) {

@@ -61,6 +61,8 @@ class JoinedSource final : public ClusterSource {
         service_uses_->note(service);
     }
 
+    Status forget(const std::string& name) override;
+
     int connect() override { return program_end_.release(); }
 
     [[nodiscard]] bool is_driven() const override { return loop_ != nullptr; }

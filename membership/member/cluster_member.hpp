@@ -13,6 +13,7 @@
 #include "membership/member/bootstrap/advertise_address.hpp"
 #include "membership/member/bootstrap/bootstrap.hpp"
 #include "membership/member/bootstrap/known_peers.hpp"
+#include "membership/member/bootstrap/seed_watch.hpp"
 #include "membership/member/cordons.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/member/core/own_metadata.hpp"
@@ -21,6 +22,7 @@
 #include "membership/member/diagnosis/link_announcer.hpp"
 #include "membership/member/diagnosis/peer_faults.hpp"
 #include "membership/member/diagnosis/self_check.hpp"
+#include "membership/member/diagnosis/silence_watch.hpp"
 #include "membership/member/diagnosis/used_peers.hpp"
 #include "membership/member/loop_hooks.hpp"
 #include "membership/member/view_updater.hpp"
@@ -87,6 +89,8 @@ class ClusterMember {
     OwnMetadata metadata;
     AdvertiseAddress address;
     Bootstrap bootstrap;
+    SeedWatch seed_watch;
+    SilenceWatch silence;
     SelfCheck self_check;
     ViewUpdater view;
     UsedPeers used_peers;

@@ -13,7 +13,8 @@ namespace {
 constexpr std::array kTypes{EventType::Alive,    EventType::Suspect, EventType::Dead,
                             EventType::Left,     EventType::Updated, EventType::Forgotten,
                             EventType::Ring,     EventType::Service, EventType::Link,
-                            EventType::Majority, EventType::Problem, EventType::Keys};
+                            EventType::Majority, EventType::Problem, EventType::Keys,
+                            EventType::Silence};
 
 Error bad(std::string text) {
     return Error{ErrorCode::BadInput, std::move(text)};
@@ -57,6 +58,52 @@ Problem read_problem(const Document& document) {
     return {parse_problem_kind(text_at(document, "kind")), text_at(document, "text")};
 }
 
+Document silence_document(const Silence& silence) {
+    return Document{{"seeds", silence.seeds},
+                    {"seeks_cluster", silence.seeks_cluster},
+                    {"members", silence.members}};
+}
+
+std::vector<std::string> texts_in_list(const Document* list) {
+    std::vector<std::string> texts;
+    for (std::size_t i = 0; list != nullptr && list->is_array() && i < list->size(); ++i) {
+        if (const Document& text = (*list)[i]; text.is_string()) {
+            texts.push_back(text.get<std::string>());
+        }
+    }
+    return texts;
+}
+
+// Reads the key `silence` of an event or a snapshot.
+Silence read_silence(const Document& parent) {
+    const Document* const document = value_of(parent, "silence");
+    if (document == nullptr) {
+        return {};
+    }
+    Silence silence{texts_in_list(value_of(*document, "seeds")),
+                    true_at(*document, "seeks_cluster")};
+    if (const Document* const members = value_of(*document, "members");
+        members != nullptr && members->is_object()) {
+        for (auto member = members->begin(); member != members->end(); ++member) {
+            const std::vector<std::string> services = texts_in_list(&member.value());
+            silence.members[member.key()].insert(services.begin(), services.end());
+        }
+    }
+    return silence;
+}
+
+void apply_silence(const Silence& change, Silence& silence) {
+    silence.seeds = change.seeds;
+    silence.seeks_cluster = change.seeks_cluster;
+    for (const auto& [name, services] : change.members) {
+        if (services.empty()) {
+            silence.members.erase(name);
+        } else {
+            silence.members[name] = services;
+        }
+    }
+}
+
 bool read_service_change(const Document& document, Event& event) {
     const std::string text = text_at(document, "change");
     for (const ServiceChange change :
@@ -85,6 +132,12 @@ Status read_ring(const Document& document, Event& event) {
     event.truncated = truncated->get<bool>();
     event.evens_shares = true_at(document, "evens_shares");
     return Status();
+}
+
+// True for the events that must have a member or a ring.
+bool has_body(EventType type) {
+    return type != EventType::Other && type != EventType::Majority && type != EventType::Problem &&
+           type != EventType::Keys && type != EventType::Silence;
 }
 
 }  // namespace
@@ -117,6 +170,8 @@ std::string_view to_string(EventType type) {
             return "problem";
         case EventType::Keys:
             return "keys";
+        case EventType::Silence:
+            return "silence";
     }
     return "";
 }
@@ -183,6 +238,9 @@ Document to_document(const Event& event) {
         document["name"] = event.keeper;
         document["keys"] = to_document(event.keys);
     }
+    if (event.type == EventType::Silence) {
+        document["silence"] = silence_document(event.silence);
+    }
     return document;
 }
 
@@ -221,8 +279,8 @@ Result<Event> event_from_document(const Document& document) {
         event.keeper = text_at(document, "name");
         event.keys = key_report_in(document);
     }
-    if (event.type == EventType::Other || event.type == EventType::Majority ||
-        event.type == EventType::Problem || event.type == EventType::Keys) {
+    event.silence = read_silence(document);
+    if (!has_body(event.type)) {
         return event;
     }
     if (event.type == EventType::Ring) {
@@ -285,6 +343,9 @@ void View::apply(const Event& event) {
                 services[static_cast<std::size_t>(instance - services.data())].keys = event.keys;
             }
             break;
+        case EventType::Silence:
+            apply_silence(event.silence, silence_);
+            break;
         case EventType::Other:
             break;
     }
@@ -320,6 +381,7 @@ Document to_snapshot(const View& view) {
                     {"agent", view.agent()},
                     {"majority", to_string(view.majority())},
                     {"problem", problem_document(view.problem())},
+                    {"silence", silence_document(view.silence())},
                     {"members", std::move(members)}};
 }
 
@@ -344,6 +406,7 @@ Result<View> view_from_snapshot(const Document& document) {
     }
     View view(*epoch, *seq, text_at(document, "ring_digest"), std::move(members));
     view.set_agent(text_at(document, "agent"));
+    view.set_silence(read_silence(document));
     view.set_majority(parse_majority(text_at(document, "majority")));
     if (const Document* problem = value_of(document, "problem"); problem != nullptr) {
         view.set_problem(read_problem(*problem));

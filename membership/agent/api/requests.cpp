@@ -272,13 +272,14 @@ void Requests::serve_forget(const Requester& requester, const local::Request& re
     const MemberInfo* member = core_.recorder.view().find(name);
     const bool has_declared =
         (member == nullptr || !member->is_on_ring()) && status_.forget(name, core_.moment());
+    const bool was_silent = member_.silence.forget(name);
     // This comes first, because the announcement would forget an ephemeral member by itself.
     const bool is_forgotten = member != nullptr && forget_member(core_, *member);
     if (has_declared) {
         announce_();
     }
     if (member == nullptr &&
-        (member_.absent.forget(name) || has_declared || rotation_.knows(name))) {
+        (member_.absent.forget(name) || has_declared || was_silent || rotation_.knows(name))) {
         rotation_.forget(name);
         core_.replies.reply(requester, Document{{"name", name}});
     } else if (member == nullptr) {

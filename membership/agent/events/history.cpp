@@ -233,7 +233,7 @@ void History::Store::load() {
 }
 
 void History::Store::on_event(const Event& event, Retention retention, std::uint64_t drain_seq) {
-    if (event.type == EventType::Keys) {
+    if (event.type == EventType::Keys || event.type == EventType::Silence) {
         return;  // Handoff progress isn't recorded: each move would add an event for each instance.
     }
     std::optional<Document> document =

@@ -192,6 +192,42 @@ bool decode_excused_seeds(std::string_view text, std::set<Endpoint>& excused) {
     return true;
 }
 
+// A line of the file `silence` is "left ADDRESS" or "forgotten ADDRESS" for a seed. For a peer, it
+// is "live" or "silent", its address, one of its services, and its name.
+std::string encode_silence(const SavedState& state) {
+    std::string text;
+    for (const auto& [address, release] : state.released_seeds) {
+        text += (release == SeedRelease::Left ? "left " : "forgotten ") + to_string(address) + '\n';
+    }
+    for (const auto& [name, peer] : state.stateful_peers) {
+        for (const std::string& service : peer.services) {
+            text += (peer.is_silent ? "silent " : "live ") + to_string(peer.address);
+            text.append(" ").append(service).append(" ").append(name).append("\n");
+        }
+    }
+    return text;
+}
+
+bool decode_silence(std::string_view line, SavedState& state) {
+    const std::string_view word = take_until(' ', line);
+    const auto address = parse_endpoint(take_until(' ', line));
+    if (address && line.empty() && (word == "left" || word == "forgotten")) {
+        state.released_seeds[*address] =
+            word == "left" ? SeedRelease::Left : SeedRelease::Forgotten;
+        return true;
+    }
+    const bool is_plain = wire::is_plain_text(line);
+    const std::string_view service = take_until(' ', line);
+    if (!address || !is_plain || line.empty() || (word != "live" && word != "silent")) {
+        return false;
+    }
+    StatefulPeer& peer = state.stateful_peers[std::string(line)];
+    peer.address = *address;
+    peer.services.emplace(service);
+    peer.is_silent = word == "silent";
+    return true;
+}
+
 // Decodes lines into `values`, however an editor has ended them.
 template <typename Value, typename DecodeLine>
 SavedFiles::Decode append_decoded(std::vector<Value>& values, DecodeLine decode) {
@@ -269,7 +305,8 @@ StateFile::StateFile(const std::string& data_dir, std::shared_ptr<SavedFiles> fi
       cordons_{{data_dir + "/orders", SavedFile::Content::Settings}},
       addresses_{{data_dir + "/addresses"}},
       lost_{{data_dir + "/lost"}},
-      seeds_{{data_dir + "/seeds"}} {}
+      seeds_{{data_dir + "/seeds"}},
+      silence_{{data_dir + "/silence"}} {}
 
 Result<SavedState> StateFile::load() {
     SavedState state;
@@ -311,6 +348,12 @@ void StateFile::load_side_files(SavedState& state) {
     const auto address_in = [](const TextLine& line) { return parse_endpoint(line.text); };
     files_->load_lines(addresses_.file, append_decoded(state.addresses, address_in));
     files_->load_lines(lost_.file, append_decoded(state.lost, decode_lost));
+    files_->load_lines(silence_.file, [&state](std::string_view text) {
+        const std::vector<TextLine> lines = text_lines(text);
+        return std::all_of(lines.begin(), lines.end(), [&state](const TextLine& line) {
+            return decode_silence(line.text, state);
+        });
+    });
     state.is_from_before_seeds = true;
     files_->load(seeds_.file, [&state](std::string_view text) {
         state.is_from_before_seeds = !decode_excused_seeds(text, state.excused_seeds);
@@ -318,7 +361,7 @@ void StateFile::load_side_files(SavedState& state) {
     });
 }
 
-std::array<std::pair<StateFile::SideFile*, std::string>, 6> StateFile::side_texts(
+std::array<std::pair<StateFile::SideFile*, std::string>, 7> StateFile::side_texts(
     const SavedState& state) {
     std::string addresses;
     for (const Endpoint& address : state.addresses) {
@@ -337,7 +380,8 @@ std::array<std::pair<StateFile::SideFile*, std::string>, 6> StateFile::side_text
              {&cordons_, encode_cordons(state.cordons)},
              {&addresses_, addresses},
              {&lost_, lost},
-             {&seeds_, state.is_from_before_seeds ? "" : seeds}}};
+             {&seeds_, state.is_from_before_seeds ? "" : seeds},
+             {&silence_, encode_silence(state)}}};
 }
 
 Status StateFile::save(const SavedState& state) {

@@ -62,7 +62,7 @@ class StateFile {
     };
 
     void load_side_files(SavedState& state);
-    std::array<std::pair<SideFile*, std::string>, 6> side_texts(const SavedState& state);
+    std::array<std::pair<SideFile*, std::string>, 7> side_texts(const SavedState& state);
 
     std::shared_ptr<SavedFiles> files_;
     SavedFile state_;
@@ -73,6 +73,7 @@ class StateFile {
     SideFile addresses_;
     SideFile lost_;
     SideFile seeds_;
+    SideFile silence_;
     std::uint64_t id_ = 0;
 };
 

@@ -7,6 +7,7 @@
 #include <chrono>
 #include <string>
 
+#include "detector/base/result.hpp"
 #include "membership/document.hpp"
 #include "membership/follow.hpp"
 #include "membership/problem.hpp"
@@ -54,6 +55,11 @@ class ClusterSource {
 
     // Reports request outcomes for a service. An empty document only marks the service as used.
     virtual void take_answers(const std::string& /*service*/, const Document& /*answers*/) {}
+
+    // Cluster::forget() for an embedded member. An agent gets a request on its own connection.
+    virtual Status forget(const std::string& /*name*/) {
+        return Error{ErrorCode::Unsupported, "this cluster can forget no member"};
+    }
 
     // A connection that takes registrations as services.sock does (LOCAL_API.md section 6), or -1.
     virtual int connect() { return -1; }

@@ -95,6 +95,8 @@ class Bootstrap {
     [[nodiscard]] std::vector<Endpoint> spent_seeds() const;
     [[nodiscard]] Document seeds_document() const;
 
+    [[nodiscard]] const std::vector<Seed>& seeds() const { return seeds_.seeds(); }
+
     [[nodiscard]] bool has_seeds() const { return !seeds_.seeds().empty(); }
 
   private:

@@ -220,6 +220,13 @@ void EventRecorder::record_problem(const Problem& problem,
     announce(std::move(event), wall, events);
 }
 
+void EventRecorder::record_silence(Silence change, WallTime wall, std::vector<Event>& events) {
+    Event event;
+    event.type = EventType::Silence;
+    event.silence = std::move(change);
+    announce(std::move(event), wall, events);
+}
+
 void EventRecorder::record_services(MemberInfo member,
                                     const std::vector<ServiceInstance>& changed,
                                     WallTime wall,

@@ -89,6 +89,9 @@ class EventRecorder {
     // Appends an event that says why the view may be stale.
     void record_problem(const Problem& problem, WallTime wall, std::vector<Event>& events);
 
+    // Appends an event about silent seeds and members; see Event::silence.
+    void record_silence(Silence change, WallTime wall, std::vector<Event>& events);
+
     // Brings the ring up to date with the changes since the last call. Appends ring events if its
     // digest has changed.
     void renew_ring(WallTime wall, std::vector<Event>& events);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -33,6 +34,21 @@ struct LostMember {
     bool operator==(const LostMember&) const = default;
 };
 
+// A peer that has instances with a handoff state; see diagnosis/silence_watch.hpp.
+struct StatefulPeer {
+    Endpoint address;
+    std::set<std::string> services = {};
+    bool is_silent = false;
+
+    bool operator==(const StatefulPeer&) const = default;
+};
+
+// Why a seed doesn't count as silent; see bootstrap/seed_watch.hpp.
+enum class SeedRelease : std::uint8_t {
+    Left,
+    Forgotten,
+};
+
 struct SavedState {
     std::uint64_t generation = 0;
     std::vector<Endpoint> peers;
@@ -51,6 +67,8 @@ struct SavedState {
     std::set<Endpoint> excused_seeds = {};
     // The last run was of a version that didn't save those. So any seed may have been a member.
     bool is_from_before_seeds = false;
+    std::map<std::string, StatefulPeer> stateful_peers = {};  // by name
+    std::map<Endpoint, SeedRelease> released_seeds = {};
 
     bool operator==(const SavedState&) const = default;
 };

@@ -105,6 +105,8 @@ class SharedView {
 
     [[nodiscard]] const Problem& problem() const { return rest_.problem(); }
 
+    [[nodiscard]] const Silence& silence() const { return rest_.silence(); }
+
     [[nodiscard]] Ring build_ring() const { return copy().build_ring(); }
 
     // The view that a program has after the same events. O(members).

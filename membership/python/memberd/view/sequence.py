@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, NamedTuple
 
 from ..base.problem import Problem
 from .connection import INFO_ID, AgentConnection
@@ -16,6 +16,14 @@ from .takeover import TAKEOVER_TIMES, Takeover
 EVENTS_KEPT_MAX = 65_536
 
 View = dict[str, dict[str, Any]]  # members by name, each as the map of LOCAL_API.md section 3
+
+
+class Silence(NamedTuple):
+    """The seeds and members that may be running beyond a network partition: LOCAL_API.md section 9."""
+
+    seeds: list[str]
+    seeks_cluster: bool
+    members: dict[str, list[str]]  # the services of which each had an instance with a handoff state
 
 
 class EventSequence:
@@ -41,6 +49,7 @@ class EventSequence:
         self.agent = ""  # the name of the agent's member
         self.restart_grace_s = RESTART_GRACE_S
         self.takeover = Takeover()
+        self.silence = Silence([], False, {})
         self.gaps = 0  # how often this process has lost events
         self.changed_members: set[str] | None = None  # since clear_changed_members(); None: any
         self._has_new_reports = False
@@ -108,6 +117,7 @@ class EventSequence:
         self._replace_view(payload["epoch"], payload["seq"], {member["name"]: member for member in members})
         self.restart_grace_s = payload.get("restart_grace_s", RESTART_GRACE_S)
         self.takeover.times = {**TAKEOVER_TIMES, **payload.get("takeover", {})}
+        self._apply_silence(payload.get("silence", {}), {})
         self.epoch, self.seq = payload["epoch"], payload["seq"]
         self._connection.on_snapshot_applied()
         self._staleness.note_snapshot()
@@ -146,6 +156,8 @@ class EventSequence:
                 self._apply_problem(event)
             if event["type"] == "keys":
                 self._apply_report(event["name"], event["keys"])
+            if event["type"] == "silence":
+                self._apply_silence(event["silence"], self.silence.members)
             if "member" in event:
                 is_new = True
                 self._apply_member(event["member"], event["type"] == "forgotten")
@@ -153,6 +165,11 @@ class EventSequence:
 
     def _apply_problem(self, document: dict[str, str]) -> None:
         self._on_problem(Problem(document["kind"], document["text"]))
+
+    def _apply_silence(self, change: dict[str, Any], earlier: dict[str, list[str]]) -> None:
+        members = {name: services for name, services in {**earlier, **change.get("members", {})}.items() if services}
+        self.silence = Silence(change.get("seeds", []), change.get("seeks_cluster", False), members)
+        self._has_new_reports = True
 
     def _apply_report(self, name: str, report: dict[str, int]) -> None:
         for entry in self.view.get(name.rsplit("/", 2)[0], {}).get("services", ()):
