@@ -315,16 +315,17 @@ class Cluster {
                                  const ShardOptions<T>& options);
 
     // As serve(), for a program that keeps state by key. A new owner serves a key only after the
-    // old owner has flushed it. A crash, a network partition or a timeout can still lose writes:
-    // see docs/HANDOFF.md.
+    // old owner has flushed it. With `take` and replicas, an acknowledged write is lost only if
+    // every process that stored it ends: see docs/HANDOFF.md.
     //
-    //     auto me = cluster.keep("game", 7000, {.give = write, .forget = forget});
+    //     auto me = cluster.keep("game", 7000, {.take = fetch, .forget = evict, .copies = 2});
     //     if (const auto held = me.hold(player)) { ... }  // for each request; false: ask the owner
     //
     // The instance gets its keys once the program listens on its port. It hands them off at
     // stop(), or when the last handle or the Cluster ends. So it does at a SIGTERM that is neither
     // handled nor blocked, and at exit() if the main thread calls both keep() and exit().
-    // Throws ClusterError if an option is out of range.
+    // Throws ClusterError if an option is out of range, or if KeepOptions::may_lose_writes is
+    // needed.
     [[nodiscard]] MEMBERD_ABI Keeping keep(const std::string& service,
                                            std::uint16_t port,
                                            const KeepOptions& options);
@@ -363,6 +364,11 @@ class Cluster {
     // behind, it gets one change for each member that differs. Its thread, its exceptions and its
     // end are as with Service::subscribe_moves().
     MEMBERD_ABI Subscription subscribe_members(std::function<void(const MemberChange&)> function);
+
+    // As `memberctl forget`: declares that a silent member or seed is lost for good, so that no
+    // handoff waits for it. If it still runs, writes may be lost. Throws ClusterError if the member
+    // is live or unknown, or if this user is neither root nor the agent's.
+    MEMBERD_ABI void forget(const std::string& name);
 
     // The members and all that they offer. O(members): it copies them.
     [[nodiscard]] MEMBERD_ABI View view() const;

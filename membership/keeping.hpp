@@ -38,6 +38,10 @@ struct KeepOptions {
     std::function<void(const std::string&)> on_problem = {};
     std::string check = {};
     std::vector<std::string> listens = {};
+    // Accepts that a crash, a network partition or a timeout loses acknowledged writes. `give` and
+    // `take` need this, unless there is `take` with `copies` above 1. With replicas, it lets both
+    // sides of a partition go on.
+    bool may_lose_writes = false;
 };
 
 class HandoffDriver;

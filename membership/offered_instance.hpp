@@ -5,6 +5,7 @@
 #pragma once
 
 #include <chrono>
+#include <map>
 #include <optional>
 #include <string>
 #include <sys/types.h>
@@ -53,8 +54,8 @@ class OfferedInstance : public Offer {
         return is_wanted ? told_ == wanted() : !may_be_listed_;
     }
 
-    // A tag that the library adds to the registration, without changing the program's own tags.
-    std::optional<std::pair<std::string, std::string>> library_tag;
+    // The tags that the library adds to the registration, without changing the program's own tags.
+    std::map<std::string, std::string> library_tags;
     std::vector<std::string> addresses;  // of this process's network interfaces, such as "10.0.0.9"
 
     bool has_only_copy = false;     // See Handoff::has_only_copy().

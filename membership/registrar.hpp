@@ -116,10 +116,10 @@ class Registrar {
     void offer_keys(RegisteredInstance& place,
                     const std::optional<KeyReport>& keys,
                     std::optional<std::uint32_t> weight_milli);
-    // The same, together with OfferedInstance::library_tag and `obstacle`.
+    // The same, together with OfferedInstance::library_tags and `obstacle`.
     void offer_handoff_state(RegisteredInstance& place,
                              const KeyReport& keys,
-                             std::optional<std::pair<std::string, std::string>> tag,
+                             std::map<std::string, std::string> tags,
                              const OfferedInstance::Obstacle& obstacle);
     // Passes the problem to the application's `on_problem`.
     void complain(const RegisteredInstance& place, const std::string& problem);

@@ -83,6 +83,13 @@ KeepOptions checked_options(KeepOptions options) {
     if (options.limit < 0ms) {
         throw ClusterError("limit must not be negative");
     }
+    if ((options.give || options.take) && !(options.take && options.copies > 1) &&
+        !options.may_lose_writes) {
+        throw ClusterError(
+            "keep() with give or take loses acknowledged writes in a crash, unless it has take and "
+            "copies above 1. Use shard(), or a new service with take and copies = 2, or accept the "
+            "loss with may_lose_writes = true");
+    }
     options.limit = std::min(options.limit, HandoffDriver::kWaitMax);
     return options;
 }
@@ -386,6 +393,7 @@ UntypedShard Cluster::untyped_shard(const std::string& service,
                              .check = options.check,
                              .listens = options.listens};
     if (entries->is_write_behind()) {
+        keep_options.may_lose_writes = true;  // The program has chosen that with `save_after`.
         keep_options.give = [entries](const Keys& keys) { entries->give(keys); };
     }
     Keeping keeping = keep(service, port, keep_options);
@@ -450,6 +458,21 @@ Lease Cluster::lease_with_freeze_timeout(const std::string& name,
         throw ClusterError(taken.error().text);
     }
     return *std::move(taken);
+}
+
+void Cluster::forget(const std::string& name) {
+    core_->begin();
+    if (core_->runtime_dir.empty()) {
+        const std::lock_guard lock(core_->mutex);
+        return throw_if_failed(core_->source->forget(name));
+    }
+    Result<Client> client = Client::open(core_->runtime_dir);
+    const Result<Answer> answer = client
+                                      ? client->request("forget", {{"name", name}}, kServeTimeout)
+                                      : Result<Answer>(client.error());
+    if (!answer || !answer->ok) {
+        throw ClusterError(answer ? answer->message : answer.error().text);
+    }
 }
 
 View Cluster::view() const {

@@ -26,7 +26,11 @@ memberd_add_script(net keep net/keep_test.py ${memberd})
 memberd_add_script(net keep-faults net/keep_faults_test.py ${memberd} ${memberctl})
 memberd_add_script(net keep-faults-short net/keep_faults_test.py ${memberd} ${memberctl}
                    KeepFaults.test_a_crash_loses_only_unsaved_changes_and_no_replicated_ones)
-memberd_mark_release(net:keep-faults)
+memberd_add_script(net keep-silence net/keep_silence_test.py ${memberd} ${memberctl})
+memberd_add_script(net keep-silence-short net/keep_silence_test.py ${memberd} ${memberctl}
+                   GuardedKeep.test_one_copy_is_refused_unless_the_program_accepts_the_loss
+                   GuardedKeep.test_no_service_is_founded_while_a_silent_member_had_an_instance)
+memberd_mark_release(net:keep-faults net:keep-silence)
 if(TARGET memberd::member)
   add_executable(keep_endings ${here}/programs/keep_endings.cpp)
   target_link_libraries(keep_endings PRIVATE memberd::testing memberd_options)
@@ -46,7 +50,7 @@ set(kv ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DIR}/chaos/kv/run --bin ${CMAKE_RUNTIM
 set(half_in_cpp --store $<TARGET_FILE:kv_store> --store ${PROJECT_SOURCE_DIR}/chaos/kv/store)
 memberd_add_command(net kv ${kv} --members 5 --faults 7 --keys 500 ${half_in_cpp})
 memberd_mark_long(net:shard net:shard-requests net:kv)
-set_tests_properties(net:keep-faults PROPERTIES TIMEOUT 900 COST 105)  # It mostly waits, so it begins early.
+set_tests_properties(net:keep-faults net:keep-silence PROPERTIES TIMEOUT 900 COST 105)  # It mostly waits, so it begins early.
 set_tests_properties(net:kv net:shard net:shard-requests PROPERTIES COST 85)  # They wait for a minute, so they begin early.
 
 memberd_add_system_test(chat 100 system/chat_test.py ${memberd})
@@ -92,7 +96,7 @@ memberd_add_slow_test(kv 900 ${kv} --members 6 --faults 50 --keys 5000 ${half_in
 memberd_add_slow_test(kv-copies 600 ${kv} --members 5 --faults 9 --keys 500 --only kill,kill-member --break copies)
 memberd_add_slow_test(kv-hand-over 600 ${kv} --members 5 --faults 9 --keys 500 --only kill,drain --break hand-over)
 if(TARGET memberd::member)
-  memberd_add_slow_test(keep 300 ${CMAKE_COMMAND} -E env KEEP_FAULTS=50 KEEP_KEYS=5000 $<TARGET_FILE:member_tests> --gtest_filter=Keep.*)
+  memberd_add_slow_test(keep 300 ${CMAKE_COMMAND} -E env KEEP_FAULTS=50 KEEP_KEYS=5000 KEEP_SCHEDULES=40 $<TARGET_FILE:member_tests> --gtest_filter=Keep.*)
   add_dependencies(slow_test_programs member_tests)
 endif()
 add_dependencies(slow_test_programs kv_store)

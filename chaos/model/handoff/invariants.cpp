@@ -6,17 +6,28 @@
 
 namespace memberd::handoff::model {
 
-// What only crashed or absent processes had is no longer owed.
+std::uint8_t Model::best_kept(std::size_t key) const {
+    std::uint8_t best = w_.database[key];
+    for (std::size_t i = 0; i < kMachines; ++i) {
+        const Machine& m = w_.machines[i];
+        if (m.state != 0 && !m.is_absent && !has_bit(w_.left, i) && has_bit(process(i).has, key)) {
+            best = std::max(best, m.values[key]);
+        }
+    }
+    return best;
+}
+
+// What only crashed or absent processes had is no longer owed. No guarded process counts as absent.
 void Model::forgive_losses() {
     for (std::size_t key = 0; key < kKeys; ++key) {
-        std::uint8_t best = w_.database[key];
-        for (std::size_t i = 0; i < kMachines; ++i) {
-            const Machine& m = w_.machines[i];
-            if (m.state != 0 && !m.is_absent && has_bit(process(i).has, key)) {
-                best = std::max(best, m.values[key]);
-            }
-        }
-        w_.owed[key] = std::min(w_.owed[key], best);
+        w_.owed[key] = std::min(w_.owed[key], best_kept(key));
+    }
+}
+
+void Model::check_guarded() {
+    for (std::size_t key = 0; key < kKeys && is_guarded() && !w_.has_split_brain; ++key) {
+        require(best_kept(key) >= w_.owed[key],
+                "invariant 4: a process drops the last copy of a write");
     }
 }
 
@@ -41,6 +52,9 @@ void Model::check_eviction(std::size_t i) {
 // lose only what needs `give`, and only after they have waited for the callback. A stop ends at the
 // limit in any case.
 void Model::check_stuck_loss(std::size_t i) {
+    if (is_guarded()) {
+        return;
+    }
     const Machine& m = w_.machines[i];
     const bool is_any_absent = std::any_of(w_.machines.begin(), w_.machines.end(),
                                            [](const Machine& each) { return each.is_absent; });
@@ -87,6 +101,7 @@ bool Model::write(std::size_t i, std::size_t key, Mask replicas, std::uint32_t f
 Mask Model::serve() {
     const auto away = std::count_if(w_.machines.begin(), w_.machines.end(),
                                     [](const Machine& m) { return m.is_absent; });
+    check_guarded();
     Mask read = 0;
     Mask written = 0;
     for (std::size_t i = 0; i < kMachines; ++i) {
@@ -103,16 +118,21 @@ Mask Model::serve() {
             w_.has_split_brain |=
                 setup_.program >= Program::Replicas && away > 1 && !w_.machines[i].is_absent;
             const std::uint8_t cached = w_.machines[i].values[key];
+            const bool is_current = (cached != 0 ? cached : w_.database[key]) >= w_.owed[key];
+            const bool is_written =
+                write(i, key, admitted.replicas[key], admitted.fingerprints[key]);
+            if (is_guarded() && !is_written) {
+                continue;  // Its replicas confirm each read too.
+            }
             if (!w_.has_split_brain) {
-                require(!has_bit(read, key) && (holder == 0 || w_.machines[holder - 1].is_absent ||
-                                                w_.request_ticks >= kLimit),
+                require(!has_bit(read, key) &&
+                            (holder == 0 || (is_guarded() && w_.has_had_fault) ||
+                             w_.machines[holder - 1].is_absent || w_.request_ticks >= kLimit),
                         "invariant 1: two processes serve a key");
-                require((cached != 0 ? cached : w_.database[key]) >= w_.owed[key],
-                        "invariant 2: a process serves a stale value, or none");
+                require(is_current, "invariant 2: a process serves a stale value, or none");
             }
             read |= bit(key);
-            written |= write(i, key, admitted.replicas[key], admitted.fingerprints[key]) ? bit(key)
-                                                                                         : Mask();
+            written |= is_written ? bit(key) : Mask();
             normalize(key);
         }
     }
@@ -129,7 +149,12 @@ void Model::check_at_rest(Mask served) {
                      !(process(i).outputs.is_off_ring && has_open_fault());
         is_only_stuck &= m.pause < Pause::Process && m.agent == Agent::Up;
     }
-    if (has_owner && (!has_open_fault() || is_only_stuck)) {
+    // A guarded service may wait while a fault lasts, but not if two of three instances are well.
+    const bool is_one_of_three =
+        setup_.running == kMachines && setup_.events - w_.events_left == 1 && w_.requester == 0 &&
+        std::none_of(w_.machines.begin(), w_.machines.end(),
+                     [](const Machine& m) { return m.pause == Pause::Process; });
+    if (has_owner && (!has_open_fault() || (is_guarded() ? is_one_of_three : is_only_stuck))) {
         require(served == kAllKeys, "invariant 3: a key is never served");
     }
     if (!has_open_fault()) {

@@ -8,6 +8,7 @@
 #include <iostream>
 #include <iterator>
 #include <optional>
+#include <span>
 #include <sstream>
 #include <string>
 #include <string_view>
@@ -26,8 +27,8 @@ constexpr std::string_view kUsage =
     "handoff_model [--quick]    check the invariants; the exit code is 1 if one fails\n"
     "handoff_model --traces     print calls and their results, for the replay in Python\n"
     "handoff_model PROGRAM RUNNING EVENTS [ordered | delayed] [coarse] [odd] [unreduced]\n"
-    "              [sample]\n"
-    "  PROGRAM   write-behind, write-through, transfer, replicas or replicas-give\n"
+    "              [sample] [apart] [refusing]\n"
+    "  PROGRAM   write-behind, write-through, transfer, replicas, replicas-give or guarded\n"
     "  RUNNING   how many instances run at first: 1 to 3\n"
     "  EVENTS    how many, or which: 'kill-agent(a)' 'stop(b)' 'start(b)'. The others are crash,\n"
     "            stall, freeze, hang-callback, stop-agent, isolate, unreach and slow-request.\n"
@@ -35,7 +36,9 @@ constexpr std::string_view kUsage =
     "  ordered   the processes take their steps in one fixed order, not in all\n"
     "  delayed   a process may see the news of one peer before that of the other\n"
     "  coarse    events and repairs come only while all processes wait\n"
-    "  odd       the instance on c has other `copies` and another `limit`\n"
+    "  odd       the instance on c has other `copies` and another `limit`, or is unguarded\n"
+    "  apart     c is isolated before it has met the others\n"
+    "  refusing  the seeds beyond a partition refuse connections, so they aren't silent\n"
     "  unreduced tell states apart that have the same future\n"
     "  sample    5000 random schedules\n";
 
@@ -84,9 +87,23 @@ constexpr std::array kQuickSearches{
     "replicas 2 start(c) odd",
     "replicas 2 stall(a) stop-agent(b) ordered",
     "write-behind 2 stall(b) kill-agent(a) ordered",
+    "guarded 2 isolate(a) ordered",
+    "guarded 3 isolate(a) ordered",
+    "guarded 2 start(c) isolate(a) ordered",
+    "guarded 3 isolate(c) crash(b) ordered",
+    "guarded 2 isolate(b) crash(b) start(b) ordered coarse refusing",
+    "guarded 2 isolate(b) start(c) crash(a) isolate(c) ordered coarse refusing",
+    "guarded 2 start(c) apart ordered",
+    "guarded 2 start(c) apart refusing ordered",
+    "guarded 2 start(c) stall(c) ordered",
+    "guarded 2 stop(a) freeze(a) ordered",
+    "guarded 2 slow-request(a) start(c) ordered",
+    "guarded 2 crash(a) start(a) ordered",
+    "guarded 1 start(b) crash(a) ordered",
+    "guarded 2 start(c) stop(a) odd ordered",
 };
-constexpr std::array kProgramNames{"write-behind", "write-through", "transfer", "replicas",
-                                   "replicas-give"};
+constexpr std::array kProgramNames{"write-behind", "write-through", "transfer",
+                                   "replicas",     "replicas-give", "guarded"};
 constexpr std::size_t kDepthMax = 1000;  // Only a livelock gets there.
 constexpr const char* kLivelock = "invariant 3: a livelock";
 
@@ -297,6 +314,8 @@ std::optional<Setup> setup_of(const Words& words) {
                 .running = std::stoul(words[1]),
                 .delays_each_report = has_word(words, "delayed"),
                 .has_odd_one = has_word(words, "odd"),
+                .starts_apart = has_word(words, "apart"),
+                .do_seeds_refuse = has_word(words, "refusing"),
                 .is_ordered = has_word(words, "ordered"),
                 .is_coarse = has_word(words, "coarse"),
                 .is_reduced = !has_word(words, "unreduced")};
@@ -305,7 +324,8 @@ std::optional<Setup> setup_of(const Words& words) {
     for (std::size_t i = has_count ? 3 : 2; i < words.size(); ++i) {
         if (has_word(events, words[i].c_str())) {
             setup.script.push_back(words[i]);
-        } else if (!has_word({"ordered", "delayed", "coarse", "odd", "sample", "unreduced"},
+        } else if (!has_word({"ordered", "delayed", "coarse", "odd", "sample", "unreduced", "apart",
+                              "refusing"},
                              words[i].c_str())) {
             return std::nullopt;
         }
@@ -331,7 +351,7 @@ bool run_search(const Words& words, Checks& checks) {
 
 Words full_searches() {
     Words searches(kQuickSearches.begin(), kQuickSearches.end());
-    for (const std::string program : kProgramNames) {
+    for (const std::string program : std::span(kProgramNames).first(kProgramNames.size() - 1)) {
         for (const char* const scope :
              {" 2 1 delayed", " 3 1", " 1 2 ordered", " 2 2 ordered", " 2 3 delayed sample",
               " 3 3 delayed sample", " 2 3 odd sample"}) {
@@ -341,6 +361,11 @@ Words full_searches() {
     searches.insert(searches.end(),
                     {"write-behind 3 2 ordered", "transfer 3 2 ordered", "replicas 3 2 ordered",
                      "write-behind 1 3 ordered", "replicas 2 start(c) crash(a) start(a) delayed"});
+    searches.insert(searches.end(),
+                    {"guarded 2 1 delayed", "guarded 3 1", "guarded 1 2 ordered refusing",
+                     "guarded 2 2 ordered refusing", "guarded 3 2 ordered coarse refusing",
+                     "guarded 2 3 start(c) apart ordered coarse",
+                     "guarded 3 4 isolate(a) refusing sample", "guarded 2 4 refusing sample"});
     // One search for each first event, because all together need more than 10 GB.
     for (const std::string program : {"write-behind", "transfer", "replicas"}) {
         for (const std::string& event : all_events()) {

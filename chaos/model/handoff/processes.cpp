@@ -81,6 +81,13 @@ ServiceView Processes::view_of(const Input& input) {
                                                   state.config.copies);
     view.link = {input.contact, input.returns, input.epoch};
     view.is_cut_off = input.is_cut_off;
+    for (std::size_t i = 0; i < kMachines; ++i) {
+        if (has_bit(input.silent, i)) {
+            view.silent_host = *view.silent_members.insert(member_name(i, false)).first;
+        }
+    }
+    view.silent_seed = input.has_silent_seed ? "seed" : "";
+    view.unix_ms = 1 + state.machine;
     return view;
 }
 
@@ -171,9 +178,10 @@ std::uint32_t Processes::intern(ProcessState state) {
             .first->second;
     const WireState& wire = state.outputs.wire;
     const KeyReport& r = wire.report;
-    const auto [number, is_new_wire] = wire_numbers_.try_emplace(
-        {{r.run, r.ring, r.step, r.agreed, r.support, r.limit_ms}, wire.pins_tag},
-        static_cast<Shown>(4 * wires_.size()));
+    const auto [number, is_new_wire] =
+        wire_numbers_.try_emplace({{r.run, r.ring, r.step, r.agreed, r.support, r.limit_ms},
+                                   wire.pins_tag + '|' + wire.history_tag},
+                                  static_cast<Shown>(4 * wires_.size()));
     if (is_new_wire) {
         wires_.push_back(wire);
     }

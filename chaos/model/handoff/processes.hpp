@@ -73,6 +73,9 @@ struct Input {
     bool is_cut_off = false;
     bool is_holding = false;
     bool is_renamed = false;
+    Mask silent = 0;  // the silent machines that had an instance, as far as its agent knows
+    bool has_silent_seed = false;
+    std::uint16_t unused = 0;
 
     bool operator==(const Input&) const = default;
 };

@@ -67,11 +67,23 @@ struct HandoffInspector {
                 continue;
             }
             h.add(peer.version, peer.round, peer.step, peer.agreed, peer.support,
-                  peer.limit.count());
+                  peer.limit.count(), peer.knows_ring, peer.founded_ms);
             h.texts(peer.pins);
             if (!peer.is_late && (peer.version != s.version || peer.step != Step::Evicted)) {
                 h.age(since, std::max(peer.limit, kAnswerTimeout));
             }
+        }
+    }
+
+    static void hash_guard(const Handoff& rules, Hasher& h) {
+        h.add(rules.wait_.kind, rules.agreements_.founded_ms_, rules.quorum_.agreed_.size(),
+              rules.quorum_.was_out_of_contact_, rules.quorum_.knows_ring_);
+        h.text(rules.wait_.name);
+        for (const auto& ring : rules.quorum_.agreed_) {
+            h.ring(ring);
+        }
+        for (const Quorum::Round& round : rules.quorum_.later_) {
+            h.add(round.version, round.are_all_guarded, round.is_confirmed, round.has_pins);
         }
     }
 
@@ -101,7 +113,7 @@ struct HandoffInspector {
             })) {
             h.age(s.progress_at, rules.own_limit() + kLimitMargin / 2);
         }
-        if (has_replicas) {
+        if (has_replicas && !rules.config_.is_guarded) {
             h.age(s.cut_off_at, kPartitionTimeout);
         }
         if (!s.own_pins.empty() || rules.limit_.stage() == Stuck::Fetchable ||
@@ -109,7 +121,8 @@ struct HandoffInspector {
             h.age(s.ring_changed_at, rules.own_limit());
         }
         if (!s.is_round_agreed || !s.round_pins.empty()) {
-            h.age(s.waiting_since, kPartitionTimeout);
+            h.age(s.waiting_since,
+                  rules.config_.is_guarded ? rules.own_limit() : kPartitionTimeout);
         }
         h.ring(s.ring);
         h.members(*s.ring);
@@ -121,6 +134,7 @@ struct HandoffInspector {
                   r.source, r.is_pinned);
         }
         hash_peers(s, now, detail, h);
+        hash_guard(rules, h);
         if (const auto& absence = s.absence) {
             h.add(absence->is_long, absence->may_be_declared_dead, absence->has_asked_peers,
                   absence->may_flush_alone);
@@ -170,7 +184,7 @@ bool Rules::has(std::uint64_t key_hash) const {
 Outputs Rules::take_outputs() {
     return {handoff_.wire_state(),
             handoff_.take_notices(),
-            handoff_.is_stuck() || !handoff_.refused_by().empty(),
+            handoff_.is_off_ring(),
             handoff_.is_settled(),
             handoff_.has_handed_off(),
             handoff_.is_stuck() && HandoffInspector::is_absent(handoff_),

@@ -15,6 +15,12 @@ World Model::initial() {
             w_ = next.front().world;
         }
     }
+    if (setup_.starts_apart) {
+        w_.isolated = kMachines;
+        w_.isolated_ticks = kDetected;
+        w_.hosts.back() = 0;
+        w_.has_split_brain = setup_.do_seeds_refuse;
+    }
     w_.events_left = setup_.events;
     w_.calm_ticks = 0;
     return w_;
@@ -133,7 +139,7 @@ std::vector<Action> Model::faults_and_repairs() {
                                     has_bit(processes.admit(input(i, Call::AdmitOwner)).keys, 0));
         offer(Act::Resume, m.pause != Pause::None && m.pause_ticks >= kDetected);
         offer(Act::ReturnAgent, m.agent == Agent::Down);
-        offer(Act::RenameAgent, m.agent == Agent::Down && !m.is_renamed);
+        offer(Act::RenameAgent, m.agent == Agent::Down && !m.is_renamed && !is_guarded());
         offer(Act::Heal, w_.isolated == i + 1 && w_.isolated_ticks >= kDetected);
         offer(Act::Reach, w_.unreached == i + 1);
         offer(Act::EndRequest, w_.requester == i + 1 && runs(i));

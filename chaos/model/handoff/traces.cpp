@@ -15,7 +15,8 @@ namespace {
 
 Document wire_document(const WireState& wire) {
     const KeyReport& r = wire.report;
-    return Document::array({r.run, r.ring, r.step, r.agreed, r.support, r.limit_ms, wire.pins_tag});
+    return Document::array(
+        {r.run, r.ring, r.step, r.agreed, r.support, r.limit_ms, wire.pins_tag, wire.history_tag});
 }
 
 }  // namespace
@@ -38,6 +39,8 @@ void Processes::write_trace(std::uint32_t number, std::ostream& out) {
             call["view"] =
                 Document::array({view.name, static_cast<int>(input->contact), input->returns,
                                  input->epoch, input->is_cut_off, input->is_holding});
+            call["silence"] = Document::array(
+                {view.silent_members, view.silent_host, view.silent_seed, view.unix_ms});
             call["instances"] = Document::array();
             for (const RingMember& member : view.ring->table().ring().members()) {
                 call["instances"].push_back(
@@ -68,7 +71,7 @@ void Processes::write_trace(std::uint32_t number, std::ostream& out) {
     }
     out << Document{{"config",
                      Document::array({config.copies, config.limit.count(), config.has_give,
-                                      config.has_take, states_[number].random})},
+                                      config.has_take, config.is_guarded, states_[number].random})},
                     {"keys", keys_},
                     {"calls", std::move(calls)}}
                .dump()

@@ -117,6 +117,11 @@ Input Model::input(std::size_t i, Call call) const {
     if (has_view) {
         in.is_cut_off = w_.isolated == i + 1 && w_.isolated_ticks >= kDetected;
         in.is_holding = w_.requester == i + 1;
+        for (std::size_t peer = 0; peer < kMachines && is_guarded(); ++peer) {
+            in.silent |= has_bit(w_.hosts[i], peer) && m.view[peer] == 0 ? bit(peer) : Mask();
+            in.has_silent_seed |=
+                !setup_.do_seeds_refuse && !can_reach(i, peer) && w_.isolated_ticks >= kDetected;
+        }
     }
     return in;
 }
@@ -136,6 +141,7 @@ void Model::perform(Action action) {
         hear(i, kAllMachines);
     } else if (action.act == Act::ReturnAgent || action.act == Act::RenameAgent) {
         m.agent = Agent::Up;
+        w_.left &= static_cast<Mask>(~bit(i));
         m.is_renamed = m.is_renamed || action.act == Act::RenameAgent;
         ++m.returns;
         ++m.epoch;
@@ -150,7 +156,8 @@ void Model::perform(Action action) {
         w_.unreached = 0;
     } else if (action.act == Act::EndRequest) {
         // After a limit, only the replicas or a row version can refuse the write.
-        if (w_.request_replicas != bit(i) || (!m.is_absent && w_.request_ticks < kLimit)) {
+        if (w_.request_replicas != bit(i) || is_guarded() ||
+            (!m.is_absent && w_.request_ticks < kLimit)) {
             write(i, 0, w_.request_replicas, w_.request_fingerprint);
         }
         w_.requester = w_.request_ticks = w_.request_replicas = 0;
@@ -167,6 +174,33 @@ void Model::perform(Action action) {
     } else {
         wait();
     }
+    gossip();
+}
+
+// Each agent learns which of the machines that it reaches have an instance.
+void Model::gossip() {
+    const auto is_up = [this](std::size_t i) {
+        return w_.machines[i].agent != Agent::Down && w_.machines[i].pause != Pause::Machine;
+    };
+    for (std::size_t i = 0; i < kMachines && is_guarded(); ++i) {
+        for (std::size_t peer = 0; peer < kMachines; ++peer) {
+            if (peer != i && is_up(i) && is_up(peer) && can_reach(i, peer)) {
+                w_.hosts[i] &= static_cast<Mask>(~bit(peer));
+                w_.hosts[i] |= w_.machines[peer].state != 0 ? bit(peer) : Mask();
+            }
+        }
+    }
+}
+
+// An instance whose member has left counts as ended. A known loss: if it still has keys, and its
+// agent returns, two histories meet.
+void Model::leave(std::size_t i) {
+    for (std::size_t peer = 0; peer < kMachines; ++peer) {
+        w_.hosts[peer] &= static_cast<Mask>(can_reach(i, peer) ? ~bit(i) : ~0);
+    }
+    w_.left |= bit(i);
+    w_.has_split_brain |= process(i).has != 0;
+    forgive_losses();
 }
 
 void Model::cause(Action action) {
@@ -190,7 +224,7 @@ void Model::cause(Action action) {
         m.agent = Agent::Leaving;
     } else if (act == Act::Isolate) {
         w_.isolated = static_cast<std::uint8_t>(i + 1);
-        w_.has_split_brain = true;
+        w_.has_split_brain |= !is_guarded();
     } else if (act == Act::Unreach) {
         w_.unreached = static_cast<std::uint8_t>(i + 1);
     } else if (act == Act::SlowRequest) {
@@ -209,9 +243,11 @@ void Model::cause(Action action) {
 void Model::start(std::size_t i) {
     const Program program = setup_.program;
     Config config{.copies = program >= Program::Replicas ? 2U : 1U,
-                  .has_give = program != Program::WriteThrough && program != Program::Replicas,
-                  .has_take = !has_database()};
-    if (setup_.has_odd_one && i == kMachines - 1) {
+                  .has_give = program != Program::WriteThrough && program != Program::Replicas &&
+                              !is_guarded(),
+                  .has_take = !has_database(),
+                  .is_guarded = is_guarded() && !(setup_.has_odd_one && i == kMachines - 1)};
+    if (setup_.has_odd_one && i == kMachines - 1 && !is_guarded()) {
         config.copies += has_database() ? 0U : 1U;
         config.limit *= 2;
     }
@@ -242,6 +278,7 @@ void Model::note_departure(std::size_t i) {
 void Model::end(std::size_t i) {
     note_departure(i);
     w_.machines[i] = {.lives = w_.machines[i].lives, .is_renamed = w_.machines[i].is_renamed};
+    w_.left &= static_cast<Mask>(~bit(i));
     if (w_.requester == i + 1) {
         w_.requester = w_.request_ticks = w_.request_replicas = 0;
         w_.request_fingerprint = 0;
@@ -267,6 +304,12 @@ void Model::advance(std::size_t i) {
     } else if (is_overdue(i) && !has_database() && (had & ~p.has) != 0) {
         check_eviction(i);  // A stuck instance evicts without `forget`.
     }
+    const auto is_discard = [](const Notice& one) {
+        return one.kind == Notice::Kind::DiscardedAll;
+    };
+    require(!setup_.starts_apart || !setup_.do_seeds_refuse || had == 0 ||
+                std::none_of(p.outputs.notices.begin(), p.outputs.notices.end(), is_discard),
+            "invariant 4: one of two histories is discarded");
     require(w_.requester != i + 1 || !has_bit(p.work_keys, 0), "a callback gets a held key");
     for (std::size_t peer = 0; peer < kMachines; ++peer) {
         const Machine& other = w_.machines[peer];
@@ -306,7 +349,7 @@ void Model::drive(std::size_t i) {
     } else if (m.agent == Agent::Leaving && (is_late || out.has_handed_off)) {
         m.agent = Agent::Down;
         m.phase_ticks = 0;
-        mark_absent(i);
+        is_guarded() ? leave(i) : mark_absent(i);
     } else if (m.phase == Phase::Stopping && (is_late || out.has_handed_off)) {
         const bool is_last = process(i).owners == 0;
         if (setup_.program == Program::WriteBehind && !w_.has_had_fault) {
@@ -435,6 +478,9 @@ void Model::tick(std::size_t i) {
 }
 
 void Model::mark_absent(std::size_t i) {
+    if (is_guarded()) {
+        return;  // An absence excuses nothing.
+    }
     if (published(i) == 0) {
         note_departure(i);
     }

@@ -25,6 +25,7 @@ enum class Program : std::uint8_t {
     Transfer,      // no database and one replica: `take` fetches, and `give` saves nothing
     Replicas,      // no database and two replicas
     ReplicasWithGive,
+    Guarded,  // as Replicas, but without `may_lose_writes`
 };
 
 struct Setup {
@@ -33,7 +34,11 @@ struct Setup {
     std::uint8_t events = 2;
     // False: a process that looks sees the present state of all peers. True: of any subset.
     bool delays_each_report = false;
-    bool has_odd_one = false;  // The third machine has other `copies` and another `limit`.
+    // The third machine has other `copies` and another `limit`; if guarded, `may_lose_writes`
+    // instead.
+    bool has_odd_one = false;
+    bool starts_apart = false;     // The third machine is isolated before it has met the others.
+    bool do_seeds_refuse = false;  // Else the machines beyond a partition are silent seeds.
     // The processes take their steps in one fixed order. Events still come at any point.
     bool is_ordered = false;
     // Events and repairs come only while all processes wait, but a callback may still hang.
@@ -133,6 +138,9 @@ struct World {
     Mask request_replicas = 0;
     bool has_had_fault = false;  // other than a slow request
     bool has_split_brain = false;
+    // Only if guarded: the peers with an instance, as each agent last knew; and who has left.
+    std::array<Mask, kMachines> hosts = {};
+    Mask left = 0;
     std::array<std::uint8_t, 2> unused = {};
 
     bool operator==(const World& other) const;
@@ -164,6 +172,8 @@ class Model {
   private:
     [[nodiscard]] bool has_database() const { return setup_.program <= Program::WriteThrough; }
 
+    [[nodiscard]] bool is_guarded() const { return setup_.program == Program::Guarded; }
+
     [[nodiscard]] const ProcessState& process(std::size_t i) const;
     [[nodiscard]] bool runs(std::size_t i) const;
     [[nodiscard]] bool can_reach(std::size_t from, std::size_t to) const;
@@ -193,6 +203,10 @@ class Model {
     void tick(std::size_t i);
     void mark_absent(std::size_t i);
     void forgive_losses();
+    [[nodiscard]] std::uint8_t best_kept(std::size_t key) const;
+    void check_guarded();
+    void leave(std::size_t i);
+    void gossip();
     void check_eviction(std::size_t i);
     bool write(std::size_t i, std::size_t key, Mask replicas, std::uint32_t fingerprint);
     Mask serve();

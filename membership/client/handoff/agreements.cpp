@@ -18,29 +18,109 @@ bool is_version_of_ring(const SessionState& session, std::uint32_t version) {
     return false;
 }
 
+// False if the peer has only agreed on the empty ring with which an instance begins.
+bool has_served(const State& peer) {
+    return peer.support > 1 || peer.agreed != RingEpoch().version(1);
+}
+
 }  // namespace
+
+// If not, one instance must first adopt the latest agreement, or discard its state.
+bool Agreements::has_one_history(const SessionState& session) const {
+    std::set<std::uint32_t> histories{0, agreed_};
+    for (const auto& [name, peer] : session.peers) {
+        histories.insert(peer.is_late ? 0 : peer.agreed);
+    }
+    return histories.size() <= 2;
+}
+
+std::uint32_t Agreements::next_support(const SessionState& session) const {
+    std::uint32_t support = std::max(support_, inherited_support_);
+    bool is_counted = false;
+    for (const auto& [name, peer] : session.peers) {
+        support = std::max(support, peer.support);
+        is_counted = is_counted || peer.agreed == session.version;
+    }
+    return support + (is_counted ? 0 : session.support_of_ring());
+}
+
+void Agreements::propose_founding(std::uint64_t unix_ms) {
+    if (agreed_ == 0 && founded_ms_ == 0) {
+        founded_ms_ = unix_ms;
+    }
+}
+
+bool Agreements::join_history(Time now, SessionState& session, const std::string& self) {
+    if (agreed_ != 0 || !has_one_history(session)) {
+        return has_one_history(session);
+    }
+    const auto elder =
+        std::find_if(session.peers.begin(), session.peers.end(),
+                     [](const auto& one) { return !one.second.is_late && one.second.agreed != 0; });
+    if (elder == session.peers.end()) {
+        // The founders name their history by the earliest proposal of an owner, which all have
+        // seen.
+        std::set<std::uint64_t> proposals;
+        if (session.has_weight(self)) {
+            proposals.insert(founded_ms_);
+        }
+        for (const auto& [name, peer] : session.peers) {
+            if (session.has_weight(name)) {
+                proposals.insert(peer.founded_ms);
+            }
+        }
+        founded_ms_ = proposals.empty() ? founded_ms_ : *proposals.begin();
+        return true;
+    }
+    // A session takes its peers' history before it fetches, so that it notices when they go on
+    // without it. What it has fetched before was for a founding that hasn't happened.
+    agreed_ = elder->second.agreed;
+    support_ = elder->second.support;
+    founded_ms_ = elder->second.founded_ms;
+    if (std::count(flushed_versions_.begin(), flushed_versions_.end(), agreed_) == 0) {
+        flushed_versions_.push_front(agreed_);
+    }
+    bool had_keys = false;
+    for (MovingRange& range : session.moving.ranges) {
+        had_keys = std::exchange(range.has, false) || had_keys;
+    }
+    if (had_keys) {
+        session.begin_extra_round(now);
+    }
+    return !had_keys;
+}
+
+void Agreements::agree_on_confirmed_round(Time now, SessionState& session) {
+    if (session.ring->has_owners()) {
+        record_agreement(now, session, session.version, next_support(session));
+    }
+    session.is_round_agreed = true;
+}
+
+// Histories without a common ring have different keys, so support can't choose between them.
+bool Agreements::is_foreign(const State& peer) const {
+    return config_.is_guarded && has_diverged(peer) && peer.founded_ms != founded_ms_ &&
+           has_served(peer);
+}
+
+bool Agreements::is_younger_than(const State& peer) const {
+    return is_foreign(peer) && peer.founded_ms < founded_ms_;
+}
 
 bool Agreements::agree_on_round(Time now, SessionState& session, const std::string& self) {
     if (session.is_round_agreed) {
         return true;
     }
-    std::set<std::uint32_t> histories{0, agreed_};
-    std::uint32_t support = std::max(support_, inherited_support_);
-    bool is_counted = false;
     bool skips_busy_peer = false;
     for (const auto& [name, peer] : session.peers) {
-        support = std::max(support, peer.support);
-        is_counted = is_counted || peer.agreed == session.version;
         skips_busy_peer = skips_busy_peer || (peer.is_late && !peer.is_idle());
-        if (!peer.is_late) {
-            histories.insert(peer.agreed);
-        } else if (agreed_ == 0 && peer.agreed != 0 &&
-                   now < session.waiting_since + kPartitionTimeout) {
+        if (peer.is_late && agreed_ == 0 && peer.agreed != 0 &&
+            now < session.waiting_since + kPartitionTimeout) {
             return false;  // A new session may not know all instances yet, so its peers decide.
         }
     }
-    if (histories.size() > 2) {
-        return false;  // One instance must first adopt the latest agreement, or discard its state.
+    if (!has_one_history(session)) {
+        return false;
     }
     // If all replicas of a key may be cut off, delay agreeing on a ring without them: when a
     // partition heals, the missing instances come back one by one.
@@ -52,8 +132,7 @@ bool Agreements::agree_on_round(Time now, SessionState& session, const std::stri
     // it if no key moves: on a ring without owners, or if only idle peers miss a repeated round.
     if (agreed_ == 0 ||
         (session.ring->has_owners() && (!session.is_ring_agreed || skips_busy_peer))) {
-        record_agreement(now, session, session.version,
-                         support + (is_counted ? 0 : session.support_of_ring()));
+        record_agreement(now, session, session.version, next_support(session));
     }
     session.is_round_agreed = true;
     session.waiting_since = now;
@@ -70,6 +149,10 @@ void Agreements::adopt_agreement(Time now, SessionState& session, const State& p
     if (theirs == own.end() ||
         (agreed_ == 0 && std::any_of(session.peers.begin(), session.peers.end(), is_ahead))) {
         return;
+    }
+    // A history that an unguarded instance shares counts as the oldest, as that instance does.
+    if (config_.is_guarded && (agreed_ == 0 || agreed_ == peer.agreed)) {
+        founded_ms_ = agreed_ == 0 ? peer.founded_ms : std::min(founded_ms_, peer.founded_ms);
     }
     if (std::find(theirs + 1, own.end(), agreed_) != own.end()) {
         support_ = std::max(support_, peer.support + 1);
@@ -91,20 +174,20 @@ void Agreements::remember_flushed(std::uint32_t version) {
 }
 
 bool Agreements::is_outranked_by(const State& peer) const {
-    return has_diverged(peer) &&
+    return has_diverged(peer) && !is_foreign(peer) &&
            std::pair(peer.support, peer.agreed) > std::pair(support_, agreed_);
 }
 
 bool Agreements::missed_only_present_ring(const SessionState& session,
                                           const SessionState::Peer& peer) const {
-    return copies_ == 1 && session.settled_ring != nullptr && has_diverged(peer) &&
+    return config_.copies == 1 && session.settled_ring != nullptr && has_diverged(peer) &&
            !peer.is_unverified && !(session.absence && session.absence->may_be_declared_dead) &&
            peer.support == support_ + session.support_of_ring() &&
            is_version_of_ring(session, peer.agreed);
 }
 
 bool Agreements::lost_peer_while_absent(const SessionState& session) const {
-    if (!session.absence || copies_ > 1 || agreed_ == 0) {
+    if (!session.absence || config_.copies > 1 || agreed_ == 0) {
         return false;
     }
     const std::size_t survivors = session.surviving_peers().size();
@@ -155,7 +238,8 @@ bool Agreements::may_all_replicas_be_gone(const SessionState& session,
         }
     }
     // Replicas are in different zones, as far as possible.
-    return copies_ > 1 && gone >= copies_ && zones_gone.size() >= std::min(copies_, zones.size());
+    return config_.copies > 1 && gone >= config_.copies &&
+           zones_gone.size() >= std::min(config_.copies, zones.size());
 }
 
 bool Agreements::is_superseded_by(const SessionState& session,
@@ -167,7 +251,9 @@ bool Agreements::is_superseded_by(const SessionState& session,
     if (is_outranked_by(peer) && (!peer.is_unverified || has_answered)) {
         return true;
     }
-    if (!session.absence || !has_diverged(peer)) {
+    // Guarded instances have one line of agreements, so a lower support shows the peer to be stale.
+    if (!session.absence || !has_diverged(peer) || is_foreign(peer) ||
+        (config_.is_guarded && peer.is_guarded)) {
         return false;
     }
     // An instance that was out of contact yields to any peer that has served meanwhile. Replicas
@@ -175,20 +261,19 @@ bool Agreements::is_superseded_by(const SessionState& session,
     const auto known = session.absence->known.find(name);
     const bool is_news = known == session.absence->known.end() ||
                          known->second != std::pair(peer.session, peer.agreed);
-    const bool has_served = peer.support > 1 || peer.agreed != RingEpoch().version(1);
     const auto survivors = session.surviving_peers();
     const bool has_companion = std::any_of(survivors.begin(), survivors.end(), [this](auto* one) {
         return one->agreed != 0 && !has_diverged(*one);
     });
-    return is_news && has_served && (copies_ == 1 || !has_companion);
+    return is_news && has_served(peer) && (config_.copies == 1 || !has_companion);
 }
 
 void Agreements::restart() {
     // Without replicas, a new session inherits the old one's support (the rank of its history), so
     // that a discard lowers no rank. Instances compare their supports, so all must count alike,
     // and 0.13.0 counts this way.
-    const std::uint32_t inherited = copies_ == 1 ? support_ : 0;
-    *this = Agreements(copies_);
+    const std::uint32_t inherited = config_.copies == 1 ? support_ : 0;
+    *this = Agreements(config_);
     inherited_support_ = inherited;
 }
 

@@ -14,17 +14,25 @@
 #include <string>
 
 #include "membership/client/handoff/session_state.hpp"
+#include "membership/client/handoff/work_planner.hpp"
 
 namespace memberd::handoff {
 
 class Agreements {
   public:
-    explicit Agreements(std::size_t copies) : copies_(copies) {}
+    explicit Agreements(const Config& config) : config_(config) {}
 
     // The version of the latest agreed ring; 0 if there is none.
     [[nodiscard]] std::uint32_t latest() const { return agreed_; }
 
     [[nodiscard]] std::uint32_t total_support() const { return support_; }
+
+    // The Unix time that names a guarded instance's history. Before its first agreement: a
+    // proposal.
+    [[nodiscard]] std::uint64_t founded_ms() const { return founded_ms_; }
+
+    // Call this when the instance is an owner, before it flushes.
+    void propose_founding(std::uint64_t unix_ms);
 
     void forget_latest() { agreed_ = support_ = 0; }
 
@@ -35,6 +43,13 @@ class Agreements {
     void restart();
     // Call this once all peers have flushed, or are late. False: the round must wait.
     bool agree_on_round(Time now, SessionState& session, const std::string& self);
+    // A guarded instance does that in two parts: once all peers have flushed, and once all have
+    // confirmed. So a peer that has missed the round discards its state only when the new replicas
+    // have all keys.
+    bool join_history(Time now, SessionState& session, const std::string& self);
+    void agree_on_confirmed_round(Time now, SessionState& session);
+    // True if the peer's history has no ring in common with this guarded instance's, and is older.
+    [[nodiscard]] bool is_younger_than(const State& peer) const;
     // Adopts the ring that a peer has agreed on, unless this instance has agreed on a later one.
     // Then it raises its support above the peer's, so that the peer follows it.
     void adopt_agreement(Time now, SessionState& session, const State& peer);
@@ -61,6 +76,9 @@ class Agreements {
 
     // True if the peer has agreed on a ring without this instance.
     [[nodiscard]] bool has_diverged(const State& peer) const;
+    [[nodiscard]] bool is_foreign(const State& peer) const;
+    [[nodiscard]] bool has_one_history(const SessionState& session) const;
+    [[nodiscard]] std::uint32_t next_support(const SessionState& session) const;
     void record_agreement(Time now,
                           SessionState& session,
                           std::uint32_t version,
@@ -68,7 +86,8 @@ class Agreements {
     [[nodiscard]] bool may_all_replicas_be_gone(const SessionState& session,
                                                 const std::string& self) const;
 
-    std::size_t copies_;
+    Config config_;
+    std::uint64_t founded_ms_ = 0;
     std::deque<std::uint32_t> flushed_versions_;  // the latest that it has published as flushed
     std::uint32_t agreed_ = 0;
     std::uint32_t support_ = 0;

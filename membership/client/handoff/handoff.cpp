@@ -5,6 +5,7 @@
 #include "membership/client/handoff/barrier.hpp"
 #include "membership/client/handoff/recovery.hpp"
 #include "membership/client/handoff/write_order.hpp"
+#include "membership/view/member_lookup.hpp"
 
 namespace memberd::handoff {
 namespace {
@@ -19,7 +20,7 @@ bool is_token_of(const ReplicaSet& replicas, std::uint32_t token) {
 
 Handoff::Handoff(Config config, std::uint32_t random)
     : config_(config),
-      agreements_(config.copies),
+      agreements_(config),
       planner_(config),
       limit_(config.limit),
       detector_(config),
@@ -45,7 +46,7 @@ std::optional<Work> Handoff::next_work(Time now,
     if (view.link.contact != Contact::Current) {
         return flush_alone(now, held);
     }
-    if (!accept_view(now, view)) {
+    if (!accept_view(now, view) || yield_to_older_history(view)) {
         return std::nullopt;
     }
     const bool was_unwatched = !is_session_shown() && detector_.has_returned(view.link);
@@ -55,6 +56,10 @@ std::optional<Work> Handoff::next_work(Time now,
         !reconcile_agreements(now, s_, agreements_, notices_)) {
         discard_all();
         return std::nullopt;
+    }
+    quorum_.on_agreed(now, agreements_.latest(), s_, name_);
+    if (config_.is_guarded && s_.absence) {
+        quorum_.on_absence();
     }
     if (!await_verification(now, s_, agreements_, notices_)) {
         s_.progress_at = now;
@@ -73,7 +78,7 @@ std::optional<Work> Handoff::next_work(Time now,
         s_.own_pins = pins_for(hashes);
         s_.pin(s_.own_pins);
     }
-    std::optional<Work> work = run_round(now, held);
+    std::optional<Work> work = run_round(now, view, held);
     if (!work) {
         s_.progress_at = now;
     }
@@ -96,7 +101,7 @@ void Handoff::follow_view(Time now, const ServiceView& view) {
     }
     s_.ring = view.ring;  // An address may have changed.
 
-    auto known = std::exchange(s_.peers, {});
+    const auto known = std::exchange(s_.peers, {});
     bool must_verify = false;
     for (const auto& [name, wire] : view.states) {
         if (name == name_ || wire.report.run == 0) {
@@ -108,7 +113,7 @@ void Handoff::follow_view(Time now, const ServiceView& view) {
             peer.is_unverified = agreements_.is_outranked_by(peer);
             must_verify = must_verify || peer.is_unverified;
         } else if (static_cast<const State&>(before->second) == peer) {
-            peer = std::move(before->second);
+            peer = before->second;
         } else {
             peer.is_unverified = before->second.is_unverified && agreements_.is_outranked_by(peer);
         }
@@ -116,6 +121,16 @@ void Handoff::follow_view(Time now, const ServiceView& view) {
             s_.begin_round(now, peer.round);
         }
         s_.peers.emplace_hint(s_.peers.end(), name, std::move(peer));
+    }
+    const auto is_gone_now = [this](const auto& before) {
+        const auto peer = s_.peers.find(before.first);
+        return peer == s_.peers.end() || peer->second.session != before.second.session;
+    };
+    if (is_guarding() && std::any_of(known.begin(), known.end(), is_gone_now)) {
+        refetch_after_loss_of_peer(now);
+    }
+    if (config_.is_guarded && s_.has_weight(name_)) {
+        agreements_.propose_founding(view.unix_ms);
     }
     if (must_verify) {
         s_.begin_extra_round(now);
@@ -129,7 +144,8 @@ void Handoff::review_pins(Time now, const std::vector<std::uint64_t>& held) {
     if (s_.step == Step::Draining) {
         return;
     }
-    if (now >= s_.ring_changed_at + own_limit() && s_.ring->has_owners()) {
+    // A guarded instance abandons no key: the key's other replicas may have ended.
+    if (now >= s_.ring_changed_at + own_limit() && s_.ring->has_owners() && !config_.is_guarded) {
         for (const std::uint64_t hash : s_.blocking(held)) {
             s_.moving.split_at({hash, hash});
             for (MovingRange& range : s_.moving.ranges) {
@@ -156,7 +172,9 @@ std::optional<Work> Handoff::flush_unheld(const std::vector<std::uint64_t>& held
     return config_.has_give ? planner_.begin_work(s_, Work::Kind::Give, held) : std::nullopt;
 }
 
-std::optional<Work> Handoff::run_round(Time now, const std::vector<std::uint64_t>& held) {
+std::optional<Work> Handoff::run_round(Time now,
+                                       const ServiceView& view,
+                                       const std::vector<std::uint64_t>& held) {
     if (s_.step == Step::Draining && config_.has_give && !is_stuck() &&
         is_any_due(s_, Work::Kind::Give)) {
         return planner_.begin_work(s_, Work::Kind::Give, held);
@@ -166,8 +184,10 @@ std::optional<Work> Handoff::run_round(Time now, const std::vector<std::uint64_t
         return is_any_due(s_, Work::Kind::Take) || is_any_due(s_, Work::Kind::Retake);
     };
     // A new instance with no keys to move reports the last step at once, so that it delays no peer.
-    const bool is_bystander = agreements_.latest() == 0 && !has_moving_keys();
+    const bool is_bystander =
+        agreements_.latest() == 0 && !has_moving_keys() && !config_.is_guarded;
     s_.reach(now, needs_take() ? Step::Flushed : is_bystander ? Step::Evicted : Step::Fetched);
+    note_guarded_flush(view);
     const bool had_passed = s_.passed >= Step::Flushed;
     if (!pass_barrier(now, s_, Step::Flushed, notices_)) {
         return std::nullopt;
@@ -176,7 +196,8 @@ std::optional<Work> Handoff::run_round(Time now, const std::vector<std::uint64_t
         s_.round_pins = s_.pins_of_all();
         s_.pin(s_.round_pins);
     }
-    if (!agreements_.agree_on_round(now, s_, name_)) {
+    if (!pass_guard(now, view) || !(is_guarding() ? agreements_.join_history(now, s_, name_)
+                                                  : agreements_.agree_on_round(now, s_, name_))) {
         return std::nullopt;
     }
     if (needs_take()) {
@@ -184,14 +205,92 @@ std::optional<Work> Handoff::run_round(Time now, const std::vector<std::uint64_t
             s_, is_any_due(s_, Work::Kind::Take) ? Work::Kind::Take : Work::Kind::Retake, held);
     }
     s_.reach(now, Step::Fetched);
-    return evict_and_finish(now, held);
+    return evict_and_finish(now, view, held);
 }
 
-std::optional<Work> Handoff::evict_and_finish(Time now, const std::vector<std::uint64_t>& held) {
+// If two histories without a common ring meet, discarding either would lose writes. So the younger
+// one leaves the ring with its state, until the older one has ended.
+bool Handoff::yield_to_older_history(const ServiceView& view) {
+    if (!config_.is_guarded) {
+        return false;
+    }
+    const auto older =
+        std::find_if(view.states.begin(), view.states.end(), [this](const auto& one) {
+            return one.first != name_ && agreements_.is_younger_than(decode(one.second));
+        });
+    if (older != view.states.end()) {
+        wait_ = {Wait::Kind::OlderHistory, older->first};
+    } else if (is_yielding() &&
+               !view.silent_members.contains(member_in_instance_name(wait_.name))) {
+        wait_ = {};
+    }
+    if (is_yielding()) {
+        detector_.begin_absence(s_);
+    }
+    return is_yielding();
+}
+
+// The peer may have crashed before a fetch, and a new process on its port answered with nothing.
+// The other sources don't make up for that if they were silent.
+void Handoff::refetch_after_loss_of_peer(Time now) {
+    bool has_fetched = false;
+    for (MovingRange& range : s_.moving.ranges) {
+        range.must_refetch |= range.is_fetched;
+        has_fetched = has_fetched || (range.is_fetched && !range.is_outgoing);
+    }
+    if (has_fetched && s_.step >= Step::Fetched) {
+        s_.begin_extra_round(now);
+    }
+}
+
+void Handoff::note_guarded_flush(const ServiceView& view) {
+    if (!is_guarding()) {
+        return;
+    }
+    quorum_.on_flushed(s_);
+    // A peer that was late because it was a round ahead now waits for this instance.
+    for (auto& [name, peer] : s_.peers) {
+        peer.is_late = peer.is_late && (peer.version != s_.version || peer.step < s_.step);
+    }
+    quorum_.review(s_, view);
+}
+
+// Call this after each barrier before the agreement: a barrier may have found a peer late.
+bool Handoff::pass_guard(Time now, const ServiceView& view) {
+    wait_ = is_guarding() ? quorum_.find_wait(s_, view) : Wait();
+    if (wait_.kind != Wait::Kind::None) {
+        s_.waiting_since = now;  // The other peers wait too, so they aren't late afterwards.
+    }
+    return wait_.kind == Wait::Kind::None;
+}
+
+bool Handoff::confirm_and_agree(Time now, const ServiceView& view) {
+    if (!pass_barrier(now, s_, Step::Fetched, notices_) || !pass_guard(now, view)) {
+        return false;
+    }
+    quorum_.on_confirmed(s_);
+    s_.reach(now, Step::Confirmed);
+    if (!pass_barrier(now, s_, Step::Confirmed, notices_) || !pass_guard(now, view)) {
+        return false;
+    }
+    if (s_.ring->has_owners() && quorum_.has_lost_keys(s_, view)) {
+        notices_.push_back({Notice::Kind::StartedEmpty});
+    }
+    agreements_.agree_on_confirmed_round(now, s_);
+    quorum_.on_agreed(now, agreements_.latest(), s_, name_);
+    return true;
+}
+
+std::optional<Work> Handoff::evict_and_finish(Time now,
+                                              const ServiceView& view,
+                                              const std::vector<std::uint64_t>& held) {
     if (!s_.ring->has_owners() && has_moving_keys()) {
         // The outgoing keys have no new owner. The old owner keeps them: it may get them back.
         s_.reach(now, Step::Evicted);
         s_.passed = Step::Evicted;
+        return std::nullopt;
+    }
+    if (is_guarding() && !confirm_and_agree(now, view)) {
         return std::nullopt;
     }
     const bool must_evict = is_any_due(s_, Work::Kind::Forget);
@@ -268,7 +367,12 @@ bool Handoff::can_order_writes(const ReplicaSet& replicas) const {
 WireState Handoff::wire_state() const {
     State state{
         .session = s_.id, .limit = limit_.published(), .copies = published_copies(config_.copies)};
-    if (is_session_shown()) {
+    state.is_guarded = config_.is_guarded;
+    state.knows_ring = quorum_.knows_ring();
+    state.founded_ms = agreements_.founded_ms();
+    if (is_yielding()) {
+        state.limit = {};  // The peers go on at once, and see no history that could outrank theirs.
+    } else if (is_session_shown()) {
         state.version = s_.version;
         state.round = s_.round;
         state.step = is_stuck() && limit_.stage() != Stuck::Fetchable ? Step::Draining : s_.step;
@@ -279,7 +383,18 @@ WireState Handoff::wire_state() const {
     return encode(state);
 }
 
+Notices Handoff::take_notices() {
+    // A guarded instance goes on without a late peer only if that loses nothing.
+    std::erase_if(notices_, [this](const Notice& notice) {
+        return config_.is_guarded && notice.kind == Notice::Kind::PeerTimedOut;
+    });
+    return std::exchange(notices_, {});
+}
+
 bool Handoff::has_handed_off() const {
+    if (is_yielding() || (wait_.kind != Wait::Kind::None && agreements_.latest() == 0)) {
+        return true;  // It has no key that a peer could take.
+    }
     if (s_.absence && s_.absence->may_flush_alone) {
         return !is_any_due(s_, Work::Kind::Give);
     }
@@ -292,7 +407,7 @@ bool Handoff::has_handed_off() const {
 }
 
 bool Handoff::is_settled() const {
-    return s_.step == Step::Evicted && !has_moving_keys() &&
+    return s_.step == Step::Evicted && !has_moving_keys() && !is_yielding() &&
            std::all_of(s_.peers.begin(), s_.peers.end(), [this](const auto& peer) {
                return peer.second.version == s_.version && peer.second.is_idle();
            });
@@ -307,7 +422,10 @@ void Handoff::detect_absence(Time now, const AgentLink& link) {
     // An instance that may have missed a handoff drops its outgoing keys.
     if (may_be_left_out && s_.ring->has_owners() && !s_.peers.empty()) {
         s_.progress_at = now;
-        drop_outgoing(s_, notices_);
+        // Among guarded instances, these may be the last copies: see Quorum::on_agreed().
+        if (!config_.is_guarded || !s_.are_peers_guarded()) {
+            drop_outgoing(s_, notices_);
+        }
         // Its ring will change before it can see the peers' agreement.
         if (limit_.stage() == Stuck::Awaited) {
             agreements_.remember_flushed(s_.version);
@@ -346,6 +464,8 @@ std::optional<Work> Handoff::flush_alone(Time now, const std::vector<std::uint64
 void Handoff::discard_all() {
     const std::uint32_t id = session_id(short_hash(name_ + ' ' + std::to_string(s_.id)));
     agreements_.restart();
+    quorum_ = {};
+    wait_ = {};
     s_ = SessionState();
     s_.id = s_.published_session = id;
     s_.moving.mark_all_stale();

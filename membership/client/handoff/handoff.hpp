@@ -25,6 +25,7 @@
 #include "membership/client/handoff/copies_conflict.hpp"
 #include "membership/client/handoff/handoff_state.hpp"
 #include "membership/client/handoff/notice.hpp"
+#include "membership/client/handoff/quorum.hpp"
 #include "membership/client/handoff/service_view.hpp"
 #include "membership/client/handoff/session_state.hpp"
 #include "membership/client/handoff/time_limit.hpp"
@@ -72,9 +73,16 @@ class Handoff {
 
     [[nodiscard]] WireState wire_state() const;
 
-    Notices take_notices() { return std::exchange(notices_, {}); }
+    Notices take_notices();
 
-    // While is_stuck() or refused_by() applies, the instance must announce weight 0.
+    // Why this guarded instance refuses requests for its moving keys, or for all.
+    [[nodiscard]] const Wait& wait() const { return wait_; }
+
+    // Meanwhile, the instance must announce weight 0.
+    [[nodiscard]] bool is_off_ring() const {
+        return is_stuck() || !refused_by().empty() || is_yielding();
+    }
+
     [[nodiscard]] bool is_stuck() const { return limit_.is_stuck(); }
 
     // The peer whose different number of replicas prevails over this instance's, or "".
@@ -110,8 +118,23 @@ class Handoff {
     void follow_view(Time now, const ServiceView& view);
     void review_pins(Time now, const std::vector<std::uint64_t>& held);
     std::optional<Work> flush_unheld(const std::vector<std::uint64_t>& held);
-    std::optional<Work> run_round(Time now, const std::vector<std::uint64_t>& held);
-    std::optional<Work> evict_and_finish(Time now, const std::vector<std::uint64_t>& held);
+    std::optional<Work> run_round(Time now,
+                                  const ServiceView& view,
+                                  const std::vector<std::uint64_t>& held);
+    std::optional<Work> evict_and_finish(Time now,
+                                         const ServiceView& view,
+                                         const std::vector<std::uint64_t>& held);
+
+    // True until a guarded instance has agreed on its round.
+    [[nodiscard]] bool is_guarding() const { return config_.is_guarded && !s_.is_round_agreed; }
+
+    [[nodiscard]] bool is_yielding() const { return wait_.kind == Wait::Kind::OlderHistory; }
+
+    bool yield_to_older_history(const ServiceView& view);
+    void refetch_after_loss_of_peer(Time now);
+    void note_guarded_flush(const ServiceView& view);
+    bool pass_guard(Time now, const ServiceView& view);
+    bool confirm_and_agree(Time now, const ServiceView& view);
 
     void detect_absence(Time now, const AgentLink& link);
     bool accept_view(Time now, const ServiceView& view);
@@ -126,6 +149,8 @@ class Handoff {
     std::string name_;
     SessionState s_;
     Agreements agreements_;
+    Quorum quorum_;
+    Wait wait_;
     WorkPlanner planner_;
     TimeLimit limit_;
     AbsenceDetector detector_;

@@ -64,6 +64,9 @@ WireState encode(const State& state) {
                     (limit + kLimitUnitMs - 1) / kLimitUnitMs * kLimitUnitMs +
                         10 * static_cast<std::uint32_t>(state.copies) +
                         (state.step == Step::Confirmed ? kConfirmedDigit : kPlainDigit)}};
+    if (state.is_guarded) {
+        wire.history_tag = std::to_string(state.founded_ms) + (state.knows_ring ? "" : " new");
+    }
     if (state.pins.empty() || state.step == Step::Draining) {
         wire.report.step += step;
         return wire;
@@ -89,6 +92,12 @@ State decode(const WireState& wire) {
     if ((report.run & 0xffU) != kSessionMark ||
         (digit != kPlainDigit && digit != kConfirmedDigit)) {
         return state;
+    }
+    const std::size_t blank = wire.history_tag.find(' ');
+    if (const auto founded = parse_number<std::uint64_t>(wire.history_tag.substr(0, blank))) {
+        state.is_guarded = true;
+        state.knows_ring = blank == std::string::npos;
+        state.founded_ms = *founded;
     }
     state.copies = report.limit_ms % kLimitUnitMs / 10;
     state.limit = Milliseconds(report.limit_ms - report.limit_ms % kLimitUnitMs);

@@ -20,6 +20,8 @@ namespace memberd::handoff {
 
 // The tag of a service instance that lists its pins.
 constexpr std::string_view kPinsTag = "memberd.pins";
+// The tag of a guarded instance: when its history was founded, and " new" while it knows no ring.
+constexpr std::string_view kHistoryTag = "memberd.history";
 
 // What an instance has done in a round.
 enum class Step : std::uint8_t {
@@ -38,6 +40,7 @@ using Pins = std::vector<std::string>;
 struct WireState {
     KeyReport report;
     std::string pins_tag = {};  // empty: the instance has no such tag
+    std::string history_tag = {};
 
     bool operator==(const WireState&) const = default;
 };
@@ -54,6 +57,9 @@ struct State {
     Milliseconds limit{0};
     std::size_t copies = 0;  // as published_copies(); 0 if the report lacks the marks
     Pins pins = {};
+    bool is_guarded = false;
+    bool knows_ring = false;       // see Quorum
+    std::uint64_t founded_ms = 0;  // the Unix time that names its history; 0 counts as the oldest
 
     // True if the instance has nothing left to do in its round.
     [[nodiscard]] bool is_idle() const { return step == Step::Evicted && pins.empty(); }

@@ -14,6 +14,7 @@ struct Notice {
         AbandonedHeldKey,
         PeerTimedOut,
         SkippedFlush,
+        StartedEmpty,
     };
 
     Kind kind;

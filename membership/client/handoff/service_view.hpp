@@ -2,7 +2,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <set>
 #include <string>
 
 #include "membership/client/handoff/handoff_state.hpp"
@@ -33,6 +35,12 @@ struct ServiceView {
     AgentLink link = {};
     bool is_cut_off = false;  // The agent suspects a network partition.
     bool has_room_for_pins = true;
+    // Only a guarded instance reads the rest. An instance that `states` lacks has ended, unless its
+    // member is silent.
+    std::set<std::string, std::less<>> silent_members = {};
+    std::string silent_host = {};  // one of them that had an instance of this service
+    std::string silent_seed = {};
+    std::uint64_t unix_ms = 0;  // the wall clock
 };
 
 }  // namespace memberd::handoff

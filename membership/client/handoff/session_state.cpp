@@ -129,6 +129,11 @@ std::vector<const State*> SessionState::surviving_peers() const {
     return survivors;
 }
 
+bool SessionState::are_peers_guarded() const {
+    return std::all_of(peers.begin(), peers.end(),
+                       [](const auto& peer) { return peer.second.is_guarded; });
+}
+
 std::uint32_t SessionState::support_of_ring() const {
     return std::max(1U, static_cast<std::uint32_t>(ring->owners().size()));
 }

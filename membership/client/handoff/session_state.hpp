@@ -73,6 +73,7 @@ struct SessionState {
     void pin(const Pins& pins);
     [[nodiscard]] bool do_all_keys_await_fetch() const;
     [[nodiscard]] std::vector<const State*> surviving_peers() const;
+    [[nodiscard]] bool are_peers_guarded() const;
     [[nodiscard]] std::uint32_t support_of_ring() const;
     [[nodiscard]] bool has_weight(const std::string& name) const;
 };

@@ -16,6 +16,7 @@ struct Config {
     Milliseconds limit = KeepOptions().limit;
     bool has_give = false;
     bool has_take = false;
+    bool is_guarded = false;  // It has `take` and replicas, and must lose no write: see quorum.hpp.
 };
 
 struct Work {

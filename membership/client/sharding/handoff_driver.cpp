@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "membership/client/sharding/handoff_view.hpp"
 #include "membership/local_api/reason_codes.hpp"
 
 namespace memberd {
@@ -40,10 +41,9 @@ std::optional<std::string> try_to_call(const std::function<void(const Keys&)>& f
     return std::nullopt;
 }
 
-handoff::WireState wire_state_of(const ServiceInstance& instance) {
-    const auto tag = std::find_if(instance.tags.begin(), instance.tags.end(),
-                                  [](const auto& each) { return each.first == handoff::kPinsTag; });
-    return {instance.keys, tag == instance.tags.end() ? "" : tag->second};
+handoff::Config config_of(const KeepOptions& options) {
+    return {options.copies, options.limit, options.give != nullptr, options.take != nullptr,
+            options.take != nullptr && options.copies > 1 && !options.may_lose_writes};
 }
 
 }  // namespace
@@ -77,12 +77,11 @@ HandoffDriver::HandoffDriver(std::shared_ptr<ClusterCore> core,
       registered_(std::move(registered)),
       options_(std::move(options)),
       begun_at_(core_->source->now()),
-      handoff_(
-          {options_.copies, options_.limit, options_.give != nullptr, options_.take != nullptr},
-          static_cast<std::uint32_t>(picker_random())),
+      handoff_(config_of(options_), static_cast<std::uint32_t>(picker_random())),
       weight_milli_(std::exchange(registered_->weight_milli, 0)),
       next_iteration_(begun_at_) {
     registered_->keys = handoff_.wire_state().report;
+    registered_->library_tags = tags_of(handoff_.wire_state());
     registered_->has_only_copy = handoff_.has_only_copy();
 }
 
@@ -169,6 +168,9 @@ std::pair<handoff::ServiceView, bool> HandoffDriver::poll() {
         return std::make_shared<const RingEpoch>(table, std::move(sessions), options_.copies);
     });
     view.link = agent_link();
+    if (config_of(options_).is_guarded) {
+        add_silence(core_->source->view(), service_->name, view);
+    }
     const ProblemKind problem = core_->source->problem().kind;
     view.is_cut_off = problem != ProblemKind::None;
     return {std::move(view), problem == ProblemKind::Alone};
@@ -270,15 +272,12 @@ void HandoffDriver::publish() {
     } else if (failure_count_ > kFailuresTolerated) {
         obstacle = "its handoff is stuck: " + std::string(callback_name_) + "() of " + name() +
                    " keeps failing";
+    } else {
+        obstacle = text_of(handoff_.wait());
     }
-    const bool is_off_ring = handoff_.is_stuck() || !handoff_.refused_by().empty();
     const handoff::WireState wire = handoff_.wire_state();
-    std::optional<std::pair<std::string, std::string>> tag;
-    if (!wire.pins_tag.empty()) {
-        tag.emplace(handoff::kPinsTag, wire.pins_tag);
-    }
-    core_->registrar->offer_handoff_state(*registered_, wire.report, std::move(tag),
-                                          {std::move(obstacle), is_off_ring});
+    core_->registrar->offer_handoff_state(*registered_, wire.report, tags_of(wire),
+                                          {std::move(obstacle), handoff_.is_off_ring()});
 }
 
 void HandoffDriver::report(const handoff::Notice& notice) {
@@ -295,6 +294,8 @@ void HandoffDriver::report(const handoff::Notice& notice) {
                 "has held a moving key beyond its limit: that key's unsaved changes are lost");
         case handoff::Notice::Kind::PeerTimedOut:
             return say("no longer waits for " + notice.peer + ": its latest changes may be lost");
+        case handoff::Notice::Kind::StartedEmpty:
+            return say("starts some keys empty: all instances that had them have ended");
         case handoff::Notice::Kind::SkippedFlush:
             return say(
                 "hands off its keys without give(), because a callback is stuck: what the new "

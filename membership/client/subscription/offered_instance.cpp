@@ -11,10 +11,10 @@ namespace memberd {
 
 Offer OfferedInstance::wanted() const {
     Offer offer = static_cast<const Offer&>(*this);
-    if (library_tag) {
-        std::erase_if(offer.tags, [&](const auto& tag) { return tag.first == library_tag->first; });
-        offer.tags.insert(std::lower_bound(offer.tags.begin(), offer.tags.end(), *library_tag),
-                          *library_tag);
+    if (!library_tags.empty()) {
+        std::map<std::string, std::string> all = library_tags;
+        all.insert(offer.tags.begin(), offer.tags.end());
+        offer.tags.assign(all.begin(), all.end());
     }
     if (!obstacle.reason.empty()) {
         offer.weight_milli = obstacle.is_off_ring ? 0 : offer.weight_milli;

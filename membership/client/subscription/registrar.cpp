@@ -348,18 +348,18 @@ void Registrar::offer_keys(RegisteredInstance& place,
 
 void Registrar::offer_handoff_state(RegisteredInstance& place,
                                     const KeyReport& keys,
-                                    std::optional<std::pair<std::string, std::string>> tag,
+                                    std::map<std::string, std::string> tags,
                                     const OfferedInstance::Obstacle& obstacle) {
     {
         const std::lock_guard lock(mutex_);
-        if (place.keys == keys && place.library_tag == tag && place.obstacle == obstacle) {
+        if (place.keys == keys && place.library_tags == tags && place.obstacle == obstacle) {
             return;
         }
         if (obstacle.is_off_ring && obstacle != place.obstacle) {
             report(place, "is off the ring, because " + obstacle.reason);
         }
         place.keys = keys;
-        place.library_tag = std::move(tag);
+        place.library_tags = std::move(tags);
         place.obstacle = obstacle;
         place.retry_at = {};
     }

@@ -14,7 +14,7 @@
         rooms = await cluster.shard("chat", 7000, database="postgresql://app@db/chat", default=list)
         async with rooms.hold("lobby") as room:                 # raises memberd.Elsewhere, which names the owner
             room.value.append(text)
-        me = await cluster.keep("game", 7000, give=write, forget=forget)  # the event loop runs them
+        me = await cluster.keep("game", 7000, take=take, forget=forget, copies=2)  # the event loop runs them
         async with me.hold(player):                             # raises memberd.Elsewhere if another process has it
             ...
 
@@ -384,6 +384,7 @@ class Cluster:
                 service,
                 port,
                 give=shard._give if entries.save_after else None,
+                may_lose_writes=bool(entries.save_after),
                 forget=entries.forget,
                 limit=limit,
                 weight=storage.first_weight(weight),
@@ -460,6 +461,10 @@ class Cluster:
     def members(self) -> memberd.View:
         """All members by name, each as the map of LOCAL_API.md section 3."""
         return self._cluster.members()
+
+    async def forget(self, name: str) -> None:
+        """Declares that a silent member or seed is lost for good: see memberd.Cluster.forget()."""
+        await in_thread(self._cluster.forget, name)
 
     def local_member(self) -> memberd.Member | Any:
         """The member of this machine's agent. None until the agent has answered."""

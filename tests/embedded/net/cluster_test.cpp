@@ -147,7 +147,8 @@ TEST_P(ClusterTest, WhoKeepsStateByKeyHandsItOver) {
     Cluster& first = open(0);
     Cluster& second = open(1);
     const KeepOptions options{.give = [&](const Keys& /*keys*/) { ++left; },
-                              .take = [&](const Keys& /*keys*/) { ++came; }};
+                              .take = [&](const Keys& /*keys*/) { ++came; },
+                              .may_lose_writes = true};
     const auto keeps_all = [](const Keeping& me) {
         for (int i = 0; i < 50; ++i) {
             if (!me.hold("key-" + std::to_string(i), 0ms)) {

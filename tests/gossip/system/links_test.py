@@ -179,7 +179,7 @@ def few_reach_a_member(lab):
     for name in (first, far[0]):
         lab.clusters[name].serve("pair", 8001)
     keepings = [
-        lab.clusters[name].keep(service, 0, take=lambda _: None, copies=copies)
+        lab.clusters[name].keep(service, 0, take=lambda _: None, copies=copies, may_lose_writes=copies == 1)
         for service, copies in (("only-copy", 1), ("replicas", 2))
         for name in (first, *far[:2])
     ]

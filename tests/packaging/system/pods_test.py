@@ -55,7 +55,7 @@ class PodsTest(Pods):
         (node,) = self.start_cluster("10.9.0.1")
         pods = [Network(self, f"10.9.1.{number}") for number in (1, 2)]
         for pod in pods:
-            pod.serve(node, "keep('web', 7000, give=lambda keys: None)")
+            pod.serve(node, "keep('web', 7000, give=lambda keys: None, may_lose_writes=True)")
         web = node.cluster.service("web")
 
         self.soon(

@@ -22,7 +22,9 @@ class HoldTest : public ::testing::Test {
     // Nobody listens at the port, so it says that somebody does.
     static Keeping keep(Cluster& cluster) {
         return cluster.keep("game", 7000,
-                            {.give = [](const Keys& /*keys*/) {}, .listens = {"127.0.0.1:7000"}});
+                            {.give = [](const Keys& /*keys*/) {},
+                             .listens = {"127.0.0.1:7000"},
+                             .may_lose_writes = true});
     }
 
     // Empty if it has none.

@@ -137,7 +137,7 @@ class FromInside(Case):
             unsaved.difference_update([key for key in unsaved if keys.contains(key)])
 
         unsaved, cluster = {str(number) for number in range(100)}, self.enterContext(memberd.connect())
-        me = cluster.keep("python-stop-in-give", 0, give=give, limit=600)
+        me = cluster.keep("python-stop-in-give", 0, give=give, limit=600, may_lose_writes=True)
         wait_until(me.is_settled)
         cluster.keep("python-stop-in-give", 0)
         wait_until(lambda: me.has_ended)
@@ -151,7 +151,7 @@ class FromInside(Case):
                     calls.append("give")
 
             cluster = await memberd.aio.connect()
-            me = await cluster.keep("aio-inside", 0, give=give, limit=LIMIT_S)
+            me = await cluster.keep("aio-inside", 0, give=give, limit=LIMIT_S, may_lose_writes=True)
             async with me.hold("key", wait=LIMIT_S):
                 await me.stop()
                 await asyncio.sleep(0.5)
@@ -199,7 +199,9 @@ class Hosts(Case):
         heir = self.cluster.keep("python-closed", 0)
         for is_closed in False, True:
             with socket.create_server(("127.0.0.1", 0)) as server:
-                me = self.cluster.keep("python-closed", server.getsockname()[1], take=lambda _: None)
+                me = self.cluster.keep(
+                    "python-closed", server.getsockname()[1], take=lambda _: None, may_lose_writes=True
+                )
                 wait_until(lambda: me.is_settled() and heir.is_settled())
                 if is_closed:
                     server.close()
@@ -310,7 +312,7 @@ class Callbacks(Case):
         self.calls = []
 
     def hand_off(self, service, give):
-        me = self.cluster.keep(service, 0, give=give, limit=LIMIT_S)
+        me = self.cluster.keep(service, 0, give=give, limit=LIMIT_S, may_lose_writes=True)
         wait_until(me.is_settled)
         me.stop()
 
@@ -366,7 +368,9 @@ class Callbacks(Case):
 
         async def serve():
             async with memberd.aio.connect() as cluster:
-                me = await cluster.keep("gather", 0, give=lambda _: asyncio.gather(write()), limit=LIMIT_S)
+                me = await cluster.keep(
+                    "gather", 0, give=lambda _: asyncio.gather(write()), limit=LIMIT_S, may_lose_writes=True
+                )
                 async with me.hold("key", wait=LIMIT_S):
                     pass
                 await me.stop()
@@ -405,7 +409,7 @@ class Callbacks(Case):
 
         old_owner = self.cluster.keep("sources", 0)
         wait_until(old_owner.is_settled)
-        self.cluster.keep("sources", 0, take=take)
+        self.cluster.keep("sources", 0, take=take, may_lose_writes=True)
         wait_until(lambda: self.calls)
         self.assertEqual(self.calls[0], [[old_owner.name]] * 2)
 

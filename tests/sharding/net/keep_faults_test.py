@@ -21,6 +21,7 @@ from tests.support.service_events import overflow_event_queues
 from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv[1:3]
+RISKY = {"copies": 2, "may_lose_writes": True}
 SERVICES = "game", "second", "third"  # Several services share a test's agents and its fault, which saves time.
 
 
@@ -40,7 +41,7 @@ def resume(*processes):
         process.send_signal(signal.SIGCONT)
 
 
-class KeepFaults(unittest.TestCase):
+class Machines(unittest.TestCase):
     def setUp(self):
         folder = tempfile.TemporaryDirectory(prefix="memberd-keep-")
         self.addCleanup(folder.cleanup)
@@ -48,9 +49,13 @@ class KeepFaults(unittest.TestCase):
         self.database = f"{self.root}/database"
         pathlib.Path(self.database).mkdir()
 
-    def start_agent(self, number):
+    def start_agent(self, number, seed=None):
         self.agents[number] = start_agent(
-            MEMBERD, self.root, f"m{number}", self.ports[number], self.ports[0 if number else 1]
+            MEMBERD,
+            self.root,
+            f"m{number}",
+            self.ports[number],
+            self.ports[(0 if number else 1) if seed is None else seed],
         )
         self.addCleanup(self.agents[number].stdout.close)
         self.addCleanup(end, self.agents[number])
@@ -111,6 +116,8 @@ class KeepFaults(unittest.TestCase):
         command = [MEMBERCTL, "--runtime-dir", f"{self.root}/m{number}", "status"]
         return " ".join(subprocess.run(command, capture_output=True, text=True, check=False).stdout.split())
 
+
+class KeepFaults(Machines):
     def test_an_absent_process_yields_to_one_that_has_restarted_meanwhile(self):
         absent, other = self.start_two(database=self.database)
         end(self.agents[0], signal.SIGTERM)
@@ -125,7 +132,7 @@ class KeepFaults(unittest.TestCase):
         self.assertIn("anew", self.log(0))
 
     def test_the_death_of_an_agent_loses_only_unsaved_changes_and_no_replicated_ones(self):
-        (_, replica), (absent, heir) = self.start_pairs({"copies": 2}, {"database": self.database})
+        (_, replica), (absent, heir) = self.start_pairs(RISKY, {"database": self.database})
         unsaved = set(call(absent, "everything"))
         end(self.agents[0])
         self.assertEqual(step_all(replica), {2})
@@ -246,7 +253,7 @@ class KeepFaults(unittest.TestCase):
 
     def test_a_request_beyond_the_limit_loses_its_key_unless_a_replica_has_it(self):
         pairs = self.start_pairs(
-            {"copies": 2}, {"copies": 1}, {"database": self.database}, first={"gate": "request", "limit": 4}
+            RISKY, {"copies": 1}, {"database": self.database}, first={"gate": "request", "limit": 4}
         )
         requests = []
         with concurrent.futures.ThreadPoolExecutor() as threads:
@@ -329,11 +336,11 @@ class KeepFaults(unittest.TestCase):
     def test_a_replica_that_returns_alone_yields_to_an_instance_that_began_meanwhile(self):
         self.start_agent(0)
         self.start_agent(1)
-        absent = self.start(0, copies=2)
+        absent = self.start(0, **RISKY)
         self.assertEqual(step_all(absent), {1})
         self.assertEqual(step_all(absent), {2})
         end(self.agents[0])
-        other = self.start(1, copies=2, limit=2)
+        other = self.start(1, **RISKY, limit=2)
         self.assertEqual(step_all(other), {1})
 
         self.start_agent(0)
@@ -341,14 +348,14 @@ class KeepFaults(unittest.TestCase):
         self.assertEqual(step_all(absent, other), {2})
 
     def test_replicas_that_return_together_prevail_over_an_instance_that_began_meanwhile(self):
-        replicas = self.start_two(copies=2)
+        replicas = self.start_two(**RISKY)
         self.assertEqual(step_all(*replicas), {2})
         self.start_agent(2)
         until(lambda: list(self.states(2).values()) == ["alive"] * 3, "the agents know each other")
         machines = *replicas, self.agents[0], self.agents[1]
         freeze(*machines)
         until(lambda: list(self.states(2).values()).count("dead") == 2, "both machines are absent")
-        newcomer = self.start(2, copies=2, limit=2)
+        newcomer = self.start(2, **RISKY, limit=2)
         self.assertEqual(step_all(newcomer), {1})
 
         resume(*machines)
@@ -356,8 +363,8 @@ class KeepFaults(unittest.TestCase):
         self.assertEqual(step_all(*replicas, newcomer), {3})
 
     def test_the_survivor_waits_a_minute_for_keys_whose_replicas_have_all_crashed(self):
-        replicas = self.start_two(copies=2)
-        survivor = self.start(2, copies=2)
+        replicas = self.start_two(**RISKY)
+        survivor = self.start(2, **RISKY)
         settle(*replicas, survivor)
         lost = call(survivor, "without", "m2/game/1", KEYS)
         crashed_at = time.monotonic()
@@ -434,8 +441,8 @@ class KeepFaults(unittest.TestCase):
         self.assertEqual(step_all(paused, other), {2})
 
     def test_keys_that_move_while_a_process_hangs_lose_only_unreplicated_changes(self):
-        (hanging, other), replicas = self.start_pairs({"database": self.database}, {"copies": 2})
-        replicas.append(self.start(2, "second", copies=2))
+        (hanging, other), replicas = self.start_pairs({"database": self.database}, RISKY)
+        replicas.append(self.start(2, "second", **RISKY))
         settle(*replicas)
         settle(hanging, other)
         unsaved, replicated = (

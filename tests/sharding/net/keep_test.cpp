@@ -7,6 +7,7 @@
 #include <random>
 #include <stdexcept>
 #include <string>
+#include <tuple>
 
 #include <gtest/gtest.h>
 
@@ -21,6 +22,9 @@ using namespace std::chrono_literals;
 // The long form: KEEP_FAULTS=50 KEEP_KEYS=5000.
 const int kKeys = static_cast<int>(number_from("KEEP_KEYS", 500));
 const int kFaults = static_cast<int>(number_from("KEEP_FAULTS", 15));
+// The long form: KEEP_SCHEDULES=40.
+const auto kSchedules = static_cast<unsigned>(number_from("KEEP_SCHEDULES", 3));
+const auto kFirstSchedule = static_cast<unsigned>(number_from("KEEP_FIRST_SCHEDULE", 0));
 
 // A store that keeps two copies of each key. What others would ask over the network, they call.
 class Stores {
@@ -31,22 +35,103 @@ class Stores {
         std::optional<Keeping> me;
     };
 
-    void add(const std::string& name) {
-        const std::string seed = stores.empty() ? name : stores.begin()->first;
+    void add(const std::string& name) { add(name, stores.empty() ? name : stores.begin()->first); }
+
+    void add(const std::string& name, const std::string& seeds) {
         Store& store = stores[name];
-        store.cluster = std::make_unique<Cluster>(
-            join({.name = name, .seeds = {seed + ":7748"}, .world = &world}));
+        store.cluster =
+            std::make_unique<Cluster>(join({.name = name, .seeds = {seeds}, .world = &world}));
         store.me =
             store.cluster->keep("kv", 7000,
-                                {.take = [this, &store](const Keys& keys) { take(store, keys); },
+                                {.take = [this, name](const Keys& keys) { take(name, keys); },
                                  .forget = [&store](const Keys& keys) { forget(store, keys); },
                                  .copies = 2});
     }
 
-    void take(Store& store, const Keys& keys) {
+    // Starts m0, m1 and so on, and counts each key once.
+    void begin(unsigned size) {
+        for (unsigned i = 0; i < size; ++i) {
+            add("m" + std::to_string(i));
+        }
+        ASSERT_TRUE(world.run_until([&] { return are_settled(); }, 60s));
+        ASSERT_EQ(count_all(), kCounters);
+    }
+
+    // Each letter is the side of one member, from m0 on. "": no partition.
+    void split(const std::string& letters) {
+        world.heal();
+        sides.clear();
+        for (std::size_t i = 0; i < letters.size(); ++i) {
+            const std::string name = "m" + std::to_string(i);
+            for (const auto& [other, side] : sides) {
+                if (side != letters[i]) {
+                    world.cut(name, other);
+                }
+            }
+            sides[name] = letters[i];
+        }
+    }
+
+    bool can_call(const std::string& from, const std::string& to) {
+        return stores.contains(to) && (sides.empty() || sides.at(from) == sides.at(to));
+    }
+
+    // What only this process had is no longer owed.
+    void crash(const std::string& name) {
+        world.kill(name);
+        stores.erase(name);
+        for (auto& [key, count] : owed) {
+            int best = 0;
+            for (const auto& [other, store] : stores) {
+                if (store.data.contains(key) && store.me->has(key)) {
+                    best = std::max(best, store.data.at(key));
+                }
+            }
+            count = std::min(count, best);
+        }
+    }
+
+    // Adds 1 to each counter that this store serves. Returns how many that are.
+    int count_on(const std::string& name) {
+        int counted = 0;
+        Store& store = stores.at(name);
+        for (int i = 0; i < kCounters; ++i) {
+            const std::string key = "counter-" + std::to_string(i);
+            const Held held = store.me->hold(key);
+            const auto accepts = [&](const Instance& copy) {
+                return can_call(name, copy.member()) &&
+                       stores.at(copy.member()).me->hold(key, held.token());
+            };
+            if (!held) {
+                continue;
+            }
+            if (const auto& replicas = held.copies();
+                std::all_of(replicas.begin(), replicas.end(), accepts)) {
+                const int value = ++store.data[key];
+                for (const Instance& copy : replicas) {
+                    stores.at(copy.member()).data[key] = value;
+                }
+                EXPECT_GT(value, owed[key]) << name << " has lost a write of " << key;
+                owed[key] = value;
+                ++counted;
+            }
+        }
+        return counted;
+    }
+
+    int count_all() {
+        int counted = 0;
+        for (const auto& [name, store] : stores) {
+            counted += count_on(name);
+        }
+        return counted;
+    }
+
+    void take(const std::string& name, const Keys& keys) {
+        Store& store = stores.at(name);
         for (const auto& [source, some] : keys.sources()) {
             const auto found = stores.find(source.member());
-            if (found == stores.end()) {
+            if (!can_call(name, source.member())) {
                 throw std::runtime_error(source.member() + " doesn't answer");
             }
             for (const auto& [key, value] : found->second.data) {
@@ -96,8 +181,12 @@ class Stores {
         }));
     }
 
+    static constexpr int kCounters = 40;
+
     World world;
     std::map<std::string, Store> stores;
+    std::map<std::string, char> sides;
+    std::map<std::string, int> owed;  // the acknowledged value of each counter
 };
 
 TEST(Keep, ANewcomerGetsItsKeysAtOnceAlsoWhenOthersHaveJustCome) {
@@ -197,6 +286,111 @@ TEST(Keep, WhoWasCutOffTakesTheChangesOfOthersAndForgetsTheRest) {
             EXPECT_EQ(cluster.copies(key, 0), 2) << key << " is where nobody needs it";
         }
         ++value;
+    }
+}
+
+TEST(Keep, RefusesOneCopyUnlessTheProgramAcceptsTheLoss) {
+    World world;
+    Cluster cluster = join({.name = "m0", .world = &world});
+    const auto nothing = [](const Keys& /*keys*/) {};
+
+    EXPECT_THROW(std::ignore = cluster.keep("a", 0, {.give = nothing}), ClusterError);
+    EXPECT_THROW(std::ignore = cluster.keep("a", 0, {.take = nothing}), ClusterError);
+    EXPECT_THROW(std::ignore = cluster.keep("a", 0, {.give = nothing, .copies = 2}), ClusterError);
+    const Keeping cache = cluster.keep("b", 0, {.forget = nothing});
+    const Keeping risky = cluster.keep("c", 0, {.give = nothing, .may_lose_writes = true});
+}
+
+TEST(Keep, TheLargerSideWaitsWhileAllCopiesOfAKeyAreSilent) {
+    Stores cluster;
+    cluster.begin(5);
+
+    cluster.split("aaabb");
+    cluster.world.run_for(90s);
+    const int served = cluster.count_all();
+    EXPECT_GT(served, 0) << "keys that needn't move are refused";
+    EXPECT_LT(served, Stores::kCounters);
+    EXPECT_NE(cluster.stores["m0"].me->problem().find("memberctl forget m"), std::string::npos);
+
+    cluster.split("");
+    ASSERT_TRUE(cluster.world.run_until([&] { return cluster.are_settled(); }, 60s));
+    EXPECT_EQ(cluster.count_all(), Stores::kCounters);
+}
+
+TEST(Keep, ForgetOnOneMemberReleasesTheWaitOfAll) {
+    Stores cluster;
+    cluster.begin(4);
+    EXPECT_THROW(cluster.stores["m2"].cluster->forget("m0"), ClusterError) << "it is live";
+    cluster.crash("m0");
+    cluster.crash("m1");
+    cluster.world.run_for(30s);
+    EXPECT_LT(cluster.count_all(), Stores::kCounters);
+
+    cluster.stores["m2"].cluster->forget("m0");
+    cluster.stores["m2"].cluster->forget("m1");
+
+    ASSERT_TRUE(cluster.world.run_until([&] { return cluster.are_settled(); }, 20s));
+    EXPECT_EQ(cluster.count_all(), Stores::kCounters);
+}
+
+// m0 goes on without m1, and shares its keys with m2. Its end must not let m1 serve old values.
+TEST(Keep, AnInstanceThatWasCutOffWaitsForTheSuccessorsOfItsPeers) {
+    Stores cluster;
+    cluster.begin(3);
+    cluster.stores.erase("m2");
+    ASSERT_TRUE(cluster.world.run_until([&] { return cluster.are_settled(); }, 60s));
+    cluster.split("aba");
+    cluster.add("m2", "m0");
+    ASSERT_TRUE(cluster.world.run_until(
+        [&] { return cluster.count_on("m2") > 0 && cluster.stores["m0"].me->is_settled(); }, 60s));
+    ASSERT_EQ(cluster.count_all(), Stores::kCounters);
+
+    cluster.crash("m0");
+    cluster.split("aab");
+    cluster.add("m0", "m2");
+    cluster.world.run_for(40s);
+    EXPECT_EQ(cluster.count_all(), 0);
+
+    cluster.split("");
+    ASSERT_TRUE(cluster.world.run_until([&] { return cluster.are_settled(); }, 90s));
+    EXPECT_EQ(cluster.count_all(), Stores::kCounters);
+}
+
+void run_partitions_and_restarts(unsigned seed) {
+    std::mt19937 chance(seed);
+    const unsigned size = 2 + seed % 4;
+    Stores cluster;
+    cluster.begin(size);
+    std::string steps;
+    for (int step = 0; step < 8 && !::testing::Test::HasFailure(); ++step) {
+        const std::string name = "m" + std::to_string(chance() % size);
+        if (chance() % 3 == 0) {
+            cluster.crash(name);
+            cluster.add(name, std::string("m0,m1,m2,m3,m4").substr(0, 3 * size - 1));
+            steps += " restart " + name;
+        } else {
+            std::string letters(size, 'a');
+            std::generate(letters.begin(), letters.end(), [&] { return "aab"[chance() % 3]; });
+            cluster.split(letters);
+            steps += ' ' + letters;
+        }
+        SCOPED_TRACE(steps);
+        const auto pause = std::chrono::milliseconds(20 << (chance() % 9));
+        for (int i = 0; i < 4; ++i) {
+            cluster.world.run_for(pause);
+            cluster.count_all();
+        }
+    }
+    SCOPED_TRACE(steps);
+    cluster.split("");
+    ASSERT_TRUE(cluster.world.run_until([&] { return cluster.are_settled(); }, 120s));
+    EXPECT_EQ(cluster.count_all(), Stores::kCounters);
+}
+
+TEST(Keep, NoAcknowledgedWriteIsLostInPartitionsWithRestarts) {
+    for (unsigned i = 0; i < kSchedules && !HasFailure(); ++i) {
+        SCOPED_TRACE("KEEP_FIRST_SCHEDULE=" + std::to_string(kFirstSchedule + i));
+        run_partitions_and_restarts(kFirstSchedule + i);
     }
 }
 

@@ -28,7 +28,9 @@ class Server:
         self.database, self.steps = database, {}
         self.socket = socket.create_server(("127.0.0.1", 0))
         self.cluster = memberd.connect(folder)
-        self.me = self.cluster.keep("game", self.socket.getsockname()[1], give=self.give, take=self.take)
+        self.me = self.cluster.keep(
+            "game", self.socket.getsockname()[1], give=self.give, take=self.take, may_lose_writes=True
+        )
 
     def own(self, keys):
         return [player for player in self.steps if keys.contains(player)]
@@ -101,7 +103,7 @@ def check_end_of_loop(folder):
         given.append(keys)
 
     async def serve():
-        me = await (await memberd.aio.connect(folder)).keep("chat", 0, give=give)
+        me = await (await memberd.aio.connect(folder)).keep("chat", 0, give=give, may_lose_writes=True)
         async with me.hold("room"):
             pass
 
@@ -109,7 +111,7 @@ def check_end_of_loop(folder):
     expect(given, "a program whose event loop ends hands over its keys first")
     with memberd.connect(folder) as cluster:
         try:
-            cluster.keep("chat", 0, give=give)
+            cluster.keep("chat", 0, give=give, may_lose_writes=True)
             expect(False, "without an event loop, `async def` is refused")
         except memberd.Error as error:
             expect("memberd.aio" in str(error), f"and the error says what to use: {error}")

@@ -38,8 +38,9 @@ void discard_handle() {
     const State state;
     std::atomic<bool> has_keys = false;
     auto cluster = memberd::connect();
-    std::ignore =
-        cluster.keep("discards", 0, {.give = give, .take = [&](const auto&) { has_keys = true; }});
+    std::ignore = cluster.keep(
+        "discards", 0,
+        {.give = give, .take = [&](const auto&) { has_keys = true; }, .may_lose_writes = true});
     wait_until([&] { return has_keys.load(); });
     std::this_thread::sleep_for(500ms);
     say(cluster.service("discards").owner("key") ? "owner" : "no owner");
@@ -49,7 +50,7 @@ void discard_handle() {
 void end_idle() {
     auto cluster = memberd::connect();
     const State state;
-    const auto me = cluster.keep("idle", 0, {.give = give});
+    const auto me = cluster.keep("idle", 0, {.give = give, .may_lose_writes = true});
     wait_until([&] { return me.is_settled(); });
     std::this_thread::sleep_for(1200ms);
 }
@@ -58,7 +59,7 @@ void end_idle() {
 void end_at_once() {
     auto cluster = memberd::connect();
     const State state;
-    const auto me = cluster.keep("at-once", 0, {.give = give});
+    const auto me = cluster.keep("at-once", 0, {.give = give, .may_lose_writes = true});
     wait_until([&] { return me.is_settled(); });
 }
 
@@ -70,7 +71,7 @@ void keep_failing() {
         }
     };
     auto cluster = memberd::connect();
-    const auto me = cluster.keep("failing", 0, {.take = fetch});
+    const auto me = cluster.keep("failing", 0, {.take = fetch, .may_lose_writes = true});
     wait_until([&] { return me.problem().find("take() of") != std::string::npos; });
     say(cluster.service("failing").owner("key") ? "owner" : "no owner");
     fails = false;
@@ -83,7 +84,7 @@ void be_slow_and_stuck() {
     std::atomic<bool> hangs = false;
     const auto flush = [&](const memberd::Keys& /*keys*/) { wait_until([&] { return !hangs; }); };
     auto cluster = memberd::connect();
-    auto old_owner = cluster.keep("slow", 0, {.give = flush, .limit = 4s});
+    auto old_owner = cluster.keep("slow", 0, {.give = flush, .limit = 4s, .may_lose_writes = true});
     wait_until([&] { return old_owner.is_settled(); });
     auto held = old_owner.hold("slow");
     auto new_owner = cluster.keep("slow", 0, {});
@@ -108,7 +109,7 @@ void end_driven() {
     memberd::World world;
     auto cluster = memberd::join({.name = "m0", .world = &world});
     const State state;
-    const auto me = cluster.keep("game", 7000, {.give = give});
+    const auto me = cluster.keep("game", 7000, {.give = give, .may_lose_writes = true});
     world.run_until([&] { return static_cast<bool>(me.hold("key")); }, 60s);
 }
 
@@ -144,7 +145,7 @@ void stop_from_inside(const std::string& way) {
             give(keys);
         }
     };
-    auto me = cluster.keep(way, 0, {.give = stop_or_give, .limit = 600s});
+    auto me = cluster.keep(way, 0, {.give = stop_or_give, .limit = 600s, .may_lose_writes = true});
     handle = &me;
     wait_until([&] { return static_cast<bool>(me.hold("key")); });
 
@@ -182,7 +183,7 @@ void hold_in_child() {
 // Nothing listens on the port. The service's first instance gets its keys nevertheless.
 void stop_with_closed_port() {
     auto cluster = memberd::connect();
-    auto me = cluster.keep("closed", 7, {.take = [](const auto&) {}});
+    auto me = cluster.keep("closed", 7, {.take = [](const auto&) {}, .may_lose_writes = true});
     wait_until([&] { return me.is_settled(); });
     const auto heir = cluster.keep("closed", 0, {});
     wait_until([&] { return heir.is_settled() && me.is_settled(); });
@@ -238,7 +239,8 @@ void serve_and_end(const std::string& way) {
     std::atomic<int> calls = 0;
     auto cluster = memberd::connect();
     const State state;
-    memberd::KeepOptions options{.limit = std::chrono::milliseconds::max()};
+    memberd::KeepOptions options{.limit = std::chrono::milliseconds::max(),
+                                 .may_lose_writes = true};
     options.give = [&](const memberd::Keys& keys) {
         if (++calls == 1 && way == "empty-exception") {
             throw std::runtime_error("");

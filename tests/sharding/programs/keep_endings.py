@@ -25,7 +25,7 @@ def serve(way):
         with me.hold("key", wait=30):
             print("held", flush=True)
 
-    me = memberd.connect().keep(f"python-{way}", 0, give=give)
+    me = memberd.connect().keep(f"python-{way}", 0, give=give, may_lose_writes=True)
     if way == "fork-with-thread":
         threading.Thread(target=request, args=[1]).start()
     else:
@@ -39,7 +39,11 @@ def serve(way):
 def end_inside_hold(way):
     cluster = memberd.connect()
     me = cluster.keep(
-        f"python-{way}", 0, give=lambda keys: keys.contains("key") and print("give", flush=True), limit=600
+        f"python-{way}",
+        0,
+        give=lambda keys: keys.contains("key") and print("give", flush=True),
+        limit=600,
+        may_lose_writes=True,
     )
     if way == "exit-in-hold":
         me.hold("key", wait=30).__enter__()
@@ -69,7 +73,9 @@ def hold_in_child():
 
 async def serve_in_loop(way):
     cluster = await memberd.aio.connect()
-    me = await cluster.keep(f"python-{way}", 0, give=lambda _: asyncio.to_thread(print, "give", flush=True), limit=600)
+    me = await cluster.keep(
+        f"python-{way}", 0, give=lambda _: asyncio.to_thread(print, "give", flush=True), limit=600, may_lose_writes=True
+    )
     held = await me.hold("key", wait=30).__aenter__()
     if way != "loop-stopped-with-hold":
         await held.__aexit__()

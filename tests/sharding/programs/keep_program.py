@@ -4,7 +4,7 @@ its arguments.
 
 keep_program.py RUNTIME_DIR SERVICE PORT OPTIONS
 
-OPTIONS is JSON: `database` is a folder; without it, there are replicas.
+OPTIONS is JSON: `database` is a folder; without it, there are replicas. With one copy, it has `may_lose_writes`.
 """
 
 import functools
@@ -87,6 +87,11 @@ def token(key):
         return held.token
 
 
+def forget_member(name):
+    cluster.forget(name)
+    return True
+
+
 def set_weight(weight):
     me.set_weight(weight)
 
@@ -145,5 +150,6 @@ me = cluster.keep(
     forget=forget,
     copies=options.get("copies", 1),
     limit=options.get("limit", 30),
+    **({"may_lose_writes": True} if options.get("may_lose_writes", options.get("copies", 1) == 1) else {}),
 )
 Server((options.get("host", "127.0.0.1"), int(sys.argv[3])), Handler).serve_forever(0.05)

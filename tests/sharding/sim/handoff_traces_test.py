@@ -15,7 +15,7 @@ from memberd import Instance, key_hash
 from memberd.handoff.protocol import Handoff
 from memberd.handoff.ranges import RingEpoch, fingerprint_of
 from memberd.handoff.state import Report, WireState, WriteOrder
-from memberd.handoff.types import AgentLink, Config, Contact, Kind, Notice, ServiceView, Stuck
+from memberd.handoff.types import AgentLink, Config, Contact, Kind, Notice, ServiceView, Stuck, WaitKind
 from memberd.ring import Ring
 
 ADVANCE, WORK_DONE, WORK_OVERDUE, TICK = range(4)
@@ -33,15 +33,16 @@ def ring_of(weights):
 
 def view_of(call, copies):
     name, contact, returns, epoch, is_cut_off, _ = call["view"]
-    states = {name: WireState(Report(*wire[:6]), wire[6]) for name, _, wire in call["instances"]}
+    states = {name: WireState(Report(*wire[:6]), *wire[6:]) for name, _, wire in call["instances"]}
     ring = ring_of(tuple((name, milli) for name, milli, _ in call["instances"]))
     epoch_of_ring = RingEpoch(ring, {name: state.report.run for name, state in states.items()}, copies)
-    return ServiceView(name, epoch_of_ring, states, AgentLink(Contact(contact), returns, epoch), is_cut_off)
+    link, (silent, *rest) = AgentLink(Contact(contact), returns, epoch), call["silence"]
+    return ServiceView(name, epoch_of_ring, states, link, is_cut_off, True, frozenset(silent), *rest)
 
 
 def replay(trace):
-    copies, limit_ms, has_give, has_take, random = trace["config"]
-    handoff, now = Handoff(Config(copies, limit_ms / 1000, has_give, has_take), random), 3600.0
+    copies, limit_ms, has_give, has_take, is_guarded, random = trace["config"]
+    handoff, now = Handoff(Config(copies, limit_ms / 1000, has_give, has_take, is_guarded), random), 3600.0
     for number, call in enumerate(trace["calls"]):
         work = view = None
         held = [key_hash(trace["keys"][0])] * call.get("view", [0])[-1]
@@ -57,9 +58,9 @@ def replay(trace):
         wire, notices = handoff.wire_state(), handoff.take_notices()
         results = [
             work.kind if work else -1,
-            [*wire.report, wire.pins_tag],
+            [*wire.report, wire.pins_tag, wire.history_tag],
             len(notices),
-            bool(handoff.stuck or handoff.refused_by),
+            handoff.is_off_ring(),
             handoff.is_settled(),
             handoff.has_handed_off(),
             handoff.has_only_copy(),
@@ -79,7 +80,7 @@ def replay(trace):
         covered.update(
             [notice for notice, _ in notices] + [work and work.kind.name] + ["pins"] * bool(wire.pins_tag) + ["calls"]
         )
-        covered.update([handoff.stuck.name] + ["refused"] * bool(handoff.refused_by))
+        covered.update([handoff.stuck.name, handoff.wait.kind.name] + ["refused"] * bool(handoff.refused_by))
 
 
 def replay_writes(calls):
@@ -99,7 +100,14 @@ for line in subprocess.run([sys.argv[1], "--traces"], stdout=subprocess.PIPE, ch
     replay_writes(trace["writes"]) if "writes" in trace else replay(trace)
 missing = [
     case
-    for case in [*Notice, *(one.name for one in [*Kind, *Stuck]), "pins", "refused", "verdict 1", "verdict 2"]
+    for case in [
+        *Notice,
+        *(one.name for one in [*Kind, *Stuck, *WaitKind]),
+        "pins",
+        "refused",
+        "verdict 1",
+        "verdict 2",
+    ]
     if not covered[case]
 ]
 assert not missing, f"the traces never reach {missing}"

@@ -189,7 +189,7 @@ def check_keep_services(hosts, partition):
     `trio`."""
     database = tempfile.mkdtemp(dir=hosts[0].folder)
     trio = [host.keep("trio", PORT + 1, copies=2) for host in hosts]
-    pair = [host.keep("pair", PORT + 2, copies=2) for host in hosts[:2]]
+    pair = [host.keep("pair", PORT + 2, copies=2, may_lose_writes=True) for host in hosts[:2]]
     caches = [host.keep("caches", PORT + 3, database=database) for host in hosts[:2]]
     for programs in trio, pair, caches:
         settle(*programs)

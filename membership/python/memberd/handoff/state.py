@@ -30,6 +30,7 @@ PARTITION_TIMEOUT_S = 60  # how long instances wait for the other side of a like
 WRITE_MEMORY_S = 60  # how long a replica remembers the latest write of a key. The owner remembers it twice as long.
 
 PINS_TAG = "memberd.pins"
+HISTORY_TAG = "memberd.history"  # when a guarded instance's history was founded, and " new" while it knows no ring
 WIRE_STEPS = 4
 SESSION_MARK, PLAIN_DIGIT, CONFIRMED_DIGIT, LIMIT_UNIT_MS, COPIES_DIGIT_MAX = 0xA4, 3, 7, 100, 9
 PIN_DIGITS_MAX, PINS_BYTES_MAX = 8, 400
@@ -68,6 +69,10 @@ class WireState(NamedTuple):
 
     report: Report
     pins_tag: str = ""
+    history_tag: str = ""
+
+    def tags(self) -> dict[str, str]:
+        return {name: value for name, value in ((PINS_TAG, self.pins_tag), (HISTORY_TAG, self.history_tag)) if value}
 
 
 class State(NamedTuple):
@@ -80,6 +85,9 @@ class State(NamedTuple):
     limit: float = 0
     copies: int = 0  # at most COPIES_DIGIT_MAX; 0 if the report lacks the marks
     pins: tuple[str, ...] = ()  # the leading hex digits of the hashes of keys that stay out of the round
+    is_guarded: bool = False
+    knows_ring: bool = False  # see Quorum
+    founded_ms: int = 0  # the Unix time that names its history; 0 counts as the oldest
 
     @property
     def is_idle(self) -> bool:
@@ -96,7 +104,10 @@ def encode(state: State) -> WireState:
     step = WIRE_STEP_OF[state.step]
     tag = " ".join([str(state.version), str(step), *state.pins]) if state.pins and step else ""
     position = state.round * WIRE_STEPS + (0 if tag else step)
-    return WireState(Report(state.session, state.version, position, state.agreed, state.support, limit_ms), tag)
+    history = f"{state.founded_ms}{'' if state.knows_ring else ' new'}" if state.is_guarded else ""
+    return WireState(
+        Report(state.session, state.version, position, state.agreed, state.support, limit_ms), tag, history
+    )
 
 
 def decode(wire: WireState) -> State:
@@ -115,7 +126,9 @@ def decode(wire: WireState) -> State:
         if copies and digit == CONFIRMED_DIGIT and STEP_OF_WIRE[step] == Step.FETCHED
         else STEP_OF_WIRE[step]
     )
-    return State(report.run, report.ring, number, reached, report.agreed, report.support, limit, copies, pins)
+    state = State(report.run, report.ring, number, reached, report.agreed, report.support, limit, copies, pins)
+    history = re.fullmatch(r"([0-9]{1,19})( .*)?", wire.history_tag) if copies else None
+    return state._replace(is_guarded=True, knows_ring=not history[2], founded_ms=int(history[1])) if history else state
 
 
 def session_id(random: int) -> int:

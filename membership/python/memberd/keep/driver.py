@@ -12,7 +12,7 @@ from typing import Any
 from ..base.callbacks import result_of
 from ..base.threads import start_own_thread
 from ..handoff.ranges import Keys, RingEpoch
-from ..handoff.state import PINS_TAG, has_room_for_pins
+from ..handoff.state import has_room_for_pins
 from ..handoff.types import Kind, ServiceView, Work
 from ..view.follower import Follower
 from ..view.service import Service
@@ -67,11 +67,19 @@ class HandoffDriver:
         with follower.changed:
             name, link, is_cut_off = self._instance.name, self._gate.link(), bool(follower.problem.kind)
             ring, states = self._service.ring(), follower.handoff_states(self._instance.service)
+            silence = self._find_silence() if self._handoff.config.is_guarded else (frozenset(), "", "", 0)
         sessions = {name: state.report.run for name, state in states.items()}
         if not self.ring or self.ring.ring is not ring or self.ring.sessions != sessions:
             self.ring = RingEpoch(ring, sessions, self._handoff.config.copies)
         has_room = name in ring.instances and has_room_for_pins(ring.instances[name].tags)
-        return ServiceView(name, self.ring, states, link, is_cut_off, has_room)
+        return ServiceView(name, self.ring, states, link, is_cut_off, has_room, *silence)
+
+    def _find_silence(self) -> tuple[frozenset[str], str, str, int]:
+        """The last fields of a ServiceView. An agent that has restarted without its data knows only who is dead."""
+        silence = self._follower.sequence.silence
+        hosts = [name for name, services in silence.members.items() if self._instance.service in services]
+        dead = [name for name, member in self._follower.view.items() if member["state"] == "dead"]
+        return frozenset(hosts + dead), min(hosts, default=""), min(silence.seeds, default=""), time.time_ns() // 10**6
 
     def _call(self, work: Work) -> None:
         returned, watchdog = threading.Event(), None
@@ -112,7 +120,7 @@ class HandoffDriver:
         instance, handoff = self._instance, self._handoff
         with self._gate.mutex:
             wire, notices, obstacle = handoff.wire_state(), handoff.take_notices(), ""
-            is_off_ring = bool(handoff.stuck or handoff.refused_by)
+            is_off_ring = handoff.is_off_ring()
             stuck = f"its handoff is stuck: {self._callback_name}() of {instance.name}"
             if handoff.stuck:
                 obstacle = f"{stuck} has not returned within its limit"
@@ -121,11 +129,13 @@ class HandoffDriver:
                 obstacle = f"its copies differ: {instance.name} has {copies}, unlike {handoff.refused_by}"
             elif self._failure_count > FAILURES_TOLERATED:
                 obstacle = f"{stuck} keeps failing"
+            else:
+                obstacle = handoff.wait.kind.value.format(name=handoff.wait.name)
         for notice, peer in notices:
             log.warning("%s", notice.value.format(name=instance.name, peer=peer))
         if is_off_ring and obstacle != instance.options.get("obstacle"):
             log.warning("%s is off the ring, because %s", instance.name, obstacle)
-        tags = {PINS_TAG: wire.pins_tag} if wire.pins_tag else {}
+        tags = wire.tags()
         mine = self._service.ring().instances.get(instance.name)
         if (
             mine

@@ -1,4 +1,4 @@
-"""Requests to an agent that an earlier call of join() has started, perhaps before a deploy."""
+"""Single requests to an agent, such as one that an earlier call of join() has started, perhaps before a deploy."""
 
 from __future__ import annotations
 
@@ -33,6 +33,10 @@ class RunningAgent:
     def tags(self) -> dict[str, str] | None:
         """The member's present tags. None if the agent hasn't answered."""
         return self._ask("info").get("tags")
+
+    def forget(self, name: str) -> None:
+        if not self._ask("forget", name=name):
+            raise Error(f"no agent answers at {self._path}")
 
     def try_to_replace_tags(self, former: dict[str, str], tags: dict[str, str]) -> bool:
         """False if the agent hasn't answered. If it refuses the tags, this raises Error, and the former ones stay.

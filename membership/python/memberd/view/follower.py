@@ -16,7 +16,7 @@ from ..balancer.machine import MachineRequests
 from ..base.error import Error
 from ..base.problem import Problem
 from ..base.threads import park_inherited_thread, start_own_thread
-from ..handoff.state import PINS_TAG, Report, WireState
+from ..handoff.state import HISTORY_TAG, PINS_TAG, Report, WireState
 from ..local_api.registrar import Registrar, Registration
 from ..process.joining import SharedAgent
 from .connection import AgentConnection
@@ -160,6 +160,7 @@ class Follower:
             entry["name"]: WireState(
                 Report(*(entry.get("keys", {}).get(key, 0) for key in Report._fields)),
                 entry.get("tags", {}).get(PINS_TAG, ""),
+                entry.get("tags", {}).get(HISTORY_TAG, ""),
             )
             for entry in entries
             if entry["service"] == service and entry["state"] != "ended"
