@@ -118,6 +118,20 @@ class Browser:
         """Repeats the expression until it is true. Returns False if that takes too long."""
         return bool(poll(lambda: self.value(script), seconds, pause_s=0.05))
 
+    def press(self, key):
+        """Presses and releases a key, by the name that JavaScript gives it."""
+        codes = {"Tab": 9, "Enter": 13, "Escape": 27, "End": 35, "Home": 36, "ArrowLeft": 37, "ArrowRight": 39}
+        text = "\r" if key == "Enter" else ""
+        self.call("Input.dispatchKeyEvent", type="keyDown", key=key, windowsVirtualKeyCode=codes[key], text=text)
+        self.call("Input.dispatchKeyEvent", type="keyUp", key=key, windowsVirtualKeyCode=codes[key])
+
+    def touch(self, *points):
+        """Moves a finger through these points (x, y)."""
+        for i, (x, y) in enumerate(points):
+            kind = "touchMove" if i else "touchStart"
+            self.call("Input.dispatchTouchEvent", type=kind, touchPoints=[{"x": x, "y": y}])
+        self.call("Input.dispatchTouchEvent", type="touchEnd", touchPoints=[])
+
     def screenshot(self, path):
         """Writes a .png or .webp file. The latter is much smaller."""
         kind = {"format": "webp", "quality": 90} if str(path).endswith(".webp") else {"format": "png"}

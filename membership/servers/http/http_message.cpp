@@ -71,6 +71,9 @@ bool read_target(std::string_view target, HttpRequest& request) {
         return false;
     }
     request.path = *path;
+    if (request.path == "/") {  // The web page reads its own query, and accepts "?key=100%".
+        return true;
+    }
     while (!target.empty()) {
         std::string_view value = take_until(target, "&");
         const auto key = percent_decoded(take_until(value, "="), true);

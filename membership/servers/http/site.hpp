@@ -20,7 +20,7 @@
 
 namespace memberd {
 
-// The web page. Made from page.html by CMake.
+// The web page. Made from the files in page/ by CMake.
 std::string_view page_html();
 
 class Site {

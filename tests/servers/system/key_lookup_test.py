@@ -11,6 +11,7 @@ import sys
 import unittest
 import urllib.parse
 
+from tests.servers.system.page_state_test import register
 from tests.support import browser
 from tests.support.agents import Node, agent_command, agent_folder, free_ports
 from tests.support.queries import ask_http
@@ -50,6 +51,8 @@ MARKED = """(() => {
 SHARES = """Object.fromEntries([...document.querySelectorAll('[data-member]')].map(row =>
   [row.dataset.member, row.querySelector('.share').innerText]))"""
 
+RING_NAMES = "[...document.querySelectorAll('#caption, #share')].map(one => one.textContent)"
+
 
 class KeyLookup(unittest.TestCase):
     @classmethod
@@ -78,7 +81,7 @@ class KeyLookup(unittest.TestCase):
     def open(self, query=""):
         self.page.value("window.is_old = true")
         self.page.open(f"http://127.0.0.1:{self.http}/{query}")
-        self.assertTrue(self.page.wait_for("!window.is_old && document.querySelector('#lookup')?.hidden === false"))
+        self.assertTrue(self.page.wait_for("!window.is_old && document.querySelector('#keys')?.hidden === false"))
 
     def type(self, text):
         self.page.value("(input => (input.focus(), input.select()))(document.querySelector('#key'))")
@@ -90,7 +93,7 @@ class KeyLookup(unittest.TestCase):
     def expect_owners(self, key):
         owner, *others = self.lookup(key)
         replicas = ["", " Replica: {}.", " Replicas: {} and {}."][len(others)].format(*others)
-        self.expect_answer(f"{key or 'The empty key'} belongs to {owner}.{replicas}")
+        self.expect_answer(f"{key or 'The empty key'} belongs to {owner} on the members’ ring.{replicas}")
         wait_until(lambda: self.page.value(MARKED) == owner, lambda: f"{self.page.value(MARKED)} becomes {owner}")
 
     def test_the_api_answers_as_memberctl_with_one_to_four_members(self):
@@ -107,7 +110,8 @@ class KeyLookup(unittest.TestCase):
                 one["key"]: [{"name": name, "address": addresses[name]} for name in one["preference"]]
                 for one in self.nodes["ash"].ask("ring", "lookup", *keys)
             }
-            wanted = {"service": None, "digest": self.nodes["ash"].ask("ring")["digest"], "owners": owners}
+            digest = self.nodes["ash"].ask("ring")["digest"]
+            wanted = {"service": None, "problem": "", "digest": digest, "owners": owners}
             wait_until(lambda wanted=wanted: answer() == wanted, lambda wanted=wanted: f"{answer()} becomes {wanted}")
 
     def test_keys_stay_text_in_the_field_the_answer_and_the_url(self):
@@ -129,7 +133,7 @@ class KeyLookup(unittest.TestCase):
         self.open("?key=")
         self.expect_owners("")
         for text, answer in (
-            ("x" * (KEY_BYTES_MAX + 1), "This key has more than 4,096 bytes: ask “memberctl ring lookup”."),
+            ("x" * (KEY_BYTES_MAX + 1), "This key is too long: the limit is 4,096 bytes."),
             ("", ""),
         ):
             self.type("a")
@@ -137,6 +141,37 @@ class KeyLookup(unittest.TestCase):
             self.type(text)
             self.expect_answer(answer)
             self.assertEqual((self.page.value(MARKED), self.page.value("location.search")), (None, ""))
+
+    def test_a_link_with_a_bare_percent_sign_opens_the_page(self):
+        self.grow_to(1)
+        self.open("?key=100%")
+        self.expect_owners("100%")
+
+    def test_the_answer_the_mark_and_the_shares_belong_to_the_ring_that_is_drawn(self):
+        def owner_in_web(key):
+            return self.nodes["ash"].ask("ring", "lookup", "--service", "web", key)[0]["preference"]
+
+        self.grow_to(3)
+        for name in "birch", "cedar":
+            self.enterContext(register(self.nodes[name], "web"))
+        wait_until(lambda: len(self.nodes["ash"].instances("web")) == 2, "web has two instances")
+        key = next(key for key in map(str, range(100)) if self.lookup(key)[0] == "ash")
+        self.open(f"?key={key}")
+        self.expect_owners(key)
+        self.assertEqual(self.page.value(RING_NAMES), ["The members’ ring.", "Share of the members’ ring"])
+
+        self.page.value("(s => (s.value = 'web', s.dispatchEvent(new Event('change'))))(rings)")
+
+        owner, replica = owner_in_web(key)
+        self.expect_answer(f"{key} belongs to {owner} on web’s ring. Replica: {replica}.")
+        self.assertEqual(self.page.value(MARKED), owner.split("/")[0])
+        (web,) = json.loads(ask_http(("127.0.0.1", self.http), "/v1/services")[1])
+        shares = {one["member"]: f"{100 * one['share']:.0f} %" for one in web["instances"]}
+        self.assertEqual(self.page.value(SHARES), shares | {"ash": "–"})
+        self.assertEqual(
+            self.page.value(RING_NAMES), ["web’s ring. One tick is 1 % of its keys.", "Share of web’s ring"]
+        )
+        self.assertEqual(self.page.value("location.search"), f"?key={key}&ring=web")
 
     def test_the_answer_the_mark_and_the_shares_follow_a_death(self):
         def expect_shares(**gone):

@@ -28,6 +28,22 @@ BROKEN = r"""(() => {
   return broken;
 })()"""
 
+# The texts of the ring and the history that leave the screen, or cover the ring or each other.
+MISPLACED = """(() => {
+  const rows = [...document.querySelectorAll('#ring text, #history text')].filter(one => one.textContent)
+    .map(one => ({text: one.textContent, box: one.getBoundingClientRect(), is_on_ring: !!one.closest('#ring'),
+                  is_inside: one.matches('.big, .note') || one.textContent.startsWith('+')}));
+  const ring = document.querySelector('#ring').getBoundingClientRect();
+  const [x, y] = [ring.x + ring.width / 2, ring.y + ring.height / 2];
+  const covers_ring = ({box: {left, right, top, bottom}, is_inside}) => is_inside
+    ? Math.hypot(Math.max(x - left, right - x), Math.max(y - top, bottom - y) - 3) > drawn_ring.radius * .83
+    : Math.hypot(Math.max(0, left - x, x - right), Math.max(0, top - y, y - bottom)) < drawn_ring.radius;
+  const meet = (a, b) => a.left < b.right && b.left < a.right && a.top + 6 < b.bottom && b.top + 6 < a.bottom;
+  return rows.filter(one => one.box.left < 0 || one.box.right > document.documentElement.clientWidth ||
+    one.is_on_ring && !one.text.startsWith('+') && covers_ring(one) ||
+    rows.some(other => other !== one && meet(one.box, other.box))).map(one => one.text);
+})()"""
+
 
 class MemberList(unittest.TestCase):
     @classmethod
@@ -133,7 +149,9 @@ class MemberList(unittest.TestCase):
 
         print(f"CPU time: {keystroke_s:.3f} s for a keystroke, {lookup_s:.3f} s for a key, {redraw_s:.3f} s for all")
         self.assertEqual(self.texts("#rows .share"), ["0.010 %"])
-        self.assertEqual(self.texts("#owner-mark title"), [self.texts("#owners b")[0] + " owns the key"])
+        self.assertEqual(
+            self.texts("#owner-mark title"), [self.texts("#owners b")[0] + " owns the key on the members’ ring"]
+        )
         self.assertLess(lookup_s, 0.3)
         self.assertEqual(self.texts("#count"), ["1 of 10000 members"])
         self.assertLess(keystroke_s, 0.3)
@@ -141,7 +159,9 @@ class MemberList(unittest.TestCase):
 
     def test_unhealthy_instances_show_in_the_table_the_zones_and_the_ring(self):
         self.open("checks")
-        self.assertEqual(self.texts("#services tr")[1], "api\t4 of 7\t3")
+        self.assertEqual(
+            self.texts("#services tr")[:2], ["Service\tReady\tUnhealthy\tGone (1 h)\tKeys moved", "api\t4\t3\t0"]
+        )
         self.assertEqual(
             ", ".join(self.texts("#ring text")),
             "eu-west-1a, 1 dead, 1 unhealthy, 1 draining, eu-west-1b, 2 unhealthy, eu-west-1c, all 13 well",
@@ -150,7 +170,7 @@ class MemberList(unittest.TestCase):
         self.assertEqual(self.texts('#ring [stroke="var(--other)"]'), [], "no healthy member is grey")
 
         self.open("three")  # The second service of cedar fails.
-        self.assertEqual(self.texts("#services tr")[1:], ["cache\t3 of 3", "web\t2 of 3\t1"])
+        self.assertEqual(self.texts("#services tr")[1:], ["cache\t3\t0", "web\t2\t1"])
         self.assertEqual(self.texts("#ring .suspect, #ring .suspect + text"), ["cedar", "unhealthy"])
         self.assertNotIn("Keys", self.texts("th"))
 
@@ -161,10 +181,28 @@ class MemberList(unittest.TestCase):
 
         self.open("three", "?service=db&member=ash", faults=[fault], services=[service])
 
-        self.assertIn("db\t0 of 1\t1", self.texts("#services tr"))
+        self.assertEqual(self.texts("#services tr")[::2], ["Service\tReady\tUnhealthy\tMissing", "db\t0\t0\t1"])
         self.assertEqual(self.texts("#rows button"), ["ash"])
         self.assertRegex(self.texts(".details")[0], r"db/1\s+unhealthy: it is declared")
         self.assertIn("ash", self.texts("#ring .suspect"))
+
+    def test_before_its_death_a_member_has_its_instances_although_their_start_is_older_than_the_history(self):
+        self.open("hundred")
+        self.assertEqual(self.texts("#services tr")[1].split("\t")[:2], ["api", "23"])
+
+        self.page.value("chosen_at = time_of(known.members.find(m => m.state === 'dead').since) - 60; show()")
+
+        self.assertEqual(self.texts("#services tr")[1].split("\t")[:2], ["api", "25"])
+
+    def test_no_label_covers_the_ring_or_leaves_the_screen(self):
+        for state in "well", "long", "twenty", "long-hundred":
+            self.open(state, "?key=a")
+            for width in 320, 390, 600, 768, 910, 1024:
+                with self.subTest(state=state, width=width):
+                    self.page.look(width, 900)
+                    self.page.value("show()")
+                    self.assertEqual(self.page.value(MISPLACED), [])
+                    self.assertLessEqual(self.page.value("document.documentElement.scrollWidth"), width)
 
     def test_no_line_breaks_inside_a_name_or_before_a_unit(self):
         self.open("checks", "?member=ip-10-20-0-86")

@@ -4,8 +4,8 @@
     tests/servers/system/page_mock.py PORT STATE      then open http://127.0.0.1:PORT/
 
 STATE is well, incident, large (500 members), large-well, huge (10,000), alone, empty, minority, removed, doubt, twelve,
-twenty, deploy, cloud, checks (40 members, some unhealthy), three (one unhealthy) or
-hostile (names that try to be HTML).
+twenty, deploy, cloud, checks (40 members, some unhealthy), three (one unhealthy), hundred, long and long-hundred (long
+names), or hostile (names that try to be HTML).
 """
 
 import contextlib
@@ -15,10 +15,12 @@ import itertools
 import json
 import sys
 import time
+import urllib.parse
 
 from tests.support import SOURCES
 
-PAGE = SOURCES / "membership/servers/http/page.html"
+PAGE = SOURCES / "membership/servers/http/page"
+KINDS = {".html": "text/html", ".css": "text/css", ".js": "text/javascript"}
 START = time.time()
 DAY = 86400
 
@@ -157,6 +159,23 @@ def three():
     return members
 
 
+def with_long_names(members):
+    for one in members:
+        one["name"] = f"payments-production-{one['name']}.{one['zone']}.compute.internal"
+        one["zone"] = f"europe-frankfurt-datacenter-{one['zone']}"
+        one["_services"] = [(f"customer-checkout-session-{name}", port) for name, port in one["_services"]]
+        one["_failing"] = one["_failing"] and one["_services"][0][0]
+    return members
+
+
+def hundred():
+    members = many(100)
+    for i in 10, 40:
+        members[i].update(state="dead", since=stamp(70))
+    members[23]["_failing"] = members[23]["_services"][0][0]
+    return members
+
+
 def hostile():
     bad = "<img src=x onerror=document.title='broken'>"
     members = five(store_1=("dead", 42))
@@ -173,6 +192,9 @@ STATES = {
     "incident": lambda: five(store_1=("dead", 42), web_2=("suspect", 0.8)),
     "large": lambda: many(500),
     "large-well": lambda: many(500, False),
+    "hundred": hundred,
+    "long": lambda: with_long_names(five(store_1=("dead", 42), web_2=("suspect", 0.8))),
+    "long-hundred": lambda: with_long_names(hundred()),
     "huge": lambda: many(10000),
     "twelve": lambda: [
         member(f"node-{i:02}.example.org", f"eu-{i % 3 + 1}", [WEB] if i % 2 else [WEB, STORE]) for i in range(12)
@@ -264,10 +286,14 @@ def documents(state):
     if state == "deploy":
         for instance in services[-1]["instances"]:
             instance["state"] = "draining"
+    by_name = {one["name"]: one for one in live}
+    for instance in (instance for service in services for instance in service["instances"] if not instance["gone"]):
+        by_name[instance["member"]]["services"].append({key: instance[key] for key in instance if key != "share"})
     info = {
         "name": me,
         "cluster": "prod",
         "address": "192.0.2.2:7747",
+        "generation": 1,
         "epoch": 1,
         "seq": 9,
         "started": stamp(23 * DAY),
@@ -283,7 +309,7 @@ def documents(state):
             "type": "service",
             "change": "changed",
             "member": restarted,
-            "instance": {"service": "store", "state": "draining"},
+            "instance": {"name": "store-9/store/1", "number": 1, "service": "store", "state": "draining"},
         }
     ]
     if state != "alone":
@@ -321,11 +347,17 @@ def documents(state):
         for one in members
         if one["state"] != "alive"
     ]
+    events.sort(key=lambda event: event["time"])
     ring = {
         "digest": "0",
         "agreement": 1.0,
         "balance": 1.0,
-        "moved": [],
+        "moved": [
+            {"from": one["name"], "to": heir["name"], "share": 1 / len(members) / len(live)}
+            for one in members
+            for heir in live
+            if one["state"] == "dead" and len(members) <= 100
+        ],
         "members": [{"name": one["name"], "share": 1 / len(live)} for one in live],
     }
     why = {
@@ -342,7 +374,8 @@ def documents(state):
         "status": status_of(state, members, services),
     }
     versions = [{"name": one["name"], "version": "0.10.0"} for one in members]
-    owners = {"owners": {"any": [{"name": one["name"]} for one in live[-3:]]}}  # the same for each key
+    owners = {one["service"]: [each["name"] for each in one["instances"] if not each["gone"]] for one in services}
+    owners[""] = [one["name"] for one in live]
     return {
         "versions": versions,
         "overview": overview,
@@ -359,23 +392,25 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_response(200)
         self.end_headers()
         with contextlib.suppress(OSError):
-            for line in itertools.chain(['{"type":"snapshot"}'], itertools.repeat('{"type":"heartbeat"}')):
-                self.wfile.write(line.encode() + b"\n")
+            for kind in itertools.chain(["snapshot"], itertools.repeat("heartbeat")):
+                self.wfile.write(json.dumps({"type": kind, "seq": 9}).encode() + b"\n")
                 time.sleep(1)
 
     def do_GET(self):
         if self.path == "/v1/events?follow":
             self.follow()
             return
-        key = self.path.split("?")[0].removeprefix("/v1/").split("/")[0]
-        if self.path.split("?")[0] == "/":
-            kind, body = "text/html", PAGE.read_bytes()
-        elif self.path in ("/member_list.js", "/key_lookup.js"):
-            kind, body = "text/javascript", PAGE.with_name(self.path[1:]).read_bytes()
+        key = self.path.split("?")[0].removeprefix("/v1").split("/")[1]
+        file = {f"/{one.name}": one for one in PAGE.iterdir()}.get(self.path if key else "/page.html")
+        if file:
+            kind, body = KINDS[file.suffix], file.read_bytes()
         elif key in self.server.documents:
             document = self.server.documents[key]
             if key == "overview":
                 document = {**document, "info": {**document["info"], "uptime_s": 23 * DAY + time.time() - START}}
+            elif key == "owners":  # the same for each key
+                (service,) = urllib.parse.parse_qs(self.path.partition("?")[2]).get("service", [""])
+                document = {"owners": {"any": [{"name": name} for name in document.get(service, [])[-3:]]}}
             kind, body = "application/json", json.dumps(document).encode()
         else:
             self.send_error(404)

@@ -76,7 +76,7 @@ def main(programs: pathlib.Path) -> None:
         try:
             clients = [serve(root, name) for name in SERVICES]
             with browser.Browser(1440, 900) as page:
-                page.open(f"http://{PAGE}/?key=user:4711")
+                page.open(f"http://{PAGE}/?ring=cache&key=user:4711")
                 time.sleep(LIVED_S)
                 agents["cedar"].kill()
                 time.sleep(DEAD_S)

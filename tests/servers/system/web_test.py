@@ -126,7 +126,7 @@ class Page(unittest.TestCase):
         threading.Thread(target=server.serve_forever, daemon=True).start()
         draining = "document.querySelectorAll('#ring path[stroke-opacity=\"0.45\"]').length"
         with browser.Browser() as page:
-            page.open(f"http://127.0.0.1:{server.server_port}/")
+            page.open(f"http://127.0.0.1:{server.server_port}/?ring=web")
             self.assertTrue(page.wait_for(f"{draining} === 2"))
             self.assertEqual(page.value(SERVICE_NAMES), ["store", "web"])
             box = page.value(
@@ -141,7 +141,7 @@ class Page(unittest.TestCase):
 
     def test_shows_a_killed_member_and_its_return(self):
         with cluster_of(5) as nodes, browser.Browser() as page:
-            page.open(f"http://127.0.0.1:{nodes[0].http}/")
+            page.open(f"http://127.0.0.1:{nodes[0].http}/?ring=store")
             self.assertTrue(
                 page.wait_for("document.querySelector('h1').textContent === 'All is well: 5 members, no services.'")
             )
@@ -173,7 +173,7 @@ class Page(unittest.TestCase):
             self.assertRegex(
                 page.value("document.querySelector('#rows').innerText"),
                 r"(?s)^m3\tdead for .*store/1\s+gone.*ago\s+dead.*store started.*"
-                r"m0\talive\t\d+ %\t[\d.:]+\tz0\t\d+\.\d+",
+                r"m1\talive\t\d+ %\t[\d.:]+\tz1\t\d+\.\d+",
             )
 
             nodes[3].start_agent()
@@ -194,9 +194,8 @@ class Page(unittest.TestCase):
                 client = nodes[0].serve(service, 80)
             page.open(f"http://127.0.0.1:{nodes[0].http}/")
             self.assertTrue(page.wait_for(f"{quiet} && {SERVICE_NAMES}.length === 4"))
-            self.assertNotIn(
-                "memberd-store", page.value("document.body.textContent.replace(document.scripts[0].textContent, '')")
-            )
+            texts = "[...document.querySelectorAll('body > :not(script)')].map(one => one.textContent).join()"
+            self.assertNotIn("memberd-store", page.value(texts))
             self.assertLessEqual(page.value("document.documentElement.scrollWidth"), 390)
 
             client.sendall(b'{"op": "report", "report": {"service": "mail", "outage": "exit code 1"}}\n')

@@ -1,12 +1,10 @@
-// The list of members on page.html, whose functions it uses. The build puts this file into the page.
-// The filter and the open member are in the URL: ?name=&service=&zone=&tag=&member=
+// The list of members. The filter and the open member are in the URL: ?name=&service=&zone=&tag=&member=
 'use strict';
 const ROWS_AT_ONCE = 100;
 const EVENTS_OF_MEMBER = 10;
 const FILTERS = ['name', 'service', 'zone', 'tag'];
 const WORST_FIRST = ['dead', 'suspect', 'unhealthy', 'maintenance', 'draining', 'alive', 'left'];
 
-const query = new URLSearchParams(location.search);
 let rows_max = ROWS_AT_ONCE;
 let listed = {};  // the rows, and what they were made from
 
@@ -16,9 +14,9 @@ const tone_of = state => ({dead: 'dead', gone: 'dead', suspect: 'suspect', unhea
 
 // All members, worst first. Made once for each answer of the agent, so that a keystroke needs no sort.
 function all_rows() {
-  if (listed.status === known.status && listed.shown_at === shown_at) return listed.rows;
-  const in_faults = new Set(shown_at ? [] : known.status.faults.flatMap(fault => fault.members));
-  const rows = (shown_at ? members_then() : known.members).map(member => {
+  if (listed.made_from === view.made_from) return listed.rows;
+  const in_faults = new Set(view.faults.flatMap(fault => fault.members));
+  const rows = view.members.map(member => {
     const instances = instances_of(member);
     const condition = condition_of(member);
     const tags = [member, ...instances].flatMap(tags_of).flatMap(tag => [tag[0], tag_text(tag)]);
@@ -28,7 +26,7 @@ function all_rows() {
     const rank = Math.min(WORST_FIRST.indexOf(condition), in_faults.has(member.name) ? WORST_FIRST.indexOf('unhealthy') + .5 : Infinity);
     return {member, instances, condition, values, rank};
   }).sort(by(row => row.rank, row => row.member.name));
-  listed = {status: known.status, shown_at, rows};
+  listed = {made_from: view.made_from, rows};
   return rows;
 }
 
@@ -55,28 +53,32 @@ function service_labels(instances) {
   });
 }
 
-function event_text({type, member, instance, change, state}) {
-  if (instance) return `${instance.service} ${change === 'changed' ? instance.state : change}${instance.reason ? `: ${instance.reason}` : ''}`;
-  return type === 'link' ? `link ${state}` : type + (member.cause ? `: ${member.cause}` : '');
+function event_text({type, member, instance, change, state, maintenance, is_start, is_learned}) {
+  if (is_start) return 'started';
+  const what = instance ? `${instance.service} ${change === 'changed' ? instance.state : change}${instance.reason ? `: ${instance.reason}` : ''}`
+    : type === 'link' ? `link ${state}` : is_learned && is_present(member) ? `already ${type} when ${known.info.name} started`
+    : !(type === 'updated' && maintenance) && type + (member.cause ? `: ${member.cause}` : '');
+  const reason = maintenance === 'started' && member.tags.maintenance;
+  return [what, maintenance && `maintenance ${maintenance}${reason ? `: ${reason}` : ''}`].filter(Boolean).join(', ');
 }
 
 function instance_text({state, reason, problem, address, share, service, ...instance}) {
-  const keys = !shown_at && state !== 'gone' && `${percent(share)} of ${service}’s keys`;
-  const why = !shown_at && state !== 'gone' && (reason || problem);
+  const keys = share !== undefined && state !== 'gone' && `${percent(share)} of ${service}’s keys`;
+  const why = state !== 'gone' && (reason || problem);
   return [html('div', {class: tone_of(state)}, unbroken(state + (why ? `: ${why}` : ''))),
     unbroken([address, keys, ...tags_of(instance).map(tag_text)].filter(Boolean).join(', '))];
 }
 
 function details({member, instances}) {
-  const events = known.events.filter(e => e.member?.name === member.name && time_of(e.time) <= now_s() + 1).sort(by(e => -time_of(e.time)));
+  const events = known.events.filter(e => e.member?.name === member.name && e.at <= view.at + 1).sort(by(e => -e.at));
   const part = (title, pairs, rest) => html('div', {}, html('h3', {}, title), pairs.length === 0 ? 'None.'
     : html('dl', {}, pairs.map(([term, text]) => [html('dt', {}, term), html('dd', {}, text)])), rest);
-  const facts = [['State', `${member.state} for ${duration(age(member))}${member.cause ? `: ${member.cause}` : ''}`],
-    ['Answers in', member.state === 'alive' && typeof member.rtt_ms === 'number' && `${member.rtt_ms.toFixed(1)} ms`],
+  const facts = [['State', `${member.state}${for_how_long(member)}${member.cause ? `: ${member.cause}` : ''}`],
+    ['Answers in', view.state === 'live' && member.state === 'alive' && typeof member.rtt_ms === 'number' && `${member.rtt_ms.toFixed(1)} ms`],
     ['Tags', tags_of(member).map(tag_text).join(', ')]];
-  return html('tr', {class: 'details'}, html('td', {colspan: 7}, html('div', {},
+  return html('tr', {class: 'details', 'data-key': `details of ${member.name}`}, html('td', {colspan: 7}, html('div', {},
     part('Instances', instances.map(instance => [`${instance.service}/${instance.number}`, instance_text(instance)])),
-    part('Recent events', events.slice(0, EVENTS_OF_MEMBER).map(e => [`${duration(now_s() - time_of(e.time))} ago`, unbroken(event_text(e))]),
+    part('Recent events', events.slice(0, EVENTS_OF_MEMBER).map(e => [view.state === 'live' ? `${duration(view.at - e.at)} ago` : clock(e.at), unbroken(event_text(e))]),
       events.length > EVENTS_OF_MEMBER ? `And ${events.length - EVENTS_OF_MEMBER} earlier: “memberctl events” lists them.`
         : known.has_earlier_events && html('div', {}, `This page has only the cluster’s last ${EVENTS_ASKED.toLocaleString('en')} events: “memberctl events” lists earlier ones.`)),
     part('Member', facts.filter(([, text]) => text).map(([term, text]) => [term, unbroken(text)])))));
@@ -86,41 +88,37 @@ function member_row(row) {
   const {member, instances, condition} = row;
   const is_open = query.get('member') === member.name;
   const version = known.versions.get(member.name + member.id);
-  const share = shown_at ? undefined : known.shares.get(member.name);
+  const share = share_of(member);
   const cell = content => html('td', {class: !content?.length && 'none'}, content?.length ? content : '–');
-  return [html('tr', {'data-member': member.name, class: is_open && 'open'},
+  return [html('tr', {'data-member': member.name, 'data-key': `row of ${member.name}`, class: is_open && 'open'},
     html('td', {}, html('button', {type: 'button', 'aria-expanded': String(is_open)}, member.name), ephemeral_s(member) > 0 && html('small', {}, 'ephemeral')),
-    html('td', {class: tone_of(condition)}, condition, member.state !== 'alive' && ` for ${duration(age(member))}`),
-    html('td', {class: share === undefined ? 'share none' : 'share'}, share === undefined ? '–' : [percent(share), html('span', {}, ' of the keys')]),
-    [member.address, member.zone, version, service_labels(instances)].map(cell)), is_open && details(row)];
+    html('td', {class: tone_of(condition)}, condition, member.state !== 'alive' && for_how_long(member)),
+    html('td', {class: share === undefined ? 'share none' : 'share'}, share === undefined ? '–' : [percent(share), html('span', {}, ` of ${ring_name()}`)]),
+    cell(member.address), html('td', {class: member.zone ? 'zone' : 'none'}, html('span', {}, member.zone || '–')), cell(version), cell(service_labels(instances))), is_open && details(row)];
 }
 
 function show_members() {
-  if (!known.info) return;
   const all = all_rows();
   const rows = matching(all);
-  const shown = rows.filter((row, i) => i < rows_max || row.member.name === query.get('member'));
+  const kept = [query.get('member'), document.activeElement.closest('[data-member]')?.dataset.member];
+  const shown = rows.filter((row, i) => i < rows_max || kept.includes(row.member.name));
   $('members').hidden = false;
-  patch($('count'), [(rows.length < all.length ? `${rows.length} of ` : '') + count(all.length, 'member')]);
-  patch($('rows'), rows.length ? shown.map(member_row) : [html('tr', {}, html('td', {colspan: 7}, 'No member matches the filter.'))]);
+  patch($('count'), [(rows.length < all.length ? `${rows.length} of ` : '') + count(all.length, 'member') + as_of()]);
+  patch($('share'), [`Share of ${ring_name()}`]);
+  patch($('rows'), rows.length ? shown.map(member_row) : [html('tr', {}, html('td', {colspan: 7}, all.length ? 'No member matches the filter.' : 'None are known.'))]);
   $('more').hidden = shown.length === rows.length;
   patch($('more'), [`Show more (${rows.length - shown.length} not shown)`]);
 }
 
-function set_query(key, value) {
-  if (value) query.set(key, value);
-  else query.delete(key);
-  show_members();
-  history.replaceState(null, '', String(query) ? `?${query}` : location.pathname);
-}
-
 for (const input of $('members').querySelectorAll('input')) {
   input.value = query.get(input.name) || '';
-  input.addEventListener('input', () => { rows_max = ROWS_AT_ONCE; set_query(input.name, input.value); });
+  input.addEventListener('input', () => { rows_max = ROWS_AT_ONCE; set_query(input.name, input.value); show_members(); });
 }
 $('rows').addEventListener('click', ({target}) => {
   const name = target.closest('tr')?.dataset.member;
   const is_selecting = !getSelection().isCollapsed && !target.closest('button');
-  if (name && !is_selecting) set_query('member', query.get('member') === name ? '' : name);
+  if (!name || is_selecting) return;
+  set_query('member', query.get('member') === name ? '' : name);
+  show_members();
 });
 $('more').addEventListener('click', () => { rows_max *= 2; show_members(); });
