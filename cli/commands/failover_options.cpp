@@ -15,6 +15,9 @@
 #include "cli/terminal/find_agent.hpp"
 #include "cli/terminal/session.hpp"
 #include "membership/addons/failover/process/survivors.hpp"
+#include "membership/addons/failover/units/disk_claims.hpp"
+#include "membership/addons/failover/units/drop_ins.hpp"
+#include "membership/addons/failover/units/runner.hpp"
 #include "membership/addons/failover/units/wait_notes.hpp"
 #include "membership/addons/failover/units/waiting_units.hpp"
 #include "membership/addons/services/checks/schedule.hpp"
@@ -63,8 +66,47 @@ failover::SupervisorOptions supervisor_options(const Options& all,
     return result;
 }
 
+// Tells the executor what a kill wouldn't end: the units' disks, and the work of their ExecStop=.
+void watch_disks_and_stops(const Options& options,
+                           const failover::StoreAddress& store,
+                           const std::shared_ptr<units::WaitingUnits>& waiting,
+                           failover::ExecutorOptions& executor) {
+    const std::string permission = units::permission_of(service_file_name(options));
+    units::forget_clearance(permission);
+    std::shared_ptr<units::DiskClaims> claims;
+    if (waiting->runs_in_parallel()) {
+        // The claims have a name of their own, so that their writes never disturb the holder's.
+        claims = std::make_shared<units::DiskClaims>(
+            permission, failover::name_in_store(executor.supervisor.lease.member),
+            failover::open_store(store, options.run.lease_name + ":disks"),
+            executor.supervisor.lease.store);
+    }
+    // A driver's program is fenced by its address, and its ExecStop= is memberd's own.
+    executor.add_units = [waiting, claims, has_driver = executor.supervisor.has_driver,
+                          ids = units::ids_of_disks()](failover::Health& health) {
+        const units::UnitState& state = waiting->unit_state();
+        if (waiting->guards_disks()) {
+            health.shares_disk = waiting->find_shared_disk();
+        }
+        health.has_stop_command =
+            !has_driver && std::ranges::any_of(state.all(), &units::Unit::has_stop_command);
+        if (const std::string stop = units::find_stop_command(state);
+            !has_driver && !stop.empty()) {
+            health.running_stop = {ids, stop};
+        }
+        if (claims) {
+            claims->work(os_now(), units::list_writable_disks(state));
+            health.obstacle = health.obstacle.empty() ? claims->obstacle() : health.obstacle;
+            if (!claims->conflict().empty()) {
+                health.takeover_obstacle = claims->conflict();
+            }
+        }
+    };
+}
+
 // Makes the executor monitor the service's systemd units, both as a standby and as the holder.
 void follow_units(const Options& options,
+                  const failover::StoreAddress& store,
                   const std::shared_ptr<units::Disks>& disks,
                   failover::ExecutorOptions& executor) {
     using Lease = units::WaitingUnits::Lease;
@@ -109,9 +151,7 @@ void follow_units(const Options& options,
             units::write_wait_note(known);
         }
     };
-    if (waiting->guards_disks()) {
-        executor.shares_disk = [waiting] { return waiting->find_shared_disk(); };
-    }
+    watch_disks_and_stops(options, store, waiting, executor);
     executor.is_systemd_silent = [waiting] { return waiting->is_systemd_silent(os_now()); };
     if (!file.policy.driver.empty()) {
         executor.find_run = [name = service_file_name(options)] {
@@ -205,7 +245,7 @@ failover::ExecutorOptions executor_options(const Options& options,
     };
     executor.take_message = [&store] { return store.take_message ? store.take_message() : ""; };
     if (is_of_service_file(options.run)) {
-        follow_units(options, disks, executor);
+        follow_units(options, store, disks, executor);
     }
     return executor;
 }
@@ -235,6 +275,10 @@ failover::LeaseMachineOptions lease_options(Session& session, const StoreChoice&
     failover::LeaseMachineOptions result;
     result.is_lock = session.options().command == "lock";
     result.member = choice.member.empty() ? host_name() : choice.member;
+    result.has_agent = !choice.member.empty();
+    result.cluster = choice.cluster;
+    // An exit would stop a hot standby's program, and systemd would restart a unit's supervisor.
+    result.awaits_own_name = options.policy.is_hot || is_of_service_file(options);
     result.run = run_id(options);
     result.count = options.policy.active;
     result.has_priority = options.policy.preference || !options.policy.prefer_command.empty();
@@ -246,8 +290,12 @@ failover::LeaseMachineOptions lease_options(Session& session, const StoreChoice&
                      options.policy.takeover < failover::kTakeoverDelay &&
                      result.store.allows_frequent_writes();
     result.clock = options.wait ? os_clock_id() : "";
-    result.have_ended = [records = disk_records(session.options())](const std::string& ids) {
-        return ids == units::ids_of_disks() ? records.all().empty() : failover::have_ended(ids);
+    result.have_ended = [records = disk_records(session.options()),
+                         permission = units::permission_of(service_file_name(session.options()))](
+                            const std::string& ids) {
+        return ids == units::ids_of_disks()
+                   ? records.all().empty() && !units::units_of_term(permission)
+                   : failover::have_ended(ids);
     };
     result.standbys = standby_rules(options);
     if (options.once) {

@@ -1,11 +1,13 @@
 #include "cli/commands/units.hpp"
 
+#include <atomic>
 #include <cstdlib>
 #include <filesystem>
 #include <functional>
 #include <memory>
 #include <string>
 #include <sys/stat.h>
+#include <thread>
 #include <unistd.h>
 #include <utility>
 #include <vector>
@@ -21,6 +23,7 @@
 #include "membership/addons/failover/vip/virtual_ips.hpp"
 #include "membership/addons/services/files/service_file.hpp"
 #include "membership/addons/services/systemd/systemd.hpp"
+#include "membership/base/thread.hpp"
 #include "membership/local_api/reason_codes.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/spawn.hpp"
@@ -31,8 +34,8 @@ namespace {
 namespace fs = std::filesystem;
 using units::kSystemdFolder;
 using Names = std::vector<std::string>;
-// Keeps the lease from candidates because of this mount unit. False: try again.
-using KeepLease = std::function<bool(const std::string& mount_unit)>;
+// Keeps the lease from candidates, for this cause. False: try again. Empty: there is no need.
+using KeepLease = std::function<bool(const std::string& cause)>;
 
 constexpr const char* kServiceFolder = "/etc/memberd/services/";
 constexpr Duration kFirstLook = std::chrono::seconds(5);
@@ -66,6 +69,42 @@ Options options_for(const Session& session, const services::ServiceFile& file) {
     return options;
 }
 
+// Calls a KeepLease until it succeeds. It has a thread, because a silent store must delay no kill.
+class LeaseKeeper {
+  public:
+    explicit LeaseKeeper(KeepLease keep_lease) : keep_lease_(std::move(keep_lease)) {}
+
+    LeaseKeeper(const LeaseKeeper&) = delete;
+    LeaseKeeper& operator=(const LeaseKeeper&) = delete;
+
+    ~LeaseKeeper() {
+        is_over_ = true;
+        if (thread_.is_joinable()) {
+            thread_.join();
+        }
+    }
+
+    // The first cause counts.
+    void keep(const std::string& cause) {
+        if (!keep_lease_ || cause.empty() || thread_.is_joinable()) {
+            return;
+        }
+        auto thread = Thread::start([this, cause] {
+            while (!keep_lease_(cause) && !is_over_) {
+                std::this_thread::sleep_for(kAwaitDisks);
+            }
+        });
+        if (thread) {
+            thread_ = std::move(*thread);
+        }
+    }
+
+  private:
+    KeepLease keep_lease_;
+    std::atomic<bool> is_over_ = false;
+    Thread thread_;
+};
+
 // Kills the units. Gives up (false) if a process hangs on a dead disk, so that a shutdown goes on.
 bool end_units(Session& session,
                const std::string& name,
@@ -78,12 +117,14 @@ bool end_units(Session& session,
     systemd->bypass_silent_bus();
     units::Runner left({names, units::permission_of(name), names}, std::move(systemd),
                        failover::control_group_root(), disks);
-    Instant keep_at = os_now() + kAwaitDisks;
+    LeaseKeeper keeper(keep_lease);
+    const Instant keep_at = os_now() + kAwaitDisks;
     for (Instant look_at = os_now() + kLookAtSurvivors; !left.kill(os_now());) {
         ::usleep(10'000);
         if (os_now() >= keep_at && !disks->unit_in_use().empty()) {
-            keep_at = keep_lease(disks->unit_in_use()) ? kNever : os_now() + kAwaitDisks;
+            keeper.keep("the file system of " + disks->unit_in_use() + " is still in use");
         }
+        keeper.keep(units::find_stop_command(left.unit_state()));
         if (os_now() >= look_at) {
             look_at = os_now() + kLookAtSurvivors;
             const std::string disk = disks->find_mounted(left.unit_state());
@@ -132,9 +173,12 @@ int run_units_apply(Session& session) {
     // The umask of memberd.service is stricter, and systemd warns of unit files that aren't
     // world-readable each time it loads them.
     ::umask(022);
-    const Status applied = units::apply(session.options().units.folder, kSystemdFolder);
+    const auto say = [&session](const std::string& sentence) {
+        session.console().print_error("memberctl units: " + sentence + ".");
+    };
+    const Status applied = units::apply(session.options().units.folder, kSystemdFolder, say);
     if (!applied) {
-        session.console().print_error("memberctl units: " + applied.error().text + ".");
+        say(applied.error().text);
     }
     return applied ? kExitDone : kExitNo;
 }
@@ -195,9 +239,10 @@ int run_units_end(Session& session) {
     Options options = file ? options_for(session, *file) : session.options();
     options.units.service_file = path;
     Session killed(options, session.console());
-    const auto keep_lease = [&](const std::string& mount_unit) {
-        return !file || !was_killed || keep_lease_of_killed(killed, mount_unit);
-    };
+    KeepLease keep_lease;
+    if (file && was_killed) {
+        keep_lease = [&](const std::string& cause) { return keep_lease_of_killed(killed, cause); };
+    }
     const bool is_fenced =
         (has_driver && drop_addresses(name, *file)) ||
         kill_holder(session, name, file ? file->policy.units : Names(), keep_lease);

@@ -7,12 +7,9 @@ root and the Debian packages systemd-container, etcd-server, etcd-client, iprout
 """
 
 import json
-import os
-import pathlib
 import time
 
-from tests.support import unit_pair
-from tests.support.commands import must
+from tests.support import loop_devices, unit_pair
 
 ADVICE = 'its shared disk needs fencing. In its service file, add fence = "COMMAND", or fence = "none"'
 MOUNTS = {
@@ -71,18 +68,9 @@ class DiskFence(unit_pair.UnitPair):
 
     @classmethod
     def attach(cls, machine, name):
-        image = machine.root.parent.parent / f"{name}{machine.name if name == 'own' else ''}.image"
-        if not image.exists():
-            must("mkfs.ext4", "-q", image, "8M")
-        device = must("losetup", "--find", "--show", image).strip()
-        cls.addClassCleanup(os.close, os.open(device, os.O_RDONLY))
-        must("losetup", "--detach", device)  # It goes with its last user.
-        number = os.stat(device).st_rdev
-        machine.must("mknod", f"/dev/{name}", "b", str(os.major(number)), str(os.minor(number)))
+        loop_devices.attach(cls, machine, name, name + (machine.name if name == "own" else ""))
 
-    @staticmethod
-    def is_mounted(machine, name):
-        return f" /srv/{name} " in pathlib.Path(f"/proc/{machine.init}/mountinfo").read_text()
+    is_mounted = staticmethod(loop_devices.is_mounted)
 
     def status(self):
         return " ".join(self.elm.run("memberctl")[1].split())

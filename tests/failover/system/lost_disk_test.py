@@ -72,7 +72,7 @@ class LostDisk(unit_pair.UnitPair):
             self.expect(name, "no unit has failed", lambda: name not in self.ash.must("systemctl", "--failed"), 30)
         until(lambda: self.elm.run("memberctl")[0] == 0, lambda: self.elm.run("memberctl")[1], 90)
 
-    def step_a_lost_lease_kills_a_stop_command_and_a_daemon_but_no_umount(self):
+    def step_a_lost_lease_kills_a_daemon_but_no_umount_and_awaits_no_stop_command(self):
         for file in ("stops-hang", "stuck.refuses", "bare.refuses"):
             (self.ash.root / "srv" / file).touch()
         self.assertEqual(self.ash.run("flock", "--nonblock", "/run/fuse-daemon", "true")[0], 1, "the daemon runs")
@@ -84,6 +84,7 @@ class LostDisk(unit_pair.UnitPair):
             self.assertNotIn("Mount process exited", self.ash.log(f"srv-{name}.mount"))
         for name in self.units:
             self.expect_on(self.elm, name)
+        (self.ash.root / "srv/stops-hang").unlink()
         self.ash.must("ip", "link", "set", "host0", "up")
 
     def step_a_disk_that_stays_mounted_is_a_fault(self):
@@ -138,7 +139,6 @@ class LostDisk(unit_pair.UnitPair):
         self.assertNotIn("Mount process exited", self.elm.log("srv-slow.mount"))
 
     def step_a_shutdown_of_the_holder_moves_its_disks_and_sockets(self):
-        (self.ash.root / "srv/stops-hang").unlink()
         self.ash.must("memberctl", "move", "socket", "--to", "ash")
         for name in ("slow", "socket"):
             self.expect_on(self.ash, name)

@@ -136,7 +136,7 @@ class UnitActions(UnitPair):
         self.assertNotIn(f"{NETWORK}.97", self.ash.must("ip", "-4", "address"))
         self.expect_on(self.elm, "orphan")
 
-    def step_a_lost_lease_kills_a_process_but_lets_a_tunnel_stop(self):
+    def step_a_lost_lease_kills_a_process_but_lets_an_exec_stop_finish(self):
         names = ("process", "tunnel")
         for name in names:
             self.expect_undisturbed(name)
@@ -150,7 +150,7 @@ class UnitActions(UnitPair):
         self.expect(
             "process",
             "it has ended on ash",
-            lambda: self.show(self.ash, "process", "ActiveState") in ("inactive", "failed"),
+            lambda: self.show(self.ash, "process", "MainPID") == "0",
         )
         self.expect(
             "tunnel",
@@ -160,8 +160,8 @@ class UnitActions(UnitPair):
         self.assertNotIn("can't be killed", self.ash.log("memberd-unit@tunnel"))
 
         (self.ash.root / "srv/may-stop").touch()
-        self.expect("tunnel", "its ExecStop= finishes", (self.ash.root / "srv/tunnel.stopped").exists)
-        self.assertFalse((self.ash.root / "srv/process.stopped").exists())
+        for name in names:
+            self.expect(name, "its ExecStop= finishes", (self.ash.root / f"srv/{name}.stopped").exists)
 
     def step_a_reboot_makes_a_stopped_standby_a_candidate_again(self):
         self.expect(

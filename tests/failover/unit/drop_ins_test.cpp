@@ -130,7 +130,8 @@ TEST(DropIns, LeaveOrdinaryUnitsAlone) {
 }
 
 TEST(DropIns, AreNotAppliedFromAFolderThatCannotBeListed) {
-    const Status applied = units::apply("/dev/null", "/dev/null");
+    const Status applied =
+        units::apply("/dev/null", "/dev/null", [](const std::string& /*news*/) {});
 
     ASSERT_FALSE(applied);
     EXPECT_THAT(applied.error().text, HasSubstr("/dev/null can't be read"));

@@ -2,6 +2,7 @@
 // membership/addons/failover/units/runner.hpp.
 #include "membership/addons/failover/units/runner.hpp"
 
+#include <csignal>
 #include <filesystem>
 #include <fstream>
 #include <memory>
@@ -15,6 +16,9 @@
 #include <gtest/gtest.h>
 
 #include "membership/addons/failover/process/mounts.hpp"
+#include "membership/addons/failover/units/start_order.hpp"
+#include "membership/os/child.hpp"
+#include "membership/os/text_lines.hpp"
 #include "tests/support/made_up_group.hpp"
 #include "tests/support/unit/pictures.hpp"
 
@@ -39,6 +43,8 @@ class FakeUnits final : public UnitControl {
     void start(const std::string& unit) override { hear("start " + unit); }
 
     void stop(const std::string& unit) override { hear("stop " + unit); }
+
+    void stop_at_once(const std::string& unit) override { hear("hurry " + unit); }
 
     void hurry_stops() override {}
 
@@ -329,8 +335,8 @@ TEST_F(RunnerTest, RepeatsAStopOnlyIfAnotherJobHasReplacedIt) {
 
 TEST_F(RunnerTest, GoesOnKillingWhileSystemdIsSilent) {
     EXPECT_FALSE(kill());
-    EXPECT_FALSE(group_.was_killed()) << "it may be a tunnel, whose ExecStop= is at work";
-    now_ += milliseconds(300);
+    EXPECT_FALSE(group_.was_killed()) << "it is only paused, because it may have an ExecStop=";
+    now_ += std::chrono::seconds(5);
     for (int i = 0; i < 100; ++i) {
         EXPECT_FALSE(kill());
         EXPECT_TRUE(group_.was_killed()) << "the kernel knows the group by its name";
@@ -389,22 +395,100 @@ TEST_F(RunnerTest, RemovesAPermissionThatSomebodyGivesAgain) {
     EXPECT_FALSE(is_permitted());
 }
 
-TEST_F(RunnerTest, NobodyKillsTheEndOfATunnel) {
-    Unit tunnel = db("active");
-    tunnel.type = "oneshot";
-    systemd_->says({tunnel});
-    EXPECT_FALSE(kill());
-    EXPECT_TRUE(group_.was_killed()) << "what it has left running";
-    tunnel.active = "deactivating";
-    systemd_->says({tunnel});
-    for (int i = 0; i < 10; ++i) {
-        EXPECT_FALSE(kill());
-        EXPECT_FALSE(group_.was_killed()) << "its ExecStop= is at work";
+// A process that systemd has started: a child of process 1, with a session of its own.
+class Orphan {
+  public:
+    Orphan() {
+        const Ran ran =
+            run_to_end({"sh", "-c", "setsid sleep 60 </dev/null >/dev/null 2>&1 & echo $!"},
+                       std::chrono::seconds(10));
+        pid = static_cast<pid_t>(std::stoi(ran.output));
     }
-    group_.remove();
+
+    Orphan(const Orphan&) = delete;
+    Orphan& operator=(const Orphan&) = delete;
+
+    ~Orphan() {
+        if (state() != 'Z') {
+            ::kill(pid, SIGKILL);
+        }
+    }
+
+    // Waits up to 5 s. 'Z' also stands for a process that is gone.
+    [[nodiscard]] bool becomes(char wanted) const {
+        for (int i = 0; i < 500 && state() != wanted; ++i) {
+            ::usleep(10'000);
+        }
+        return state() == wanted;
+    }
+
+    pid_t pid = 0;
+
+  private:
+    [[nodiscard]] char state() const {
+        const std::string stat = text_of_file("/proc/" + std::to_string(pid) + "/stat");
+        return stat.empty() ? 'Z' : stat.at(stat.rfind(')') + 2);
+    }
+};
+
+TEST_F(RunnerTest, PausesAUnitUntilItsExecStopHasBegunAndThenKillsAllElse) {
+    const Orphan program;
+    const Orphan command;
+    group_.write("cgroup.procs", std::to_string(program.pid) + '\n' + std::to_string(command.pid));
+    Unit unit = db("active");
+    unit.has_stop_command = true;
+    systemd_->says({unit});
+
     EXPECT_FALSE(kill());
-    systemd_->says({db("inactive")});
-    EXPECT_TRUE(kill());
+    EXPECT_TRUE(program.becomes('T'));
+    EXPECT_TRUE(command.becomes('T')) << "systemd has not told about it yet";
+
+    unit.active = "deactivating";
+    unit.control_pid = static_cast<std::uint32_t>(command.pid);
+    systemd_->says({unit});
+    EXPECT_FALSE(kill());
+    EXPECT_TRUE(program.becomes('Z'));
+    EXPECT_TRUE(command.becomes('S'));
+    EXPECT_FALSE(group_.was_killed());
+
+    runner_.give_up_stop();
+    EXPECT_FALSE(kill());
+    EXPECT_TRUE(group_.was_killed());
+}
+
+TEST_F(TwoUnits, AnUnmountDoesNotWaitForAnExecStop) {
+    const Orphan command;
+    group_.write("cgroup.procs", std::to_string(command.pid));
+    Unit unit = db("deactivating");
+    unit.has_stop_command = true;
+    unit.control_pid = static_cast<std::uint32_t>(command.pid);
+    Unit disk = unit_in(kDisk, "active");
+    disk.job = 7;
+    disk.is_stop_queued = true;
+
+    for (int i = 0; i < 5; ++i) {
+        systemd_->says({disk, unit});
+        EXPECT_FALSE(kill());
+    }
+
+    EXPECT_THAT(systemd_->take_orders(), testing::Contains("hurry srv-data.mount").Times(1));
+}
+
+TEST(StartOrder, OnlyAMountThatFollowsEveryServiceStartsEarly) {
+    using Names = std::vector<std::string>;
+    EXPECT_THAT(find_late_mounts({"luks.service", kDisk, kDb}), IsEmpty());
+    EXPECT_THAT(find_late_mounts({"a.mount", kDisk}), IsEmpty());
+    const Names units{"a.mount", "login.service", kDb, kDisk, "z.mount"};
+    EXPECT_THAT(find_late_mounts(units), ElementsAre(kDisk, "z.mount"));
+    Unit login = unit_in("login.service", "active");
+    login.type = "oneshot";
+
+    EXPECT_EQ(order_for_start(units, {}), units);
+    EXPECT_EQ(order_for_start(units, {kDisk}),
+              (Names{"a.mount", kDisk, "login.service", kDb, "z.mount"}));
+    EXPECT_EQ(order_for_stop(units, {kDisk}, unit_state_of({login, unit_in(kDb, "active")})),
+              (Names{"a.mount", "login.service", kDisk, kDb, "z.mount"}));
+    EXPECT_FALSE(source_opens("/dev/null")) << "as a loop device without a file";
 }
 
 TEST_F(RunnerTest, SparesATunnelsExecStopThatSystemdHasNotYetReported) {

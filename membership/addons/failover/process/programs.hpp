@@ -63,6 +63,9 @@ class OutsideCommand {
     // Asks the command to stop, with no time limit.
     virtual void stop(Instant now) = 0;
 
+    // That stop has taken too long, so the next kill() spares none of its commands.
+    virtual void give_up_stop() {}
+
     // With Fencing::KillHolder: a term begins, and ends. The process that cleans up after a killed
     // supervisor and watchdog must know that.
     virtual void on_term_started() {}

@@ -42,8 +42,8 @@ class DiskRecords {
 std::string find_kept_watch(const DiskRecord& record);
 bool lists_watch(const std::string& fdinfo, const DiskRecord& record);
 
-// Stands for the processes in a lease that is stuck on a file system. failover::have_ended() holds
-// for it only after a reboot.
+// Stands for the processes in a lease that is stuck on a file system, or on an ExecStop=.
+// failover::have_ended() holds for it only after a reboot.
 std::string ids_of_disks();
 
 }  // namespace memberd::units

@@ -12,6 +12,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "membership/addons/failover/units/disk_claims.hpp"
+#include "membership/addons/failover/units/unmounts.hpp"
 #include "membership/addons/failover/units/wait_notes.hpp"
 #include "membership/addons/services/files/failover_mistakes.hpp"
 #include "membership/addons/services/systemd/systemd.hpp"
@@ -53,6 +55,13 @@ std::string restart_guard(const std::string& name,
                           "exit 251'\n",
                           permission_of(name), permission_of(""))
                     : "";
+}
+
+// Keeps systemd from starting a hot standby whose disk another machine may have. See DiskClaims.
+std::string claim_guard(const std::string& name, const std::vector<std::string>& ids) {
+    return std::ranges::any_of(ids, is_disk_unit)
+               ? fmt::format("ConditionPathExists=!{}\n", unclaimed_file(permission_of(name)))
+               : "";
 }
 
 // In a unit file, $$ is the shell's $.
@@ -108,6 +117,16 @@ std::string text_of(const std::string& name, const std::string& unit, bool is_ho
         kMark, name,
         is_hot ? "it may run and get no role." : "systemd starts the unit on every machine.",
         condition, wants);
+}
+
+// No program makes the file of this condition.
+std::string barring_text(const std::string& name) {
+    return fmt::format(
+        "{}{}.toml was deleted. Another machine may still run the unit.\n"
+        "# To make it an ordinary unit, remove this file and run `systemctl daemon-reload`.\n"
+        "[Unit]\n"
+        "ConditionPathExists={}~deleted\n",
+        kMark, name, permission_of(name));
 }
 
 // The systemd drop-ins that apply() has written: each path, with the name of its service file.
@@ -214,20 +233,44 @@ Status enable_supervisors(Systemctl& systemctl, const std::vector<std::string>& 
     return result;
 }
 
-// Removes the drop-ins that aren't wanted, and stops the supervisors of services that have lost
-// `active`. True if something has changed.
+// The drop-ins that aren't wanted: each path, with the name of its service file.
+std::map<std::string, std::string> find_obsolete(const DropIns& wanted, const std::string& folder) {
+    std::map<std::string, std::string> result = known_drop_ins(folder);
+    std::erase_if(result, [&wanted](const auto& one) {
+        return wanted.texts.contains(one.first) || wanted.unsure.contains(one.second);
+    });
+    return result;
+}
+
+// Removes the drop-ins that aren't wanted, or bars their units if the service file was deleted.
+// Stops the supervisors of both kinds of service. True if something has changed.
 bool remove_obsolete(const DropIns& wanted,
+                     const std::string& files,
                      const std::string& folder,
+                     const std::function<void(const std::string& sentence)>& say,
                      Systemctl& systemctl,
                      Status& result) {
     std::set<std::string> ended;
     std::vector<std::string> removed;
-    for (const auto& [path, name] : known_drop_ins(folder)) {
-        if (!wanted.texts.contains(path) && !wanted.unsure.contains(name)) {
+    std::map<std::string, std::string> barred;
+    std::vector<std::string> news;
+    for (const auto& [path, name] : find_obsolete(wanted, folder)) {
+        const std::string unit = fs::path(path).parent_path().stem();
+        std::error_code ignored;
+        if (unit == target_name(name) || fs::exists(fs::path(files) / (name + ".toml"), ignored)) {
             removed.push_back(path);
-            if (std::ranges::count(wanted.names, name) == 0) {
-                ended.insert(name);
-            }
+        } else if (text_of_file(path) == barring_text(name)) {
+            continue;
+        } else {
+            barred[path] = barring_text(name);
+            news.push_back(fmt::format(
+                "{}.toml was deleted, so {} no longer starts here, not even at boot: another "
+                "machine may run it. To undo that, restore the file and reload memberd. To make it "
+                "an ordinary unit, remove {} and run `systemctl daemon-reload`",
+                name, unit, path));
+        }
+        if (std::ranges::count(wanted.names, name) == 0) {
+            ended.insert(name);
         }
     }
     // The unit must begin to stop before its drop-in goes, because other machines may still have
@@ -240,13 +283,15 @@ bool remove_obsolete(const DropIns& wanted,
             return false;
         }
         remove_wait_note(name);
+        ::unlink(unclaimed_file(permission_of(name)).c_str());
     }
     for (const std::string& path : removed) {
         std::error_code ignored;
         fs::remove(path, ignored);
         fs::remove(fs::path(path).parent_path(), ignored);  // if nothing else is in it
     }
-    return !removed.empty();
+    std::ranges::for_each(news, say);
+    return write_texts(barred, result) || !removed.empty();
 }
 
 }  // namespace
@@ -269,7 +314,8 @@ std::string find_other_owner(const std::string& name,
     const auto known = known_drop_ins(folder);
     for (const std::string& unit : units) {
         const auto owner = known.find(drop_in_path(folder, unit));
-        if (owner != known.end() && owner->second != name) {
+        if (owner != known.end() && owner->second != name &&
+            text_of_file(owner->first) != barring_text(owner->second)) {
             return fmt::format("{} belongs to {}.toml", unit, owner->second);
         }
     }
@@ -315,7 +361,8 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
         for (const std::string& unit : ids) {
             result.texts[drop_in_path(folder, unit)] =
                 text_of(name, unit, file.policy.is_hot) +
-                (file.policy.is_hot ? "" : restart_guard(name, unit_state, unit)) +
+                (file.policy.is_hot ? claim_guard(name, ids)
+                                    : restart_guard(name, unit_state, unit)) +
                 (file.policy.prepare_move.empty() ? "" : term_guards(name, unit));
         }
         // Even a service without units gets a drop-in, on its target: apply() finds services by
@@ -329,7 +376,9 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
     return result;
 }
 
-Status apply(const std::string& files, const std::string& folder) {
+Status apply(const std::string& files,
+             const std::string& folder,
+             const std::function<void(const std::string& sentence)>& say) {
     const services::ServiceFolder read_files = services::read_service_folder(files);
     if (read_files.unreadable) {
         return *read_files.unreadable;  // Without its drop-in, a unit could start without a lease.
@@ -354,7 +403,7 @@ Status apply(const std::string& files, const std::string& folder) {
     for (const auto& [name, error] : read_files.wrong) {
         wanted.unsure.insert(fs::path(name).stem().string());
     }
-    bool has_changed = answer && remove_obsolete(wanted, folder, systemctl, result);
+    bool has_changed = answer && remove_obsolete(wanted, files, folder, say, systemctl, result);
     has_changed = write_texts(wanted.texts, result) || has_changed;
     if (has_changed || ::access(kReloadDue, F_OK) == 0) {
         keep(systemctl.reload());

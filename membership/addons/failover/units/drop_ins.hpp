@@ -11,6 +11,7 @@
 // even if it skips the umbrella. NAME is the service file's name without `.toml`.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <set>
 #include <string>
@@ -54,7 +55,12 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
 // Writes the drop-ins for the service files in `files`, and removes obsolete ones. An invalid
 // service file keeps its drop-ins, so that a typo can't free a unit from its lease. Without
 // systemd's answer, it writes the missing drop-ins, weakens none, and fails. Needs root.
-Status apply(const std::string& files, const std::string& folder);
+//
+// Other machines may still run the service of a deleted file. So its units get a drop-in that bars
+// every start until the file is back, and `say` gets a sentence without a full stop for each.
+Status apply(const std::string& files,
+             const std::string& folder,
+             const std::function<void(const std::string& sentence)>& say);
 
 // Writes the missing drop-ins of a service file whose unit has gained parts.
 Status apply_to_new_parts(const services::ServiceFile& file,

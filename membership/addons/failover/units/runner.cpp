@@ -15,6 +15,9 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "membership/addons/failover/process/mounts.hpp"
+#include "membership/addons/failover/units/disk_claims.hpp"
+#include "membership/addons/failover/units/start_order.hpp"
 #include "membership/addons/failover/units/unmounts.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/text_lines.hpp"
@@ -24,7 +27,11 @@ namespace {
 
 constexpr Duration kOrderAgain = std::chrono::milliseconds(500);
 constexpr Duration kKillOrderAgain = std::chrono::milliseconds(50);  // systemd may be busy.
-constexpr Duration kFirstStateTimeout = std::chrono::milliseconds(300);
+// If systemd hasn't begun a unit's stop by then, its paused processes are killed, because they may
+// hold locks that the successor needs.
+constexpr Duration kPauseMax = std::chrono::seconds(5);
+// A source that doesn't open by then may come only with its mount, as one from /etc/crypttab does.
+constexpr Duration kAwaitSource = std::chrono::seconds(5);
 constexpr Duration kBusyMount = std::chrono::seconds(5);
 constexpr Duration kPollWaits = std::chrono::seconds(1);
 constexpr std::uint32_t kRestartsMax = 6;
@@ -136,17 +143,60 @@ void Runner::on_term_ended() {
 void Runner::start(Instant now) {
     // The term of a cold standby begins with the start of its units.
     names_.fencing == failover::Fencing::Kill ? on_term_started() : on_term_ended();
-    state_ = Starting{};
+    has_given_up_ = false;
     runs_ = Runs();
     have_run_.clear();
     stopped_units_.clear();
     ::unlink(stopped_units_file(names_.permission).c_str());
     crashes_ = Crashes();
     systemd_->work(now);
-    if (names_.standby_target.empty()) {
-        systemd_->start(names_.units.front());
+    if (names_.standby_target.empty() && find_late_mounts(names_.units).empty()) {
+        begin_start(now, {});
     } else {
-        state_ = CheckingTarget{};  // A start of the unit would start the target too.
+        state_ = Preparing{};  // A start of a unit would start the target too.
+    }
+}
+
+void Runner::prepare(Instant now, Preparing& preparing) {
+    const UnitState& unit_state = systemd_->unit_state();
+    const std::vector<std::string> late = find_late_mounts(names_.units);
+    if (is_withdrawn()) {
+        stop(now);
+    } else if (late.empty()) {
+        begin_start(now, {});
+    } else if (!preparing.early_mounts) {
+        std::vector<std::string> sources;
+        for (const std::string& mount : late) {
+            const auto unit = unit_state.units.find(mount);
+            sources.push_back(unit == unit_state.units.end() ? "" : unit->second.what);
+        }
+        preparing.early_mounts.emplace(std::vector<std::string>()).start([late, sources] {
+            const auto closed = std::ranges::find_if_not(sources, source_opens, path_of_source);
+            return std::vector(late.begin(), late.begin() + (closed - sources.begin()));
+        });
+    } else if (auto early = preparing.early_mounts->next()) {
+        begin_start(now, *std::move(early));
+    }
+}
+
+void Runner::begin_start(Instant now, std::vector<std::string> early_mounts) {
+    early_mounts_ = std::move(early_mounts);
+    order_ = order_for_start(names_.units, early_mounts_);
+    start_if_clear(now, state_.emplace<Starting>(Starting{0, now}));
+}
+
+// A hot standby outlasts a refusal. A holder gives way, because another machine may have a disk.
+void Runner::start_if_clear(Instant now, Starting& starting) {
+    const std::string& name = order_[starting.unit];
+    const Clearance clearance = read_clearance(names_.permission, name);
+    if (clearance.kind == Clearance::Kind::Clear ||
+        (clearance.kind == Clearance::Kind::Unread && now >= starting.waits_since + kAwaitSource)) {
+        starting.waits_since = kNever;
+        systemd_->start(name);
+    } else if (clearance.kind == Clearance::Kind::Refused &&
+               names_.fencing == failover::Fencing::Kill) {
+        say(fmt::format("{} doesn't start: {}", name, clearance.reason));
+        begin_stop(now, kFailedStatus);
     }
 }
 
@@ -156,16 +206,20 @@ bool Runner::is_withdrawn() const {
 
 void Runner::begin_stop(Instant now, int status) {
     const auto* const starting = std::get_if<Starting>(&state_);
-    if (starting == nullptr && !std::holds_alternative<CheckingTarget>(state_)) {
+    if (starting == nullptr && !std::holds_alternative<Preparing>(state_)) {
         return;
     }
-    const std::size_t last = starting ? std::min(starting->unit, names_.units.size() - 1) : 0;
+    std::vector<std::string> started = starting ? order_ : names_.units;
+    started.resize(starting ? std::min(starting->unit + 1, started.size()) : 1);
+    order_ = order_for_stop(names_.units, early_mounts_, systemd_->unit_state());
+    std::erase_if(order_, [&](const auto& name) { return std::ranges::count(started, name) == 0; });
+    const std::size_t last = order_.size() - 1;
     systemd_->bypass_silent_bus();  // Otherwise a shutdown would hang with the lease.
     note_living();
     // Sockets, timers and paths stop first. Otherwise they would start their services again.
     for (std::size_t i = 0; i < last; ++i) {
-        if (starts_others(names_.units[i])) {
-            systemd_->stop(names_.units[i]);
+        if (starts_others(order_[i])) {
+            systemd_->stop(order_[i]);
         }
     }
     stop_unit(now, state_.emplace<Stopping>(Stopping{last, status, now + kBusyMount}));
@@ -173,8 +227,8 @@ void Runner::begin_stop(Instant now, int status) {
 
 void Runner::stop_unit(Instant now, Stopping& stopping) {
     stopping.repeat_at = now + kOrderAgain;
-    systemd_->stop(names_.units[stopping.unit]);
-    stop_left_parts(names_.units[stopping.unit]);
+    systemd_->stop(order_[stopping.unit]);
+    stop_left_parts(order_[stopping.unit]);
 }
 
 // systemd propagates no stop from a unit that has already ended, so this stops its dependents.
@@ -207,13 +261,8 @@ std::vector<failover::WatchdogReport> Runner::work(Instant now) {
         }
     } else if (auto* const stopping = std::get_if<Stopping>(&state_)) {
         status = follow_end(now, *stopping);
-    } else if (std::holds_alternative<CheckingTarget>(state_)) {
-        if (is_withdrawn()) {
-            stop(now);
-        } else {
-            state_ = Starting{};
-            systemd_->start(names_.units.front());
-        }
+    } else if (auto* const preparing = std::get_if<Preparing>(&state_)) {
+        prepare(now, *preparing);
         systemd_->work(now);  // Asks for the next state.
     }
     if (!status) {
@@ -231,8 +280,12 @@ std::optional<int> Runner::follow(Instant now, Starting& starting) {
             disks_->note(now, *unit);
         }
     }
-    for (std::size_t i = 0; i <= starting.unit && i < names_.units.size(); ++i) {
-        const std::string& name = names_.units[i];
+    for (std::size_t i = 0; i <= starting.unit && i < order_.size(); ++i) {
+        if (i == starting.unit && starting.waits_since != kNever) {
+            start_if_clear(now, starting);
+            return std::nullopt;
+        }
+        const std::string name = order_[i];
         const Finding found = find_life(unit_state, name, have_run_);
         // An operator's stop cancels a start, and is no failure.
         const bool is_starting =
@@ -248,8 +301,9 @@ std::optional<int> Runner::follow(Instant now, Starting& starting) {
             return std::nullopt;
         }
         if (is_starting && found.life == Life::Runs) {
-            if (++starting.unit < names_.units.size()) {
-                systemd_->start(names_.units[starting.unit]);
+            if (++starting.unit < order_.size()) {
+                starting.waits_since = now;
+                start_if_clear(now, starting);
             }
             return std::nullopt;
         }
@@ -280,7 +334,7 @@ bool Runner::detect_dead_disk(Instant now) {
 
 std::optional<int> Runner::follow_end(Instant now, Stopping& stopping) {
     const UnitState& unit_state = systemd_->unit_state();
-    const std::string& name = names_.units[stopping.unit];
+    const std::string& name = order_[stopping.unit];
     if (stopping.unit == 0) {
         revoke_permission(names_.permission);  // The last unit is stopping.
     }
@@ -360,16 +414,14 @@ bool Runner::kill(Instant now) {
     auto& killing = std::get<Killing>(state_);
     const bool is_forbidden = !revoke_permission(names_.permission);
     systemd_->work(now);
-    if (systemd_->unit_state().units.empty() && now < killing.since + kFirstStateTimeout) {
-        return false;  // Until systemd answers, a kill could hit a tunnel's ExecStop=.
-    }
     for (const Unit* const unit : systemd_->unit_state().all()) {
         if (!unit->has_ended()) {
             disks_->note(now, *unit);
         }
     }
     note_living();
-    const bool is_dead = groups_.kill(systemd_->unit_state(), killing.killed_once);
+    const UnitGroups::Left left = kill_groups(now, killing);
+    const bool is_dead = !left.has_killed;
     if (disks_->is_noting(now)) {
         return false;
     }
@@ -386,14 +438,74 @@ bool Runner::kill(Instant now) {
     if (!systemd_->is_fresh()) {
         return false;
     }
-    if (has_live_units() || !groups_.unmounts(systemd_->unit_state()).empty()) {
-        kill_mount_users(systemd_->unit_state(), groups_);
+    if (!left.paused.empty() || has_live_units() ||
+        !groups_.unmounts(systemd_->unit_state()).empty()) {
+        for (const Unit* const unit : systemd_->unit_state().all()) {
+            if (left.paused.contains(unit->id)) {
+                hurry(*unit, killing);
+            }
+        }
+        if (left.paused.empty()) {
+            kill_mount_users(systemd_->unit_state(), groups_);
+            unmount_beside_stop_command(now, killing);
+        }
         if (killing.take_repeat(now)) {
             repeat_stops(systemd_->unit_state().all());
         }
         return false;
     }
     return finish_kill(now, killing);
+}
+
+UnitGroups::Left Runner::kill_groups(Instant now, Killing& killing) {
+    using Spared = UnitGroups::Spared;
+    const auto is_overdue = [&](const std::string& id) {
+        const auto paused = killing.paused_since.find(id);
+        return paused != killing.paused_since.end() && now >= paused->second + kPauseMax;
+    };
+    UnitGroups::Left left = groups_.kill(systemd_->unit_state(), [&](const std::string& id) {
+        return has_given_up_    ? Spared::Nothing
+               : is_overdue(id) ? Spared::BegunStopCommands
+                                : Spared::StopCommands;
+    });
+    std::erase_if(killing.paused_since, [&](const auto& one) {
+        return !left.paused.contains(one.first) && !is_overdue(one.first);
+    });
+    for (const std::string& id : left.paused) {
+        killing.paused_since.try_emplace(id, now);
+    }
+    return left;
+}
+
+// Lets the unit's queued stop disregard systemd's order, once for each job.
+void Runner::hurry(const Unit& unit, Killing& killing) {
+    if (unit.active == "active" && unit.job != 0 && killing.hurried_jobs.insert(unit.job).second) {
+        systemd_->stop_at_once(unit.id);
+    }
+}
+
+// An ExecStop= may hang, and a successor may need the disk meanwhile. So the disks wait only for
+// each other: swap goes first, and a mount after those below it.
+void Runner::unmount_beside_stop_command(Instant now, Killing& killing) {
+    if (find_stop_command(systemd_->unit_state()).empty()) {
+        return;
+    }
+    std::vector<const Unit*> disks = systemd_->unit_state().all();
+    std::erase_if(disks,
+                  [](const Unit* unit) { return !is_disk_unit(unit->id) || unit->has_ended(); });
+    for (const Unit* const disk : disks) {
+        const std::string path = mount_of(disk->id);
+        const auto goes_first = [&](const Unit* other) {
+            return other != disk && (other->id.ends_with(".swap") ||
+                                     failover::is_at_or_below(mount_of(other->id), path));
+        };
+        if (path.empty() || std::ranges::none_of(disks, goes_first)) {
+            hurry(*disk, killing);
+        }
+    }
+    if (disks.empty()) {
+        disks_->free(now, say);
+    }
 }
 
 // The units have ended.
@@ -457,15 +569,12 @@ void Runner::forget_failures() {
 
 std::string Runner::spared() const {
     for (const Unit* const unit : systemd_->unit_state().all()) {
-        if (unit->ends_by_command() && unit->active == "deactivating") {
-            return "the ExecStop= of " + unit->id + " has not finished yet";
-        }
         if (is_disk_unit(unit->id) && unit->active == "deactivating") {
             const char* const command = unit->id.ends_with(".swap") ? "swapoff" : "umount";
             return fmt::format("the {} of {} has not finished yet", command, unit->id);
         }
     }
-    return "";
+    return find_stop_command(systemd_->unit_state());
 }
 
 std::vector<pid_t> Runner::processes() const {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -14,6 +15,7 @@
 #include <variant>
 #include <vector>
 
+#include "membership/addons/failover/process/async_task.hpp"
 #include "membership/addons/failover/process/control_group.hpp"
 #include "membership/addons/failover/process/programs.hpp"
 #include "membership/addons/failover/process/survivors.hpp"
@@ -49,11 +51,14 @@ class Runner final : public failover::OutsideCommand {
            std::string root = failover::control_group_root(),
            std::shared_ptr<Disks> disks = std::make_shared<Disks>());
 
-    // Starts the units in order. systemd may restart them; 6 restarts in a row count as a failure.
+    // Starts the units as start_order.hpp says. systemd may restart them; 6 restarts in a row count
+    // as a failure.
     void start(Instant now) override;
 
     // Stops sockets and timers, which could restart a service, then all units in reverse order.
     void stop(Instant now) override { begin_stop(now, 0); }
+
+    void give_up_stop() override { has_given_up_ = true; }
 
     void on_term_started() override;
     void on_term_ended() override;
@@ -72,10 +77,15 @@ class Runner final : public failover::OutsideCommand {
   private:
     struct Idle {};
 
-    struct CheckingTarget {};  // whether an operator has stopped this standby just now
+    // Checks whether an operator has stopped this standby just now, and which mounts start early.
+    struct Preparing {
+        std::optional<failover::AsyncTask<std::vector<std::string>>> early_mounts = {};
+    };
 
     struct Starting {
         std::size_t unit = 0;  // Past the last one: all have started, and systemd may restart them.
+        Instant waits_since =
+            kNever;  // for that unit's Clearance; kNever once its start is ordered
     };
 
     struct Stopping {
@@ -91,13 +101,17 @@ class Runner final : public failover::OutsideCommand {
 
         Instant since;
         Instant repeat_at;
-        std::set<std::string> killed_once = {};  // see UnitGroups::kill()
-        bool is_stop_ordered = false;            // since no process was left
-        bool is_target_started = false;          // again, since the units have ended
-        bool are_failures_reset = false;         // likewise
+        std::set<std::uint32_t> hurried_jobs = {};         // see hurry()
+        std::map<std::string, Instant> paused_since = {};  // by unit
+        bool is_stop_ordered = false;                      // since no process was left
+        bool is_target_started = false;                    // again, since the units have ended
+        bool are_failures_reset = false;                   // likewise
     };
 
     [[nodiscard]] bool is_withdrawn() const;
+    void prepare(Instant now, Preparing& preparing);
+    void begin_start(Instant now, std::vector<std::string> early_mounts);
+    void start_if_clear(Instant now, Starting& starting);
     std::optional<int> follow(Instant now, Starting& starting);
     std::optional<int> follow_end(Instant now, Stopping& stopping);
     void begin_stop(Instant now, int status);
@@ -107,6 +121,9 @@ class Runner final : public failover::OutsideCommand {
     void stop_all();
     [[nodiscard]] bool detect_dead_disk(Instant now);
     [[nodiscard]] bool has_live_units() const;
+    UnitGroups::Left kill_groups(Instant now, Killing& killing);
+    void hurry(const Unit& unit, Killing& killing);
+    void unmount_beside_stop_command(Instant now, Killing& killing);
     bool finish_kill(Instant now, Killing& killing);
     void note_living();
     void note_stopped(const std::string& id);
@@ -116,7 +133,10 @@ class Runner final : public failover::OutsideCommand {
     std::unique_ptr<UnitControl> systemd_;
     UnitGroups groups_;
     std::shared_ptr<Disks> disks_;
-    std::variant<Idle, CheckingTarget, Starting, Stopping, Killing> state_;
+    std::variant<Idle, Preparing, Starting, Stopping, Killing> state_;
+    std::vector<std::string> early_mounts_;  // see order_for_start()
+    std::vector<std::string> order_;         // of the start, and later of the stop
+    bool has_given_up_ = false;
     Runs runs_;
     std::set<std::string> have_run_;  // ids of units that were active in this term
     Crashes crashes_;

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "membership/addons/failover/units/start_order.hpp"
 #include "membership/addons/services/systemd/dependencies.hpp"
 
 namespace memberd::units {
@@ -99,6 +100,27 @@ std::optional<bool> mounts_shared_disk(const UnitState& unit_state) {
         is_shared = is_shared || verdict.value_or(false);
     }
     return is_shared || is_sure ? std::optional(is_shared) : std::nullopt;
+}
+
+std::optional<std::vector<WritableDisk>> list_writable_disks(const UnitState& unit_state) {
+    if (!are_dependencies_known(unit_state)) {
+        return std::nullopt;
+    }
+    std::vector<const Unit*> units = find_shared_dependencies(unit_state);
+    for (const Unit* const unit : unit_state.all_own()) {
+        if (unit->load == "loaded" && is_shared_disk(*unit).value_or(!is_bound_folder(*unit))) {
+            units.push_back(unit);
+        }
+    }
+    std::vector<WritableDisk> result;
+    for (const Unit* const unit : units) {
+        if (const std::string source = path_of_source(unit->what);
+            !source.empty() && !has_mount_option(*unit, "ro")) {
+            result.push_back(
+                {unit->id, source, unit->active != "inactive" && unit->active != "failed"});
+        }
+    }
+    return result;
 }
 
 std::optional<std::string> find_lingering_disk(const UnitState& unit_state) {

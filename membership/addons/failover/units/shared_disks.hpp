@@ -7,6 +7,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "membership/addons/services/systemd/unit_state.hpp"
 
@@ -19,5 +20,16 @@ std::optional<bool> mounts_shared_disk(const UnitState& unit_state);
 // A shared disk that starts with a term, but that the holder doesn't stop before it releases the
 // lease: a mere dependency, also with StopWhenUnneeded=. Empty: none. Nothing: unknown.
 std::optional<std::string> find_lingering_disk(const UnitState& unit_state);
+
+struct WritableDisk {
+    std::string unit;
+    std::string source;  // a path
+    bool is_in_use = false;
+
+    bool operator==(const WritableDisk&) const = default;
+};
+
+// The disks of mounts_shared_disk(), without those that are mounted read-only. Nothing: unknown.
+std::optional<std::vector<WritableDisk>> list_writable_disks(const UnitState& unit_state);
 
 }  // namespace memberd::units

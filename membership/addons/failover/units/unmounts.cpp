@@ -4,6 +4,7 @@
 #include <map>
 #include <sstream>
 #include <system_error>
+#include <utility>
 
 #include "membership/os/text_lines.hpp"
 
@@ -51,6 +52,29 @@ bool is_unmount_command(const UnitProcess& process) {
            program == "systemd-executor";
 }
 
+using UnitProcesses = std::map<pid_t, UnitProcess>;
+
+UnitProcesses read_unit_processes(const std::vector<pid_t>& processes, const std::string& proc) {
+    UnitProcesses result;
+    for (const pid_t pid : processes) {
+        result[pid] = read_unit_process(proc + '/' + std::to_string(pid));
+    }
+    return result;
+}
+
+// systemd gives each command a session, which a helper keeps if its parent exits.
+std::set<pid_t> with_helpers(std::set<pid_t> commands, const UnitProcesses& all) {
+    for (bool has_grown = true; has_grown;) {
+        has_grown = false;
+        for (const auto& [pid, process] : all) {
+            if (commands.contains(process.parent) || commands.contains(process.session)) {
+                has_grown = commands.insert(pid).second || has_grown;
+            }
+        }
+    }
+    return commands;
+}
+
 }  // namespace
 
 bool is_disk_unit(const std::string& name) {
@@ -58,22 +82,26 @@ bool is_disk_unit(const std::string& name) {
 }
 
 std::set<pid_t> unmounts_among(const std::vector<pid_t>& processes, const std::string& proc) {
-    std::map<pid_t, UnitProcess> all;
-    for (const pid_t pid : processes) {
-        all[pid] = read_unit_process(proc + '/' + std::to_string(pid));
-    }
-    std::set<pid_t> result;
-    for (bool has_grown = true; has_grown;) {
-        has_grown = false;
-        for (const auto& [pid, process] : all) {
-            // systemd gives each command a session, which a helper keeps if its parent exits.
-            if (is_unmount_command(process) || result.contains(process.parent) ||
-                result.contains(process.session)) {
-                has_grown = result.insert(pid).second || has_grown;
-            }
+    const UnitProcesses all = read_unit_processes(processes, proc);
+    std::set<pid_t> commands;
+    for (const auto& [pid, process] : all) {
+        if (is_unmount_command(process)) {
+            commands.insert(pid);
         }
     }
-    return result;
+    return with_helpers(std::move(commands), all);
+}
+
+// systemd begins a command only after the previous one has ended. So if the leader outlives the
+// listing, no process of a later command is among `processes`.
+std::optional<std::set<pid_t>> command_among(const std::vector<pid_t>& processes,
+                                             pid_t leader,
+                                             const std::string& proc) {
+    const UnitProcesses all = read_unit_processes(processes, proc);
+    if (read_unit_process(proc + '/' + std::to_string(leader)).program.empty()) {
+        return std::nullopt;
+    }
+    return with_helpers({leader}, all);
 }
 
 }  // namespace memberd::units

@@ -76,7 +76,7 @@ WaitingUnits::WaitingUnits(services::ServiceFile known,
                kRestartLimit),
       checks_(std::move(runtime_dir), fs::path(path_).filename(), known_),
       disks_(std::move(disks)) {
-    if (guards_disks()) {
+    if (guards_disks() || runs_in_parallel()) {
         systemd_.follow_dependencies();
     }
     if (!standby_target().empty()) {
@@ -187,6 +187,10 @@ std::string WaitingUnits::find_port_conflict(Instant now) {
 
 bool WaitingUnits::guards_disks() const {
     return !known_.policy.is_hot && known_.policy.fence != services::kNoFence;
+}
+
+bool WaitingUnits::runs_in_parallel() const {
+    return !known_.policy.units.empty() && (known_.policy.is_hot || known_.policy.active > 1);
 }
 
 std::string WaitingUnits::find_takeover_obstacle() {

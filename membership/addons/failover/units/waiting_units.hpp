@@ -59,6 +59,12 @@ class WaitingUnits {
     // False for hot standbys, which have disks of their own, and with fence = "none".
     [[nodiscard]] bool guards_disks() const;
 
+    // True if several machines may start the units at once. See DiskClaims.
+    [[nodiscard]] bool runs_in_parallel() const;
+
+    // As of the latest find_obstacle() or find_failure().
+    [[nodiscard]] const UnitState& unit_state() const { return systemd_.unit_state(); }
+
     // After find_obstacle(): Health::takeover_obstacle.
     std::string find_takeover_obstacle();
 

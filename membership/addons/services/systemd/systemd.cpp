@@ -184,7 +184,8 @@ bool Systemd::is_own_stop(std::uint32_t job) const {
 void Systemd::give(const std::string& unit, const char* method, const char* mode) {
     auto& command = commands_[unit];
     const bool is_open = command && (command->slot != nullptr || !command->is_sent);
-    if (is_open && command->method == method) {
+    if (is_open && command->method == method &&
+        (command->mode == mode || command->mode == kUnordered)) {
         return;  // The same order is pending; don't pile them up while systemd hangs.
     }
     ++request_count_;
@@ -209,6 +210,10 @@ void Systemd::start(const std::string& unit) {
 
 void Systemd::stop(const std::string& unit) {
     give(unit, "StopUnit", kOrdered);
+}
+
+void Systemd::stop_at_once(const std::string& unit) {
+    give(unit, "StopUnit", kUnordered);
 }
 
 void Systemd::forget_failure(const std::string& unit) {

@@ -59,6 +59,7 @@ class Systemd final : public UnitControl {
 
     void start(const std::string& unit) override;
     void stop(const std::string& unit) override;
+    void stop_at_once(const std::string& unit) override;
 
     void hurry_stops() override { urgency_ = Urgency::Kill; }
 

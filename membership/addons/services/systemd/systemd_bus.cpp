@@ -47,6 +47,20 @@ bool read_has_path(sd_bus_message* reply, std::string_view key) {
     return *path != '\0';
 }
 
+// Whether a property such as ExecStop= has any command.
+bool read_has_command(sd_bus_message* reply) {
+    bool result = false;
+    sd_bus_message_enter_container(reply, 'v', "a(sasbttttuii)");
+    sd_bus_message_enter_container(reply, 'a', "(sasbttttuii)");
+    while (sd_bus_message_at_end(reply, 0) == 0 &&
+           sd_bus_message_skip(reply, "(sasbttttuii)") > 0) {
+        result = true;
+    }
+    sd_bus_message_exit_container(reply);
+    sd_bus_message_exit_container(reply);
+    return result;
+}
+
 void add_parts(const std::set<std::string>& started,
                const std::map<std::string, std::vector<std::string>>& ended,
                Unit& unit) {
@@ -105,6 +119,21 @@ void add_started(std::string_view relation, const std::vector<std::string>& name
     }
 }
 
+// By the name of their property.
+std::map<std::string, std::string*> texts_of(Unit& unit) {
+    return {
+        {"Id", &unit.id},
+        {"Restart", &unit.restart},
+        {"ActiveState", &unit.active},
+        {"LoadState", &unit.load},
+        {"Type", &unit.type},
+        {"What", &unit.what},
+        {"Options", &unit.options},
+        {"Result", &unit.result},
+        {"ControlGroup", &unit.control_group},
+    };
+}
+
 // `result` is that of sd-bus: a negative errno.
 Result<sd_bus*> unreachable_bus(int result) {
     return Error{ErrorCode::Unavailable,
@@ -138,18 +167,9 @@ std::vector<std::string> read_names(sd_bus_message* reply) {
 // a{sv}, with the properties of all interfaces
 Unit read_unit(sd_bus_message* reply) {
     Unit result;
-    const std::map<std::string, std::string*> texts{
-        {"Id", &result.id},
-        {"Restart", &result.restart},
-        {"ActiveState", &result.active},
-        {"LoadState", &result.load},
-        {"Type", &result.type},
-        {"What", &result.what},
-        {"Options", &result.options},
-        {"Result", &result.result},
-        {"ControlGroup", &result.control_group},
-    };
+    const std::map<std::string, std::string*> texts = texts_of(result);
     const std::map<std::string, std::uint32_t*> numbers{{"MainPID", &result.main_pid},
+                                                        {"ControlPID", &result.control_pid},
                                                         {"NRestarts", &result.restarts}};
     const std::map<std::string, std::uint64_t*> times{
         {"ActiveEnterTimestampMonotonic", &result.active_since},
@@ -175,6 +195,8 @@ Unit read_unit(sd_bus_message* reply) {
             ended[key] = read_names(reply);
         } else if (key == "RootDirectory" || key == "RootImage" || key == "TemporaryFileSystem") {
             result.has_own_root = read_has_path(reply, key) || result.has_own_root;
+        } else if (key == "ExecStop") {
+            result.has_stop_command = read_has_command(reply);
         } else if (key == "Job") {
             sd_bus_message_read(reply, "v", "(uo)", &result.job, nullptr);
         } else if (const auto wanted = texts.find(key); wanted != texts.end()) {

@@ -26,6 +26,8 @@ class UnitControl {
     virtual void start(const std::string& unit) = 0;
     // A stop keeps systemd's order as far as it can: see stop_order.hpp.
     virtual void stop(const std::string& unit) = 0;
+    // Stops the unit without waiting for any other, also if its stop is queued already.
+    virtual void stop_at_once(const std::string& unit) = 0;
     // Until close(), stops wait only for each other, and for no other unit.
     virtual void hurry_stops() = 0;
     // Until close(), a second without an answer of D-Bus switches to systemd's private socket.

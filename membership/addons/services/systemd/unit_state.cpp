@@ -172,6 +172,12 @@ bool is_stopping(const UnitState& unit_state) {
                        [](const Unit* unit) { return unit->active == "deactivating"; });
 }
 
+std::string find_stop_command(const UnitState& unit_state) {
+    const Units units = unit_state.all();
+    const auto found = std::ranges::find_if(units, &Unit::runs_stop_command);
+    return found == units.end() ? "" : "the ExecStop= of " + (*found)->id + " has not finished yet";
+}
+
 Units find_failed(const UnitState& unit_state) {
     const Units own = unit_state.all_own();
     Units all = own;

@@ -21,6 +21,7 @@ struct Unit {
     // The last known cgroup, such as "/system.slice/db.service"; systemd forgets a failed unit's.
     std::string control_group;
     std::uint32_t main_pid = 0;
+    std::uint32_t control_pid = 0;   // of a command such as ExecStop=
     std::uint32_t restarts = 0;      // by systemd, since the last ordered start
     std::uint32_t job = 0;           // not 0: systemd has a job queued for the unit
     bool is_stop_queued = false;     // that job is the stop that this process has ordered
@@ -46,6 +47,7 @@ struct Unit {
     bool starts_at_boot = false;           // A target of the boot pulls it in.
     bool is_ad_hoc = false;                // It has no lasting file, like a mount made by hand.
     bool is_guarded = false;               // It has the drop-in of a failover service.
+    bool has_stop_command = false;         // ExecStop=, which may end work outside the cgroup
 
     [[nodiscard]] bool has_ended() const {
         return job == 0 && (active == "inactive" || active == "failed");
@@ -66,6 +68,10 @@ struct Unit {
     [[nodiscard]] bool ends_by_command() const {
         return type == "oneshot" && main_pid == 0 &&
                (active == "active" || active == "deactivating");
+    }
+
+    [[nodiscard]] bool runs_stop_command() const {
+        return has_stop_command && active == "deactivating" && control_pid != 0;
     }
 };
 
@@ -148,6 +154,9 @@ bool is_stopped(const UnitState& unit_state, const std::string& name);
 
 // Whether a unit or one of its parts is stopping.
 bool is_stopping(const UnitState& unit_state);
+
+// Which unit runs its ExecStop=, as a sentence without a full stop. Empty: none does.
+std::string find_stop_command(const UnitState& unit_state);
 
 // The failed units among those that a term starts, and their dependencies.
 std::vector<const Unit*> find_failed(const UnitState& unit_state);

@@ -1,0 +1,275 @@
+#include "membership/addons/failover/units/disk_claims.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <filesystem>
+#include <mutex>
+#include <system_error>
+#include <thread>
+#include <unistd.h>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "membership/addons/failover/process/mounts.hpp"
+#include "membership/addons/failover/units/disks.hpp"
+#include "membership/addons/failover/units/runner.hpp"
+#include "membership/addons/failover/units/start_order.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/os/atomic_file.hpp"
+#include "membership/os/text_lines.hpp"
+
+namespace memberd::units {
+namespace {
+
+constexpr std::string_view kClaimPrefix = "disk/";
+constexpr Duration kProbeSoon = std::chrono::seconds(1);
+// A settled result is repeated too: the UUID may change, and the store may be made anew.
+constexpr Duration kProbeAgain = std::chrono::seconds(10);
+constexpr std::chrono::seconds kBlkidLimit{10};
+// Below the WatchdogSec= of memberd-unit@.
+constexpr std::chrono::milliseconds kUnclaimLimit{1500};
+
+// The file has one of these lines, or the units that are Clearance::Kind::Unread.
+constexpr std::string_view kUndecidedLine = "?";
+constexpr std::string_view kRefusalMark = "!";
+
+std::string clearance_file(const std::string& permission) {
+    return permission + "~disks";
+}
+
+// Asks the kernel: systemd's latest answer may be from before the units' end.
+bool is_still_used(const WritableDisk& disk) {
+    const std::string path = mount_of(disk.unit);
+    return path.empty() ? disk.is_in_use
+                        : std::ranges::count(failover::read_mount_table("/proc/1/mountinfo"), path,
+                                             &failover::Mount::path) > 0;
+}
+
+enum class OtherClaims : std::uint8_t {
+    Keep,
+    GiveUp
+};
+
+// Claims those of `uuids` that are free, and returns the owner of each. Nothing: the store doesn't
+// answer. Blocks.
+std::optional<DiskOwners> claim_disks(failover::StoreClient& store,
+                                      const std::string& member,
+                                      const std::set<std::string>& uuids,
+                                      OtherClaims others) {
+    failover::StoreReply reply = store.run({});
+    failover::Transaction change;
+    for (const auto& [key, entry] : reply.entries) {
+        if (others == OtherClaims::GiveUp && key.starts_with(kClaimPrefix) &&
+            entry.value == member && !uuids.contains(key.substr(kClaimPrefix.size()))) {
+            change.conditions.push_back({key, entry.revision});
+            change.removed.push_back(key);
+        }
+    }
+    for (const std::string& uuid : uuids) {
+        if (const std::string key = std::string(kClaimPrefix) + uuid;
+            !reply.entries.contains(key)) {
+            change.conditions.push_back({key, 0});
+            change.writes[key] = member;
+        }
+    }
+    if (reply.is_answered && !change.conditions.empty()) {
+        reply = store.run(change);
+    }
+    DiskOwners result;
+    for (const std::string& uuid : uuids) {
+        if (const auto found = reply.entries.find(std::string(kClaimPrefix) + uuid);
+            found != reply.entries.end()) {
+            result[uuid] = found->second.value;
+        }
+    }
+    return reply.is_answered ? std::optional(result) : std::nullopt;
+}
+
+}  // namespace
+
+Clearance read_clearance(const std::string& permission, const std::string& unit) {
+    for (const TextLine& line : text_lines_of_file(clearance_file(permission))) {
+        if (line.text.starts_with(kRefusalMark)) {
+            return {Clearance::Kind::Refused, line.text.substr(kRefusalMark.size())};
+        }
+        if (line.text == kUndecidedLine || line.text == unit) {
+            return {line.text == unit ? Clearance::Kind::Unread : Clearance::Kind::Undecided};
+        }
+    }
+    return {};
+}
+
+void forget_clearance(const std::string& permission) {
+    ::unlink(clearance_file(permission).c_str());
+}
+
+// systemd may start a mount before /var is there.
+std::string unclaimed_file(const std::string& permission) {
+    return "/etc/memberd/unclaimed/" + std::filesystem::path(permission).filename().string();
+}
+
+struct DiskClaims::Store {
+    std::mutex mutex;
+    std::shared_ptr<failover::StoreClient> client;  // null once the claims are given up
+};
+
+DiskClaims::DiskClaims(std::string permission,
+                       std::string member,
+                       std::shared_ptr<failover::StoreClient> store,
+                       const failover::StoreProperties& properties)
+    : permission_(std::move(permission)),
+      member_(std::move(member)),
+      store_(std::make_shared<Store>()),
+      properties_(properties) {
+    store_->client = std::move(store);
+    std::error_code ignored;
+    std::filesystem::create_directories(std::filesystem::path(permission_).parent_path(), ignored);
+    decide();
+}
+
+DiskClaims::~DiskClaims() {
+    if (owners_.empty() || units_of_term(permission_) ||
+        std::ranges::any_of(*disks_, is_still_used) || !bar_starts()) {
+        return;
+    }
+    Worker worker(1);
+    worker.post([store = store_, member = member_] {
+        const std::lock_guard lock(store->mutex);
+        claim_disks(*std::exchange(store->client, nullptr), member, {}, OtherClaims::GiveUp);
+    });
+    worker.finish(kUnclaimLimit);
+}
+
+void DiskClaims::work(Instant now, std::optional<std::vector<WritableDisk>> disks) {
+    if (disks && disks != disks_) {
+        disks_ = std::move(disks);
+        probe_at_ = now;
+    }
+    if (disks_ && !disks_->empty()) {
+        probe_disks(now);
+        claim(now);
+    }
+    decide();
+}
+
+DiskClaims::Probe DiskClaims::probe(const std::string& source) {
+    if (!source_opens(source)) {
+        return {};
+    }
+    // Its exit code 2 means that it knows no such file system, and 8 that it has found several.
+    const Ran ran = run_to_end({"blkid", "-p", "-s", "UUID", "-o", "value", source}, kBlkidLimit);
+    if (ran.exit_code == 0) {
+        return {true, std::string(trimmed(ran.output))};
+    }
+    return ran.exit_code == 2 || ran.exit_code == 8 ? Probe{true, ""} : Probe{true};
+}
+
+// A disk keeps its last UUID while its source is away, as after a logout from the storage.
+void DiskClaims::probe_disks(Instant now) {
+    for (auto& [unit, probe] : probing_.next().value_or(Probes())) {
+        Probe& known = probes_[unit];
+        probe_at_ = probe.uuid ? probe_at_ : std::min(probe_at_, now + kProbeSoon);
+        claim_at_ = probe.uuid && probe.uuid != known.uuid ? now : claim_at_;
+        known = {probe.opens, probe.uuid ? probe.uuid : known.uuid};
+    }
+    if (now >= probe_at_) {
+        probe_at_ = now + (probes_.size() < disks_->size() ? kProbeSoon : kProbeAgain);
+        probing_.start([disks = *disks_] {
+            Probes result;
+            for (const WritableDisk& disk : disks) {
+                result[disk.unit] = probe(disk.source);
+            }
+            return result;
+        });
+    }
+}
+
+void DiskClaims::claim(Instant now) {
+    if (const auto answer = claiming_.next(); answer && *answer) {
+        owners_ = **answer;
+    }
+    std::set<std::string> uuids;
+    for (const auto& [unit, probe] : probes_) {
+        uuids.insert(probe.uuid.value_or(""));
+    }
+    // A disk whose UUID is unknown may be mounted under one of the other claims.
+    const bool are_all_read = probes_.size() >= disks_->size() && !uuids.contains("");
+    const OtherClaims others = are_all_read ? OtherClaims::GiveUp : OtherClaims::Keep;
+    uuids.erase("");
+    if (now < claim_at_ || uuids.empty()) {
+        return;
+    }
+    const auto is_known = [this](const std::string& uuid) { return owners_.contains(uuid); };
+    const bool is_settled = std::ranges::all_of(uuids, is_known);
+    claim_at_ = now + (is_settled ? std::max(kProbeAgain, properties_.read_interval)
+                                  : properties_.poll_interval);
+    // Without atomic conditions, two writes may both succeed, and only a later read tells.
+    const bool must_confirm = !properties_.has_atomic_conditions;
+    claiming_.start([store = store_, member = member_, uuids, others, must_confirm] {
+        const auto attempt = [&] {
+            const std::lock_guard lock(store->mutex);
+            return store->client ? claim_disks(*store->client, member, uuids, others)
+                                 : std::nullopt;
+        };
+        std::optional<DiskOwners> first = attempt();
+        if (!must_confirm || !first) {
+            return first;
+        }
+        std::this_thread::sleep_for(failover::kTakeoverDelay);
+        return attempt() == first ? first : std::nullopt;
+    });
+}
+
+Status DiskClaims::bar_starts() const {
+    const std::filesystem::path file = unclaimed_file(permission_);
+    std::error_code ignored;
+    std::filesystem::create_directories(file.parent_path(), ignored);
+    return replace_file(file, "");
+}
+
+// A disk that is in use already needs no clearance, so that no claim stops a running service.
+void DiskClaims::decide() {
+    std::string refusal;
+    std::string doubt = disks_ ? "" : "systemd doesn't tell about its disks";
+    std::string unread;
+    conflict_.clear();
+    for (const WritableDisk& disk : disks_.value_or(std::vector<WritableDisk>())) {
+        const auto found = probes_.find(disk.unit);
+        const Probe probe = found == probes_.end() ? Probe{true} : found->second;
+        const auto owner = owners_.find(probe.uuid.value_or(""));
+        if (owner != owners_.end() && owner->second != member_) {
+            (disk.is_in_use ? conflict_ : refusal) = fmt::format(
+                "a shared disk needs active = 1 and cold standbys, and a clone a new UUID "
+                "(tune2fs -U): {} has the file system of {}",
+                failover::name_from_store(owner->second), disk.unit);
+        } else if (disk.is_in_use) {
+            continue;
+        } else if (!probe.opens) {
+            unread += disk.unit + '\n';
+        } else if (!probe.uuid) {
+            doubt = "blkid has not read the UUID of " + disk.unit;
+        } else if (!probe.uuid->empty() && owner == owners_.end()) {
+            doubt = "the lease store has not confirmed that no other machine has " + disk.unit;
+        }
+    }
+    obstacle_ = refusal.empty() ? doubt : refusal;
+    const std::string text = !refusal.empty() ? fmt::format("{}{}\n", kRefusalMark, refusal)
+                             : !doubt.empty() ? fmt::format("{}\n", kUndecidedLine)
+                                              : unread + '\n';
+    if (text == written_) {
+        return;
+    }
+    if (obstacle_.empty()) {
+        ::unlink(unclaimed_file(permission_).c_str());
+    }
+    const Status saved = replace_file(clearance_file(permission_), text);
+    const Status done = saved && !refusal.empty() ? bar_starts() : saved;
+    if (done) {
+        written_ = text;
+    } else if (refusal.empty()) {
+        obstacle_ = done.error().text;
+    }
+}
+
+}  // namespace memberd::units
