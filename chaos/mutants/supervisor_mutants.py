@@ -291,7 +291,12 @@ SUPERVISOR = (
     mutant(
         "grant-confirms-unmount",
         "the grant of the holder's agent doesn't replace the fence of a disk",
-        (LEASE_CANDIDATE, "(view.shares_disk || !grants_", "(!grants_"),
+        (LEASE_CANDIDATE, "view.shares_disk || view.has_stop_command;", "view.has_stop_command;"),
+    ),
+    mutant(
+        "grant-confirms-stop-command",
+        "the grant of the holder's agent doesn't replace the fence of a unit with an ExecStop=",
+        (LEASE_CANDIDATE, "view.shares_disk || view.has_stop_command;", "view.shares_disk;"),
     ),
     mutant(
         "ordered-restart-fails",

@@ -133,7 +133,8 @@ void World::check() {
     }
     expect(roles <= 1, "1: two machines have the role or the address");
     expect(std::ranges::count(machines, true, &Machine::has_disk) <= 1,
-           "7: two machines have the disk mounted");
+           scenario->shares_disk ? "7: two machines have the disk mounted"
+                                 : "8: a successor starts before an ExecStop= has ended");
     if (primary() != nullptr) {
         expect(now < calm_at + kSettlesWithin, "4: a standby doesn't return to the in-sync set");
     } else if (now >= calm_at + bounds_of(*scenario).serves_within) {

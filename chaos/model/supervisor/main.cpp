@@ -36,7 +36,12 @@ constexpr std::array kScenarios{
              .store = kEtcdProperties,
              .is_unit = true,
              .shares_disk = true,
-             .has_fence = true}};
+             .has_fence = true},
+    Scenario{.name = "etcd-stop",
+             .store = kEtcdProperties,
+             .is_unit = true,
+             .has_fence = true,
+             .has_stop_command = true}};
 
 struct Budget {
     int general = 1;

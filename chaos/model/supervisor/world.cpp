@@ -145,6 +145,7 @@ void World::work(Machine& machine) {
     Health health{"", &machine == machines.data() ? 9 : &machine - machines.data()};
     health.measured_at = now;
     health.shares_disk = scenario->shares_disk;
+    health.has_stop_command = scenario->has_stop_command;
     health.unfit = machine.seen_fit || scenario->lacks_check ? "" : "its link is down";
     health.is_healthy = machine.seen_sick_since == kNever;
     health.failure = now - kFailoverAfter >= machine.seen_sick_since ? "its check fails" : "";
@@ -373,7 +374,7 @@ void World::start_hook(Machine& machine, const action::Start& start) {
             machine.data = {true};  // The operator has chosen this data.
         }
         check_promotion(machine);
-        machine.has_disk = scenario->shares_disk;
+        machine.has_disk = scenario->shares_disk || scenario->has_stop_command;
         was_drained_ = machine.has_drained = false;
         machine.failed_demotions = 0;
         follow_run(machine);

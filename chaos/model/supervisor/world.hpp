@@ -8,7 +8,8 @@
 // only outside a term, as the drop-in makes it.
 //
 // A shared disk is mounted with the promotion. Its unmount is as slow as can be: it ends only just
-// before its machine writes `free`, or with the machine's power.
+// before its machine writes `free`, or with the machine's power. The same holds for work outside a
+// unit's cgroup, which its ExecStop= ends, so Machine::has_disk stands for both.
 //
 // The store applies a transaction at once or never. failover_model covers writes that come late,
 // stale reads, clock drift, paused machines and dead disks.
@@ -39,6 +40,7 @@ struct Scenario {
     bool lacks_check = false;  // No machine has a standby check, so none ever reports a failure.
     bool shares_disk = false;
     bool has_fence = false;  // It resets the holder's machine.
+    bool has_stop_command = false;
 };
 
 // One run of the program.
