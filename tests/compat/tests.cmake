@@ -51,10 +51,12 @@ memberd_add_system_test(pair-return 140 system/pair_return_test.py ${memberd})
 memberd_add_system_test(agreement 200 system/agreement_test.py ${memberd} ${memberctl})
 memberd_add_system_test(full-history 60 system/full_history_test.py ${programs})
 memberd_add_system_test(rolling-upgrade 40 system/rolling_upgrade_test.py ${programs})
+memberd_add_system_test(recipe-upgrade 200 system/recipe_upgrade_test.py ${programs})
 memberd_add_system_test(run-each-mix 40 system/run_each_mix_test.py ${programs})
+memberd_add_system_test(shared-jobs 30 system/shared_jobs_test.py ${memberctl})
 # The first of these to begin builds the release for all.
 set_tests_properties(system:pair-return system:package-upgrade system:go-released system:agreement system:full-history
-  system:rolling-upgrade system:run-each-mix PROPERTIES TIMEOUT 2400)
+  system:rolling-upgrade system:recipe-upgrade system:run-each-mix system:shared-jobs PROPERTIES TIMEOUT 2400)
 
 memberd_add_slow_script(mixed-return 2400 slow/mixed_return_test.py ${memberd})
 memberd_add_slow_script(upgrade 1800 slow/upgrade_test.py ${programs})

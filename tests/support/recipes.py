@@ -1,5 +1,6 @@
 """Follows a recipe of the manual. The first line of each code block says where it goes, or where it runs."""
 
+import pathlib
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -7,12 +8,12 @@ from typing import Any
 from tests.support import SOURCES
 
 DOCS = SOURCES / "docs"
-PAGES = ("DATABASES.md", "reference/REDIS_DRIVER.md", "MAINTENANCE.md")
+PAGES = ("DATABASES.md", "reference/REDIS_DRIVER.md", "MAINTENANCE.md", "FAILOVER.md")
 
 
-def blocks(heading: str, replaced: Mapping[str, str]) -> list[str]:
+def blocks(heading: str, replaced: Mapping[str, str], docs: pathlib.Path = DOCS) -> list[str]:
     """The code blocks up to the next heading. `replaced` has the test's addresses, devices and passwords."""
-    text = "".join((DOCS / page).read_text(encoding="utf-8") for page in PAGES)
+    text = "".join((docs / page).read_text(encoding="utf-8") for page in PAGES)
     section = re.split(r"(?m)^##+ ", re.split(rf"(?m)^##+ {heading}\n", text)[1])[0]
     if replaced:
         section = re.sub("|".join(map(re.escape, replaced)), lambda found: replaced[found[0]], section)
@@ -31,9 +32,9 @@ def reboot_database_machine(machine: Any, wait_for_replication: Callable[[], obj
     machine.must("sh", "-c", after)
 
 
-def follow(heading: str, machines: Sequence[Any], replaced: Mapping[str, str]) -> None:
+def follow(heading: str, machines: Sequence[Any], replaced: Mapping[str, str], docs: pathlib.Path = DOCS) -> None:
     """The first of the machines has the data."""
-    for block in blocks(heading, replaced):
+    for block in blocks(heading, replaced, docs):
         place = block.splitlines()[0].removeprefix("# ")
         chosen = {"on the machine that has the data": machines[:1], "on the other machines": machines[1:]}
         for machine in chosen.get(place, machines):
