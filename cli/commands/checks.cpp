@@ -1,6 +1,7 @@
 #include "cli/commands/checks.hpp"
 
 #include <algorithm>
+#include <set>
 #include <string_view>
 #include <vector>
 
@@ -9,6 +10,8 @@
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
 #include "membership/addons/failover/units/wait_notes.hpp"
+#include "membership/addons/services/checks/check.hpp"
+#include "membership/config/words.hpp"
 #include "membership/local_api/reason_codes.hpp"
 
 namespace memberd::ctl {
@@ -87,6 +90,43 @@ std::string checks_text(const Document& reports, const Look& look) {
     }
     return (table.empty() ? "" : table.render(look)) + wrong +
            (needs_sandbox_hint ? '\n' + wrapped(kSandboxHint, 0, look.columns) + '\n' : "");
+}
+
+std::string check_output_text(Session& session,
+                              const std::string& service,
+                              const std::string& self,
+                              const Document& instances) {
+    std::set<std::string> members;  // whose instances show only the outcome of a check
+    for (const Document& instance : instances) {
+        for (const std::string& reason :
+             {text_at(instance, "reason"), text_at(instance, "problem")}) {
+            const std::string result(without_wording(ReasonCode::CheckFails, reason));
+            if (reason_code(ReasonField::Instance, reason) == ReasonCode::CheckFails &&
+                checks::outcome_in(result) == result) {
+                members.insert(text_at(instance, "member"));
+            }
+        }
+    }
+    std::string text;
+    if (members.erase(self) > 0) {
+        const Result<Document> reports = session.ask("checks", Document::value_t::array);
+        for (const Document& report : reports ? *reports : Document::array()) {
+            for (const Document& check : array_at(report, "checks")) {
+                const std::string reason = text_at(check, "reason");
+                if (text_at(report, "service") == service && text_at(check, "result") == "failed" &&
+                    checks::outcome_in(reason) != reason) {
+                    text += "On this machine, the check says: " + printable(reason) + '\n';
+                }
+            }
+        }
+    }
+    if (!members.empty()) {
+        text +=
+            printable(fmt::format("To see a check's output, run as root on {}: memberctl checks {}",
+                                  few_of({members.begin(), members.end()}), shell_word(service))) +
+            '\n';
+    }
+    return text.empty() ? "" : '\n' + text;
 }
 
 int run_checks(Session& session) {

@@ -13,6 +13,13 @@ class Session;
 // `reports` is the agent's answer to `checks`.
 std::string checks_text(const Document& reports, const Look& look);
 
+// A paragraph for the end of a page about a service: what its failing checks on this machine have
+// printed, and where to read that of other machines. Empty if no check of `instances` fails.
+std::string check_output_text(Session& session,
+                              const std::string& service,
+                              const std::string& self,
+                              const Document& instances);
+
 int run_checks(Session& session);
 
 }  // namespace memberd::ctl

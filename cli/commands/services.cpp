@@ -7,6 +7,7 @@
 
 #include <fmt/format.h>
 
+#include "cli/commands/checks.hpp"
 #include "cli/commands/history_query.hpp"
 #include "cli/commands/info.hpp"
 #include "cli/commands/store_admin/settings.hpp"
@@ -320,14 +321,18 @@ int run_services(Session& session) {
     }
     const Document instances = instance_documents(listed);
     Document shown = instances;
-    add_own_wait(service, text_at(at(overview, "info"), "name"), shown);
+    const std::string self = text_at(at(overview, "info"), "name");
+    add_own_wait(service, self, shown);
     if (shown.empty() && !session.is_json()) {
         return session.refuse(is_share_empty
                                   ? "this machine's share has no instance of " + service
                                   : fmt::format("no member runs an instance of {}{}", service,
                                                 cause_of_absence(service, at(overview, "status"))));
     }
-    session.print(instances, instances_text(shown, look));
+    session.print(
+        instances,
+        instances_text(shown, look) +
+            (session.is_json() ? "" : check_output_text(session, service, self, instances)));
     const bool runs = std::any_of(instances.begin(), instances.end(), [](const Document& instance) {
         return failed_start_of(instance).empty();
     });

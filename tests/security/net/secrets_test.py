@@ -1,4 +1,4 @@
-"""A password in a private service file reaches neither other users of its machine nor other machines.
+"""A password in a health check or its output reaches neither other users of its machine nor other machines.
 
     secrets_test.py MEMBERD MEMBERCTL
 
@@ -21,20 +21,26 @@ from tests.support.agents import free_ports, start_agent
 from tests.support.commands import expect
 from tests.support.waits import wait_until
 
+import memberd
+
 MEMBERD, MEMBERCTL = sys.argv[1:]
 SECRET = f"tulip{os.getpid()}"
 NOBODY = ("setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups")
 
 
 class Echo(http.server.BaseHTTPRequestHandler):
-    """Repeats the path of the request, as many error pages do."""
+    """Repeats the path of the request and a password, as many error pages do."""
 
     def do_GET(self):
-        self.send_response(200 if self.path == "/fine" or not self.server.is_down else 503)
+        if not self.server.is_down:
+            status, body = 200, f"welcome {SECRET}"
+        elif self.path == "/fine":
+            status, body = 200, "sorry"
+        else:
+            status, body = 503, f"Cannot GET {self.path}: db://app:{SECRET}@db is down"
+        self.send_response(status)
         self.end_headers()
-        self.wfile.write(
-            b"welcome " + SECRET.encode() if not self.server.is_down else f"Cannot GET {self.path}".encode()
-        )
+        self.wfile.write(body.encode())
 
     def log_message(self, *_):
         pass
@@ -61,7 +67,7 @@ def write_service_files(root, web):
         "linked": f'command = "test ! -e {root}/down || -p{SECRET}"',
         "like-grpc": f'command = "grpc {SECRET}"',
         "slow": f'command = "PASSWORD={SECRET} sleep 3.25; true", timeout = "30s"',
-        "open": f'command = "test ! -e {root}/down || {{ echo no disk; exit 1; }}"',
+        "open": f'command = "test ! -e {root}/down || {{ echo {SECRET}; exit 1; }}"',
     }
     (root / "services").mkdir()
     (root / "vault").mkdir(mode=0o700)
@@ -86,22 +92,26 @@ def check(root, server, pages):
     def instances(state):
         return {
             name: found[0]
-            for name in ("url", "text", "shell", "linked", "open")
+            for name in ("url", "text", "shell", "linked", "open", "library", "run")
             if (found := json.loads(ask("b", "services", name, "--json") or "[]")) and found[0]["state"] == state
         }
 
     memberctl = shutil.copy(MEMBERCTL, root)  # Other users may not reach the build folder.
-    until(lambda: len(instances("ready")) == 5, "all are ready")
+    until(lambda: len(instances("ready")) == 7, "all are ready")
     server.is_down = True
     (root / "down").touch()
-    until(lambda: len(instances("unhealthy")) == 5, "all are unhealthy")
+    until(lambda: len(instances("unhealthy")) == 7, "all are unhealthy")
 
     reasons = {name: instance["reason"] for name, instance in instances("unhealthy").items()}
     expect(
         "status 503" in reasons["url"] and "exit code 127" in reasons["shell"],
         f"the cluster hears the outcome: {reasons}",
     )
-    expect("no disk" in reasons["open"], f"and the output, if every user can read the file: {reasons}")
+    for name in "open", "library", "run":
+        for words in ("services", name), ("why", "--service", name):
+            expect(SECRET in (said := ask("a", *words)), f"the owner sees the output on its machine: {said}")
+            said = ask("b", *words)
+            expect(f"root on a: memberctl checks {name}" in said, f"another machine says where to look: {said}")
     for report in json.loads(ask("a", "checks", "--json")):
         if report["service"] in ("url", "shell"):
             expect(
@@ -151,6 +161,11 @@ def main():
             start_agent(MEMBERD, folder, "b", gossip_b, gossip_a),
         ]
         try:
+            url = f'{{http = "http://127.0.0.1:{web}/health", every = "500ms"}}'
+            run = [MEMBERCTL, "--runtime-dir", root / "a", "run", "--service", "run", "--check", url]
+            cluster = memberd.connect(root / "a", 60)
+            agents.append(subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *run, "--", "sleep", "600"]))
+            cluster.serve("library", web, check="/health")
             check(
                 root,
                 server,

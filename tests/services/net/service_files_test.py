@@ -101,7 +101,7 @@ def check_health(machine, port):
     machine.reload()
     machine.wait_for("web", "it is registered", state="ready", port=port)
     Health.status, Health.text = 503, "starting up\nmore"
-    machine.wait_for("web", "it is unhealthy", state="unhealthy", reason="its check fails: status 503: starting up")
+    machine.wait_for("web", "it is unhealthy", state="unhealthy", reason="its check fails: status 503")
     checks = json.loads(machine.ctl("checks", "web", "--format", "json").stdout)
     expect(checks[0]["checks"][0]["reason"] == "status 503: starting up", f"`checks` says why: {checks}")
     Health.status, Health.text = 200, "fine"

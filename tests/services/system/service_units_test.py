@@ -106,7 +106,7 @@ class Units(MachineCase):
         site.unlink()
         site.write_text("server { listen 80; return 503 'no database'; }\n")
         self.do("systemctl", "reload", "nginx")
-        self.becomes("web", "unhealthy", "status 503: no database")
+        self.becomes("web", "unhealthy", "status 503")
 
     def step_a_stopped_unit_is_no_longer_listed(self):
         self.do("systemctl", "stop", "postgresql@15-main")

@@ -49,10 +49,7 @@ void copy(const ServiceFile& file, const fs::path& from, const fs::path& to) {
     }
     // Parse the service file again before backing it up: an edit since the first read could
     // otherwise replace the last valid copy with a broken one.
-    auto again = parse_service_file(text, from.string());
-    if (again) {
-        again->is_private = file.is_private;
-    }
+    const auto again = parse_service_file(text, from.string());
     if (again && *again == file) {
         FileDraft draft(to.string(), std::to_string(::getpid()), 0640);
         give_to_folder_owner(draft.fd(), draft.path());
@@ -180,7 +177,9 @@ class FileFollower {
         if (source == Source::Registered) {
             ServiceFolder folder = read_service_folder(folders_.registered);
             for (ServiceFile& file : folder.files) {
-                file.is_private = false;  // Clients of Consul expect a check's output everywhere.
+                for (checks::Check& check : file.checks) {
+                    check.is_of_consul_client = true;
+                }
             }
             return folder;
         }

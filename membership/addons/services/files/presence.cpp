@@ -246,10 +246,12 @@ CheckState Presence::check_state(Instant now) const {
             state.is_failure_shared ||
             (has_failed && std::any_of(checks_.begin(), checks_.end(), is_same));
         if (state.unfit.empty()) {
-            state.unfit = has_failed ? wire::plain_text("its standby check fails: " +
-                                                            public_part(check.announced_reason()),
-                                                        kReasonMax)
-                                     : kNoStandbyResult;
+            state.unfit =
+                has_failed ? wire::plain_text(
+                                 "its standby check fails: " +
+                                     checks::public_reason(check.check(), check.announced_reason()),
+                                 kReasonMax)
+                           : kNoStandbyResult;
         }
     }
     return state;
@@ -265,14 +267,12 @@ std::string Presence::problem() const {
     const auto sick = std::find_if(checks_.begin(), checks_.end(),
                                    [](const CheckSchedule& check) { return !check.is_well(); });
     // All members see a check's failure text, so it names neither the check's command nor its URL.
-    return sick == checks_.end() ? ""
-                                 : wire::plain_text(wording_of(ReasonCode::CheckFails) +
-                                                        public_part(sick->announced_reason()),
-                                                    kReasonMax);
-}
-
-std::string Presence::public_part(const std::string& reason) const {
-    return is_private_ ? checks::outcome_in(reason) : reason;
+    return sick == checks_.end()
+               ? ""
+               : wire::plain_text(
+                     wording_of(ReasonCode::CheckFails) +
+                         checks::public_reason(sick->check(), sick->announced_reason()),
+                     kReasonMax);
 }
 
 bool Presence::is_sick() const {
@@ -354,12 +354,13 @@ nlohmann::json Presence::check_list() const {
         const std::string reason = !are_run                 ? ""
                                    : check.reason().empty() ? check.warning()
                                                             : check.reason();
+        const std::string shown = checks::public_reason(check.check(), reason);
         list.push_back({{"name", wire::plain_text(checks::name_of(check.check()), kNameMax)},
                         {"result", !are_run || !check.has_result() ? "none"
                                    : check.reason().empty()        ? "passed"
                                                                    : "failed"},
-                        {"reason", wire::plain_text(public_part(reason), kReasonMax)}});
-        if (is_private_) {
+                        {"reason", wire::plain_text(shown, kReasonMax)}});
+        if (shown != reason) {
             list.back()["private_reason"] = wire::plain_text(reason, kReasonMax);
         }
         if (check.check().kind == checks::Check::Kind::Reported) {
@@ -400,7 +401,7 @@ void Presence::update_report() {
         if (runs_ && check.is_in_doubt()) {
             document["hook_errors"]["service"] = agent_link_.service();
             document["hook_errors"]["check"] =
-                wire::plain_text(public_part(check.reason()), kReasonMax);
+                wire::plain_text(checks::public_reason(check.check(), check.reason()), kReasonMax);
         }
     }
     if (!vips_.is_null()) {

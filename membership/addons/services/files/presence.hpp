@@ -100,9 +100,6 @@ class Presence {
                          const std::string& promotion,
                          const std::string& demotion);
 
-    // If private, only a check's outcome is published, not its output, which may hold a password.
-    void set_private(bool is_private) { is_private_ = is_private; }
-
     // Does what is due, and talks to the agent. Call it at wake_at() at the latest.
     void work(Instant now);
 
@@ -156,7 +153,6 @@ class Presence {
     void send_report();
     [[nodiscard]] Instant fails_at() const;
     [[nodiscard]] std::string problem() const;
-    [[nodiscard]] std::string public_part(const std::string& reason) const;
     [[nodiscard]] std::string no_answer() const;
 
     bool is_service_;
@@ -165,7 +161,6 @@ class Presence {
     bool needs_lease_;
     bool may_be_known_;  // until the program begins again
     bool is_always_shown_;
-    bool is_private_ = false;
     bool runs_ = false;
     bool is_ready_ = false;
     std::string waits_for_;  // why the program doesn't run

@@ -53,25 +53,6 @@ std::string full_unit_name(const std::string& name) {
     return has_type ? name : name + ".service";
 }
 
-// Whether every user may read the file, and enter its folder and the one above, which for the
-// package are /etc/memberd/services and /etc/memberd. The same must hold for the target of a link.
-bool is_public(const fs::path& path) {
-    const auto allows = [](const fs::path& file, fs::perms wanted) {
-        std::error_code error;
-        const fs::perms given = fs::status(file, error).permissions();
-        return !error && (given & wanted) == wanted;
-    };
-    std::error_code ignored;
-    for (const fs::path& file : {fs::absolute(path, ignored), fs::canonical(path, ignored)}) {
-        if (!allows(file, fs::perms::others_read) ||
-            !allows(file.parent_path(), fs::perms::others_exec) ||
-            !allows(file.parent_path().parent_path(), fs::perms::others_exec)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 class ServiceFileReader {
   public:
     // `text` is that of the file, if there is one.
@@ -445,9 +426,6 @@ Result<ServiceFile> load_service_file(const std::string& path) {
                          : fmt::format("{} can't be read: {}", path, text.error().text)};
     }
     Result<ServiceFile> file = parse_service_file(*text, path);
-    if (file) {
-        file->is_private = !is_public(path);
-    }
     if (file && file->policy.active > 0 && fs::path(path).parent_path() == kPackagedFolder) {
         const Status kept = check_driver_removal(*text, text_of_file(kPackagedCopies + file->name));
         if (!kept) {

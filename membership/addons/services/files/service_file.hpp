@@ -28,9 +28,6 @@ struct ServiceFile {
     std::string pid_file;             // has the program's process id. Empty: there is none
     std::vector<checks::Check> checks;
     FailoverPolicy policy;
-    // Other users can't read the file, so it may hold a password. A check's output may repeat that
-    // password, and therefore isn't published.
-    bool is_private = false;
     std::string warning;  // what the operator should change, although the file applies
     std::string flaw;     // a warning that is certainly a mistake, so the status reports it
 

@@ -33,9 +33,7 @@ ServiceProgram::ServiceProgram(const ServiceFile& file,
       first_id_(first_id),
       pid_file_(file.pid_file),
       ports_(file.offer.port, 0),
-      presence_(presence_options(find_socket)) {
-    presence_.set_private(file.is_private);
-}
+      presence_(presence_options(find_socket)) {}
 
 PresenceOptions ServiceProgram::presence_options(const AgentLink::FindSocket& find_socket) {
     PresenceOptions options;
@@ -148,13 +146,11 @@ bool ServiceProgram::change_to(const ServiceFile& file) {
     same.offer = file_.offer;
     same.warning = file_.warning;
     same.flaw = file_.flaw;
-    same.is_private = file_.is_private;
     if (same != file_ || file.offer.service != file_.offer.service ||
         file.offer.port != file_.offer.port) {
         return false;
     }
     file_ = file;
-    presence_.set_private(file.is_private);
     presence_.agent_link().set_offer(file.offer);
     return true;
 }

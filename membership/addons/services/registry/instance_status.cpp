@@ -128,7 +128,7 @@ std::string InstanceStatus::hang_reason() const {
     if (stopped_pid != 0) {
         return fmt::format("its process {} is stopped", stopped_pid);
     }
-    return check.has_timed_out ? wording_of(ReasonCode::CheckFails) + check.problem.value_or("")
+    return check.has_timed_out ? wording_of(ReasonCode::CheckFails) + check.outcome()
                                : reported_hang;
 }
 
@@ -260,7 +260,7 @@ ServiceInstance shown_instance(ServiceInstance offered,
     } else if (address != &member) {
         offered.host = split_host_port(to_string(*address)).value_or(HostPort()).host;
     }
-    if (const std::string problem = status.check.problem.value_or(status.reported);
+    if (const std::string problem = status.check.problem ? status.check.outcome() : status.reported;
         !problem.empty() && !status.check.has_timed_out) {
         unhealthy = wording_of(ReasonCode::CheckFails) + problem;
     }

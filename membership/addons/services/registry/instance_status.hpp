@@ -76,9 +76,13 @@ struct RequestedCheck {
         return problem && !problem->empty() && !has_timed_out;
     }
 
-    // What `memberctl checks` shows beside the result.
-    [[nodiscard]] std::string reason() const {
-        const std::string failure = problem.value_or("");
+    // `problem` without the program's answer, which may hold a password.
+    [[nodiscard]] std::string outcome() const {
+        return problem ? problem->substr(0, problem->find(": ")) : "";
+    }
+
+    // What `memberctl checks` shows beside the result. `failure` is `problem`, or outcome().
+    [[nodiscard]] std::string reason(const std::string& failure) const {
         return refusal.empty()   ? failure
                : failure.empty() ? refusal + " changes no result; answer 503 to fail"
                                  : refusal + " changes no result; before: " + failure;

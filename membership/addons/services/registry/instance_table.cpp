@@ -103,7 +103,8 @@ void InstanceTable::add_check_reports(std::vector<Document>& reports) const {
                                   {"result", !check.problem           ? "none"
                                              : check.problem->empty() ? "passed"
                                                                       : "failed"},
-                                  {"reason", check.reason()}};
+                                  {"reason", check.reason(check.outcome())},
+                                  {"private_reason", check.reason(check.problem.value_or(""))}};
             reports.push_back({{"source", instance_name(member_, registered.offered)},
                                {"service", registered.offered.service},
                                {"waits_for", ""},
