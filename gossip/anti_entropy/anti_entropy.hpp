@@ -52,6 +52,9 @@ class AntiEntropy {
     // Starts a sync, at a limited rate, if the view digest in an ack differs from this member's.
     void compare_digests(const Envelope& heard, Row sender);
 
+    // True if the items of the latest on_items() have shown that the peer has further members.
+    [[nodiscard]] bool lacks_records() const { return lacks_records_; }
+
   private:
     struct Range {
         std::uint64_t low = 0;
@@ -94,7 +97,8 @@ class AntiEntropy {
     std::vector<std::uint8_t> updates_;
     std::uint32_t update_count_ = 0;
     bool has_own_record_ = false;  // `updates_` includes this member's own record
-    bool is_cut_short_ = false;    // the message had no room for all records of a range
+    bool lacks_records_ = false;
+    bool is_cut_short_ = false;  // the message had no room for all records of a range
 
     // The member table, sorted by name hash. on_items() fills this index if a message has more than
     // four items, or if the answer needs several messages. It keeps the index only in the second

@@ -21,13 +21,14 @@ constexpr int kPollsInWait = 4;
 void ListCheck::set_phase(StartPhase phase) {
     const std::uint64_t before = gap();
     phase_ = phase;
+    has_started_ = has_started_ || is_on();
     if (before != 0 && gap() > before) {
         poll_soon();
     }
 }
 
 void ListCheck::on_record(const Update& update) {
-    if (!is_on() || update.claim.state != MemberState::Alive) {
+    if (!(is_on() || lacks_pages_) || update.claim.state != MemberState::Alive) {
         return;
     }
     const Row row = core_.table.find(update.name);
@@ -44,11 +45,13 @@ void ListCheck::on_record(const Update& update) {
 }
 
 void ListCheck::on_sync(Row sender) {
-    if (!is_on() || sender == core_.self || !core_.table.is_live(sender)) {
+    note_page(sender);
+    if (!(is_on() || lacks_pages_) || sender == core_.self || !core_.table.is_live(sender)) {
         return;
     }
     if (round_ && round_->peer.member == sender) {
         round_->is_busy = true;
+        round_->is_complete = round_->is_complete.value_or(true) && !anti_entropy_.lacks_records();
         // This member doesn't answer a page of records that it already has. The sync then ends
         // early, and doesn't prove that the list is whole, so another sync must follow.
         round_->has_news |= anti_entropy_.transfer().page() == ListTransfer::Page::Repeated;
@@ -59,15 +62,27 @@ void ListCheck::on_sync(Row sender) {
     }
 }
 
+// A member whose start is over still gets a first list if it meets its cluster only now.
+void ListCheck::note_page(Row sender) {
+    const ListTransfer& transfer = anti_entropy_.transfer();
+    if (has_started_ && transfer.page() == ListTransfer::Page::OfFirstList &&
+        (needs_list() || transfer.is_running())) {
+        lacks_pages_ = true;
+        page_sender_ = sender;
+    }
+}
+
 void ListCheck::on_ack(const Ack& ack, const Envelope& envelope, Row sender) {
-    if (!is_on() || progress_.is_whole || !core_.table.is_live(sender)) {
+    if (!needs_list() || !core_.table.is_live(sender)) {
         return;
     }
     const std::uint64_t before = gap();
     const Peer peer{sender, std::min(ack.gap, kGapMax)};
     note_peer(peer);
     has_informed_peer_ = has_informed_peer_ || peer.gap == 0;
-    const bool is_useful = peer.gap == 0 || !(progress_.has_list || has_informed_peer_);
+    const bool is_useful =
+        core_.now >= next_round_ &&
+        (peer.gap == 0 || (!has_informed_peer_ && !progress_.has_list) || settles_pages(peer));
     if (envelope.view_digest == core_.table.view_digest()) {
         note_list_of(peer);
     } else if (anti_entropy_.transfer().is_running()) {
@@ -95,18 +110,38 @@ bool ListCheck::note_peer(const Peer& peer) {
     return true;
 }
 
+// Whether this peer's list has the missing pages. Another starting peer may lack the same ones, so
+// it counts only if no better peer is known.
+bool ListCheck::settles_pages(const Peer& peer) const {
+    return lacks_pages_ && (peer.gap == 0 || peer.member == page_sender_ ||
+                            (!has_informed_peer_ && !core_.table.is_live(page_sender_)));
+}
+
 void ListCheck::note_list_of(const Peer& peer) {
     progress_.has_list = true;
-    progress_.is_whole = peer.gap == 0;
+    progress_.is_whole = progress_.is_whole || peer.gap == 0;
+    if (settles_pages(peer)) {
+        lacks_pages_ = false;
+        anti_entropy_.transfer().end();
+    }
+    if (!needs_list()) {
+        round_.reset();
+    }
 }
 
 void ListCheck::continue_round() {
     if (!round_->is_busy && !round_->has_news) {
-        note_list_of(std::exchange(round_, std::nullopt)->peer);
+        const Round ended = *std::exchange(round_, std::nullopt);
+        if (lacks_pages_ && !ended.is_complete.value_or(false)) {
+            next_round_ = core_.now + core_.timing.probe_timeout_max;
+        } else {
+            note_list_of(ended.peer);
+        }
         return;
     }
     if (!std::exchange(round_->is_busy, false)) {
         round_->has_news = false;
+        round_->is_complete.reset();
         anti_entropy_.start(core_.endpoint_of(round_->peer.member));
     }
     ping_in_round();
@@ -145,7 +180,7 @@ void ListCheck::poll_soon() {
 }
 
 void ListCheck::on_timer(const Timer& timer) {
-    if (timer.at == next_poll_ && is_on() && !progress_.is_whole) {
+    if (timer.at == next_poll_ && needs_list()) {
         poll();
         next_poll_ = core_.now + std::max(kPollIntervalMin, (core_.now - grown_at_) / kPollsInWait);
         core_.timers.set(next_poll_, TimerKind::ListCheck);
@@ -156,7 +191,8 @@ std::uint64_t ListCheck::gap() const {
     if (!is_on()) {
         return 0;
     }
-    if (phase_ == StartPhase::AwaitsSeeds || !progress_.has_list || has_informed_peer_) {
+    if (phase_ == StartPhase::AwaitsSeeds || !progress_.has_list || has_informed_peer_ ||
+        lacks_pages_) {
         return 1;
     }
     std::uint64_t least = kGapMax;
@@ -169,7 +205,10 @@ std::uint64_t ListCheck::gap() const {
 ListProgress ListCheck::progress() const {
     ListProgress progress = progress_;
     progress.has_pages = anti_entropy_.transfer().has_begun();
-    progress.is_whole = progress.is_whole || gap() > kGapMax;
+    progress.is_whole = !lacks_pages_ && (progress.is_whole || gap() > kGapMax);
+    progress.lacks_pages = lacks_pages_;
+    progress.is_partial = lacks_pages_ || (needs_list() && core_.table.live() > 1 &&
+                                           (has_informed_peer_ || !progress.has_list));
     return progress;
 }
 

@@ -9,6 +9,10 @@
 // the nearest member that still waits for a seed or a list: 1 if the sender waits itself, else one
 // more than the least gap of its peers. If all members boot together, soon none waits. The gaps
 // then count up, as in distance-vector routing, and a gap above the limit ends the check.
+//
+// Invariant: from a page that announces more records until this member has a peer's whole list,
+// `lacks_pages` is true, and the check goes on. No timeout ends that, not even the end of the
+// start. If the page's sender fails, the next ack of another member begins a sync with that member.
 #pragma once
 
 #include <cstdint>
@@ -64,9 +68,18 @@ class ListCheck {
         // list, or has ended early at a page of known records.
         // It is true at first, because the round begins by waiting for the rest of the welcome.
         bool has_news = true;
+        // The peer has answered the present sync, and has shown no member that this one lacks.
+        // Otherwise a sync without news may only have lost a message.
+        std::optional<bool> is_complete = {};
     };
 
+    [[nodiscard]] bool needs_list() const {
+        return lacks_pages_ || (is_on() && !progress_.is_whole);
+    }
+
+    void note_page(Row sender);
     bool note_peer(const Peer& peer);
+    [[nodiscard]] bool settles_pages(const Peer& peer) const;
     void note_list_of(const Peer& peer);
     void continue_round();
     void ping_in_round();
@@ -84,6 +97,10 @@ class ListCheck {
     Instant next_poll_ = kNever;  // when this member next pings starting peers for their gaps
     // A long member list is arriving. When it has ended, this member pings all `peers_` again.
     bool awaits_pages_ = false;
+    Instant next_round_ = Instant::min();  // no round begins earlier
+    Row page_sender_ = kNoRow;             // of the latest page, while `lacks_pages_`
+    bool lacks_pages_ = false;
+    bool has_started_ = false;        // The engine's caller uses this check.
     bool has_informed_peer_ = false;  // a peer that has finished its start has answered
 };
 

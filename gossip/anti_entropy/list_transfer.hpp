@@ -43,6 +43,9 @@ class ListTransfer {
     // True while this member expects another page from `source_`. Other syncs then wait.
     [[nodiscard]] bool is_running() const { return source_ != 0 && core_.now < next_page_by_; }
 
+    // Call this when the list has proved complete: its last page may have come from another peer.
+    void end() { source_ = 0; }
+
     // True once a page of the first member list has arrived.
     [[nodiscard]] bool has_begun() const { return has_begun_; }
 

@@ -39,6 +39,8 @@ struct ListProgress {
     bool has_list = false;      // it has some peer's whole list, but that peer may be starting too
     bool is_whole = false;      // it has the list of the whole cluster
     bool has_pages = false;     // The list takes several messages.
+    bool lacks_pages = false;   // A page has announced more records, which may still be missing.
+    bool is_partial = false;    // It lacks pages, or has met peers whose list it may lack.
 };
 
 // The part of its Metadata that a member can change while it runs. Metadata explains the fields.

@@ -47,7 +47,7 @@ void InitialSync::advance() {
         }
         enter(InitialSyncState::Done);
         core_.engine.set_start_phase(core_.now, StartPhase::Over);
-    } else if (age >= pending_for_) {
+    } else if (age >= wait_limit()) {
         enter(InitialSyncState::Overdue);
     }
 }
@@ -88,11 +88,16 @@ bool InitialSync::finish_learning() {
     return has_waited && core_.engine.list_progress().is_whole;
 }
 
+// A pause between two pages shows a bad link or a failed peer, and never the end of the list.
+Duration InitialSync::wait_limit() const {
+    return core_.engine.list_progress().lacks_pages ? kOverdueMax : pending_for_;
+}
+
 Instant InitialSync::next_deadline() const {
     if (after_ring_) {
         return core_.first_list == FirstList::Shown ? core_.now : kNever;
     }
-    const Duration limit = is_waiting() ? pending_for_ : kOverdueMax;
+    const Duration limit = is_waiting() ? wait_limit() : kOverdueMax;
     const Instant learnt = learns_until_ > core_.now ? learns_until_ : kNever;
     return state_ == InitialSyncState::Done ? kNever : std::min(learnt, core_.started.at + limit);
 }

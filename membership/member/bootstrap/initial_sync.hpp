@@ -53,6 +53,7 @@ class InitialSync {
 
   private:
     [[nodiscard]] bool finish_learning();
+    [[nodiscard]] Duration wait_limit() const;  // from this member's start
     void enter(InitialSyncState state);
 
     AgentCore& core_;

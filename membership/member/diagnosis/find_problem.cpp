@@ -107,6 +107,12 @@ Problem find_problem(const Situation& situation, const SharedMembers& members) {
                             "partitioned and they go on without it.",
                             name)};
     }
+    if (situation.is_list_partial) {
+        return {ProblemKind::Doubt,
+                fmt::format("{} hasn't received the whole member list yet, so keys may have other "
+                            "owners than it shows.",
+                            name)};
+    }
     if (!is_single && situation.is_in_doubt) {
         return {ProblemKind::Doubt,
                 fmt::format("{} is partitioned or overloaded, or was a moment ago. Others may have "

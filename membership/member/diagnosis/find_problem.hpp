@@ -30,6 +30,7 @@ struct Situation {
     Wording wording = kAgentWording;
     WallTime now = {};
     bool is_peer_overdue = false;  // it has the table of its last run, but no peer has answered
+    bool is_list_partial = false;  // it hasn't got all of its first member list
 };
 
 // The warning about Situation::silent_seed, without a full stop.

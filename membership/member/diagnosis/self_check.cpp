@@ -112,7 +112,10 @@ void SelfCheck::announce() {
     const SharedView& view = core_.recorder.view();
     const bool has_become_ready = !is_ready_ && bootstrap_.is_ready();
     is_ready_ = is_ready_ || has_become_ready;
-    if (view.seq() == checked_seq_ && core_.now < next_check_ && !has_become_ready) {
+    const bool has_list_changed =
+        std::exchange(was_list_partial_, is_list_partial()) != is_list_partial();
+    if (view.seq() == checked_seq_ && core_.now < next_check_ && !has_become_ready &&
+        !has_list_changed) {
         return;
     }
     if (const QuorumCount now = majority(); now.state != view.majority()) {
@@ -139,6 +142,13 @@ bool SelfCheck::is_peer_overdue() const {
     return core_.engine.awaits_peer() && core_.now >= core_.started.at + InitialSync::kPendingMax;
 }
 
+// Every start has a partial list for a moment. That is no problem while programs still wait, as
+// they do for kPendingMax.
+bool SelfCheck::is_list_partial() const {
+    return core_.now >= core_.started.at + InitialSync::kPendingMax / 2 &&
+           core_.engine.list_progress().is_partial;
+}
+
 QuorumCount SelfCheck::majority() const {
     const EngineStatus status = core_.engine.status(core_.now);
     return count_majority({core_.config.expected, core_.config.roster},
@@ -161,6 +171,7 @@ Problem SelfCheck::problem() const {
     situation.silent_seed = core_.silent_seed;
     situation.waits_for_seed = bootstrap_.waits_for_seed();
     situation.is_peer_overdue = is_peer_overdue();
+    situation.is_list_partial = is_list_partial();
     situation.obstacle = bootstrap_.obstacle();
     if (is_removed_) {
         const Instant at = metadata_.returns_at().value_or(core_.now + situation.status.held_for);

@@ -55,6 +55,7 @@ class SelfCheck {
   private:
     void log_load();
     [[nodiscard]] bool is_peer_overdue() const;
+    [[nodiscard]] bool is_list_partial() const;
     [[nodiscard]] std::optional<LossWatch::Loss> loss() const;
 
     AgentCore& core_;
@@ -63,6 +64,7 @@ class SelfCheck {
     LossWatch losses_;
     bool is_removed_ = false;
     bool is_ready_ = false;
+    bool was_list_partial_ = false;
     bool is_full_ = false;               // the member list
     std::optional<Instant> doubted_at_;  // when local health was last poor; empty after kCalm
     std::uint64_t checked_seq_ = 0;      // the number of the last event at the last check

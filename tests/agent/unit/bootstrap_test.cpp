@@ -6,7 +6,9 @@
 
 #include "gossip/wire/codec.hpp"
 #include "membership/member/bootstrap/initial_sync.hpp"
+#include "membership/member/diagnosis/self_check.hpp"
 #include "tests/support/unit/core_rig.hpp"
+#include "tests/support/unit/engine_rig.hpp"
 
 namespace memberd {
 namespace {
@@ -18,6 +20,47 @@ class ClusterSearchTest : public ::testing::Test {
   protected:
     void join(std::string_view address) {
         bootstrap.serve_join(rig.program, request("join", {{"addresses", {address}}}));
+    }
+
+    // From the member "elm" at port 1001.
+    [[nodiscard]] Envelope envelope_of_elm(std::uint64_t view_digest) const {
+        Envelope envelope;
+        envelope.cluster = static_cast<std::uint32_t>(name_key(rig.core.config.cluster));
+        envelope.name = "elm";
+        envelope.instance = 1001;
+        envelope.generation = 1;
+        envelope.ring_digest = rig.core.engine.status(rig.core.now).ring_digest;
+        envelope.view_digest = view_digest;
+        return envelope;
+    }
+
+    void hear_ack_of_elm(std::uint64_t view_digest, std::uint64_t gap) {
+        std::vector<std::uint8_t> bytes;
+        Encoder(bytes).message(envelope_of_elm(view_digest), Ack{1, 0, 0, gap}, 0);
+        rig.core.engine.receive(rig.core.now, 0, bytes, rig.core.out);
+    }
+
+    // A full page of new members, with an item that announces more.
+    void hear_page_of_elm() {
+        constexpr std::uint16_t kRecordCount = 50;
+        std::vector<std::uint8_t> items;
+        Encoder(items).sync_summary(0, ~std::uint64_t{0}, 1000, 1);
+        std::vector<std::uint8_t> bytes;
+        Encoder encoder(bytes);
+        encoder.message(envelope_of_elm(1), Sync{{items, 1}}, kRecordCount);
+        for (std::uint16_t port = 2000; port < 2000 + kRecordCount; ++port) {
+            Metadata member = tests::metadata_of("m" + std::to_string(port), port, port);
+            member.tags = {{"filler", std::string(500, 'x')}};
+            std::vector<std::uint8_t> encoded;
+            encode_metadata(member, encoded);
+            Update update;
+            update.name = member.name;
+            update.claim = {port, 1, 0, MemberState::Alive};
+            update.metadata = encoded;
+            encoder.update(update);
+        }
+        rig.core.engine.receive(rig.core.now, 0, bytes, rig.core.out);
+        rig.show_changes();
     }
 
     tests::CoreRig rig;
@@ -98,16 +141,7 @@ TEST_F(ClusterSearchTest, TheInitialSyncWaitsUntilAPeerThatKnowsTheClusterHasThe
     rig.add_member("elm", 1001);
     InitialSync sync(rig.core, bootstrap);
     const auto hear_ack = [&](std::uint64_t digest, std::uint64_t gap) {
-        Envelope envelope;
-        envelope.cluster = static_cast<std::uint32_t>(name_key(rig.core.config.cluster));
-        envelope.name = "elm";
-        envelope.instance = 1001;
-        envelope.generation = 1;
-        envelope.ring_digest = rig.core.engine.status(rig.core.now).ring_digest;
-        envelope.view_digest = digest;
-        std::vector<std::uint8_t> bytes;
-        Encoder(bytes).message(envelope, Ack{1, 0, 0, gap}, 0);
-        rig.core.engine.receive(rig.core.now, 0, bytes, rig.core.out);
+        hear_ack_of_elm(digest, gap);
         sync.advance();
     };
     const std::uint64_t own = rig.core.engine.view_digest();
@@ -121,6 +155,30 @@ TEST_F(ClusterSearchTest, TheInitialSyncWaitsUntilAPeerThatKnowsTheClusterHasThe
 
     hear_ack(own, 0);
     EXPECT_EQ(sync.state(), InitialSyncState::Done);
+}
+
+TEST_F(ClusterSearchTest, AnAnnouncedPageIsAwaitedForAMinuteAndItsLackIsThenAProblem) {
+    rig.add_member("elm", 1001);
+    InitialSync sync(rig.core, bootstrap);
+    const SelfCheck self_check(rig.core, bootstrap, metadata);
+    const auto state_after = [&](Duration time) {
+        rig.pass(time);
+        sync.advance();
+        rig.core.first_list = FirstList::Shown;  // The loop has built the ring.
+        sync.advance();
+        return sync.state();
+    };
+    const auto names_the_list = ::testing::HasSubstr("the whole member list");
+
+    hear_page_of_elm();
+
+    EXPECT_EQ(state_after(0s), InitialSyncState::Pending);
+    EXPECT_EQ(state_after(59s), InitialSyncState::Pending);
+    EXPECT_EQ(state_after(1s), InitialSyncState::Done);
+    EXPECT_THAT(self_check.problem().text, names_the_list);
+
+    hear_ack_of_elm(rig.core.engine.view_digest(), 0);
+    EXPECT_THAT(self_check.problem().text, ::testing::Not(names_the_list));
 }
 
 TEST_F(ClusterSearchTest, AJoinEndsWhenTheMemberIsThereAndIsSaved) {

@@ -41,8 +41,8 @@ TEST(WholeList, IsNotThatOfAChainOfStartingMembersWhoseFirstAwaitsASeed) {
     EXPECT_TRUE(gets_whole_list(cluster, last, 2s));
 }
 
-TEST(WholeList, ArrivesAlthoughTheSeedLosesPowerBetweenTwoPages) {
-    CheckedCluster cluster(options_of(30));
+// Gives 30 members so many tags that their list takes four pages.
+void lengthen_list(Cluster& cluster) {
     for (Member member = 0; member < 30; ++member) {
         for (int tag = 0; tag < 12; ++tag) {
             cluster.set_tag(member, "tag" + std::to_string(tag), std::string(250, 'x'));
@@ -50,6 +50,56 @@ TEST(WholeList, ArrivesAlthoughTheSeedLosesPowerBetweenTwoPages) {
     }
     cluster.run_for(15s);
     cluster.delay(10ms, 1ms);
+}
+
+// Runs until the newcomer says that it lacks no page, which must be true by then.
+void expect_no_page_missing_in_the_end(Cluster& cluster, Member newcomer) {
+    EXPECT_TRUE(cluster.run_until(
+        [&] { return !cluster.engine(newcomer).list_progress().lacks_pages; }, 60s, 1ms));
+    EXPECT_EQ(cluster.engine(newcomer).members().size(), 31U);
+}
+
+TEST(WholeList, IsKnownToBePartialThroughAnOutageAlsoAfterTheStartIsOver) {
+    CheckedCluster cluster(options_of(30));
+    lengthen_list(cluster);
+    const Member newcomer = start_with_seed(cluster, 0);
+    const auto progress = [&] { return cluster.engine(newcomer).list_progress(); };
+    ASSERT_TRUE(cluster.run_until([&] { return progress().has_pages; }, 1s, 1ms));
+
+    cluster.cut_ingress(newcomer);
+    cluster.power_off(0);
+    cluster.run_for(4s);
+    set_phase(cluster, newcomer, StartPhase::Over);
+
+    EXPECT_TRUE(progress().lacks_pages && progress().is_partial && !progress().is_whole);
+    cluster.heal();
+    expect_no_page_missing_in_the_end(cluster, newcomer);
+    EXPECT_FALSE(progress().is_partial);
+    cluster.run_for(30s);
+}
+
+// A sync that loses a message brings no news either.
+TEST(WholeList, IsNeverAPartOfItOnALinkThatLosesMessages) {
+    for (std::uint64_t run = 0; run < 4; ++run) {
+        ClusterOptions options = options_of(30);
+        options.seed += run;
+        CheckedCluster cluster(options);
+        lengthen_list(cluster);
+        const Member newcomer = start_with_seed(cluster, 0);
+        ASSERT_TRUE(cluster.run_until(
+            [&] { return cluster.engine(newcomer).list_progress().has_pages; }, 1s, 1ms));
+
+        cluster.lose_ingress(newcomer, 0.5);
+
+        expect_no_page_missing_in_the_end(cluster, newcomer);
+        cluster.heal();
+        cluster.run_for(30s);
+    }
+}
+
+TEST(WholeList, ArrivesAlthoughTheSeedLosesPowerBetweenTwoPages) {
+    CheckedCluster cluster(options_of(30));
+    lengthen_list(cluster);
     const Member newcomer = start_with_seed(cluster, 0);
     const auto progress = [&] { return cluster.engine(newcomer).list_progress(); };
     ASSERT_TRUE(cluster.run_until([&] { return progress().has_pages; }, 1s, 1ms));

@@ -31,6 +31,14 @@ class FindProblem : public ::testing::Test {
     Members members_;
 };
 
+TEST_F(FindProblem, APartialMemberListIsOne) {
+    add("a", MemberState::Alive);
+    add("b", MemberState::Alive);
+    situation_.is_list_partial = true;
+
+    EXPECT_EQ(kind(), ProblemKind::Doubt);
+}
+
 TEST_F(FindProblem, ThereIsNoneInAHealthyCluster) {
     add("a", MemberState::Alive);
     add("b", MemberState::Alive);
