@@ -198,6 +198,7 @@ void SnapshotMaker::show(Document info) {
     snapshot->events = events_;
     snapshot->service_uses = core_.service_uses;
     snapshot->initial_sync = initial_sync_;
+    snapshot->is_list_partial = core_.engine.list_progress().is_partial;
     if (servers_->show(std::move(snapshot))) {
         shown_sync_ = initial_sync_;
         shown_at_ = core_.now;

@@ -101,6 +101,13 @@ struct Snapshot {
     InitialSyncState initial_sync = InitialSyncState::Done;
     // See AgentCore::streamed_at.
     std::shared_ptr<std::atomic<Instant>> streamed_at = std::make_shared<std::atomic<Instant>>();
+    bool is_list_partial = false;  // see ListProgress
+
+    // True while this agent hasn't found its cluster, or only a part of it. What `view` lacks may
+    // then exist all the same, however long ago the agent has started.
+    [[nodiscard]] bool lacks_cluster() const {
+        return is_list_partial || view->silence().seeks_cluster;
+    }
 };
 
 // Holds the latest snapshot. Any thread may call its functions.

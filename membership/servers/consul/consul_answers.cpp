@@ -175,7 +175,8 @@ Answers::Answer Answers::latest(const Question& question,
 void Answers::follow(const Snapshot& snapshot) {
     const WallTime now = os_wall_time();
     const std::int64_t minute = unix_seconds(now) / 60;
-    if (view_ == snapshot.view && minute_ == minute) {
+    const bool lacked_cluster = std::exchange(lacks_cluster_, snapshot.lacks_cluster());
+    if (view_ == snapshot.view && minute_ == minute && lacked_cluster == lacks_cluster_) {
         return;
     }
     Scope scope = scope_;

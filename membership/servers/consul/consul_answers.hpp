@@ -70,6 +70,7 @@ class Answers {
     Scope scope_;
     // When `scope_` was made. It is renewed each minute, so that dead members drop out in time.
     std::int64_t minute_ = 0;
+    bool lacks_cluster_ = false;  // The answer about the leader depends on it.
     // The state from which the cached answers were made, to compare with the next snapshot.
     std::shared_ptr<const SharedView> view_ = std::make_shared<const SharedView>();
     std::shared_ptr<const LostServices> lost_services_ = std::make_shared<const LostServices>();

@@ -414,7 +414,7 @@ Document peers(const Snapshot& snapshot, const Scope& /*scope*/, const Choice& /
 
 Document leader(const Snapshot& snapshot, const Scope& scope, const Choice& choice) {
     const Document all = peers(snapshot, scope, choice);
-    return all.empty() ? Document("") : all.front();
+    return all.empty() || snapshot.lacks_cluster() ? Document("") : all.front();
 }
 
 }  // namespace memberd::consul

@@ -65,6 +65,7 @@ Document agent_checks(const Snapshot& snapshot, const Scope& scope, const Choice
 // /v1/status/peers: the addresses of all live members, since each can answer queries.
 Document peers(const Snapshot& snapshot, const Scope& scope, const Choice& choice = {});
 // /v1/status/leader. memberd has no leader, but names one: clients ask to see if the cluster works.
+// Empty while this agent hasn't found its cluster.
 Document leader(const Snapshot& snapshot, const Scope& scope, const Choice& choice = {});
 
 }  // namespace memberd::consul

@@ -286,11 +286,13 @@ DnsBytes DnsServer::answer(std::span<const std::uint8_t> query,
     if (!snapshot) {
         return {};
     }
+    const InitialSyncState sync =
+        snapshot->lacks_cluster() ? InitialSyncState::Overdue : snapshot->initial_sync;
     if (zone_) {
-        zone_->update(*snapshot->view, snapshot->initial_sync);
+        zone_->update(*snapshot->view, sync);
     } else {
         zone_ = std::make_unique<DnsZone>(cluster_, *snapshot->view, snapshot->service_uses.get(),
-                                          snapshot->initial_sync);
+                                          sync);
     }
     const auto parsed = parse_dns_query(query);
     std::size_t bytes_max = kTcpBytesMax;

@@ -62,13 +62,9 @@ HttpResponse KeyOwners::answer(const Snapshot& snapshot, const HttpRequest& requ
         service = named->second;
     }
     const auto [first, last] = request.query.equal_range("key");
-    const auto copies = request.query.contains("copies") ? number_in(request, "copies")
-                                                         : std::optional<std::uint64_t>(1);
+    const std::uint64_t copies = number_in(request, "copies").value_or(1);
     if (first == last) {
         return http_error(400, "ask for /v1/owners?key=KEY, or /v1/owners?service=NAME&key=KEY");
-    }
-    if (!copies || *copies == 0) {
-        return http_error(400, "copies must be a number from 1");
     }
     const Ring ring = ring_of(snapshot, service);
     Document owners = Document::object();
@@ -78,11 +74,12 @@ HttpResponse KeyOwners::answer(const Snapshot& snapshot, const HttpRequest& requ
         }
         Document& list = owners[key->second] = Document::array();
         for (const RingMember* const owner :
-             ring.preference(ring_key_hash(key->second), static_cast<std::size_t>(*copies))) {
+             ring.preference(ring_key_hash(key->second), static_cast<std::size_t>(copies))) {
             list.push_back({{"name", owner->name}, {"address", owner->address}});
         }
     }
     return http_json({{"service", service ? Document(*service) : Document()},
+                      {"problem", snapshot.view->problem().text},
                       {"digest", hex16(ring.digest())},
                       {"owners", std::move(owners)}});
 }

@@ -16,6 +16,7 @@
 #include "membership/os/os_clock.hpp"
 #include "membership/servers/http/json_text.hpp"
 #include "membership/servers/http/metrics.hpp"
+#include "membership/servers/http/parameters.hpp"
 #include "membership/servers/http/prometheus_targets.hpp"
 #include "membership/servers/http/service_overview.hpp"
 
@@ -211,6 +212,9 @@ HttpReply Site::answer(const HttpRequest& request) {
             "use the address of this machine, or localhost, instead of a name; for other "
             "machines, and behind a web server, start the agent with --http-public");
     }
+    if (const std::string problem = problem_of_query(request); !problem.empty()) {
+        return http_error(400, problem);
+    }
     if (request.path == "/") {
         return HttpResponse{200, "text/html; charset=utf-8", shared_text(std::string(page_html()))};
     }
@@ -269,12 +273,8 @@ HttpReply Site::answer_document(const HttpRequest& request,
         std::find_if(kPages.begin(), kPages.end(),
                      [&request](const Page& one) { return one.path == request.path; });
     if (page != kPages.end()) {
-        const auto detail =
-            request.query.contains("detail") ? number_in(request, "detail") : kUsualDetail;
-        if (!detail) {
-            return http_error(400, "detail must be a number");
-        }
-        return HttpWork([snapshot, make = page->make, detail] { return make(*snapshot, *detail); });
+        const std::uint64_t detail = number_in(request, "detail").value_or(kUsualDetail);
+        return HttpWork([snapshot, make = page->make, detail] { return make(*snapshot, detail); });
     }
     return HttpResponse{404, "text/plain; charset=utf-8", shared_text(kContents)};
 }
@@ -290,11 +290,6 @@ HttpReply Site::answer_events(const HttpRequest& request) {
         const auto service = request.query.find("service");
         return service == request.query.end() ? follow_events(stream_)
                                               : follow_service(stream_, service->second);
-    }
-    for (const char* const key : {"last", "since_s"}) {
-        if (request.query.contains(key) && !number_in(request, key)) {
-            return http_error(400, fmt::format("{} must be a number", key));
-        }
     }
     Document arguments{{"last", number_in(request, "last").value_or(kEventsDefault)}};
     if (const auto since = number_in(request, "since_s")) {

@@ -184,6 +184,27 @@ class Boot(unittest.TestCase):
         self.enterContext(ash)
         wait_until(lambda: lists.exists() and '"ash"' in lists.read_text(), "watch runs its command")
 
+    def test_an_agent_whose_seed_is_silent_knows_no_leader_and_doubts_its_owners(self):
+        ash = self.enterContext(Machine(self.root, "ash"))
+        ash.agent.send_signal(signal.SIGSTOP)
+        birch = self.enterContext(Machine(self.root, "birch", ash).declare_web())
+        birch.wait_for("web", "web runs", state="ready")
+
+        def answers():
+            return (
+                json.loads(ask_http(birch.consul, "/v1/status/leader")[1]) != "",
+                ask_http(birch.consul, "/v1/health/service/web?consistent")[0],
+                birch.resolve("db.service.prod")[0],
+                json.loads(ask_http(birch.http, "/v1/owners?key=a")[1])["problem"] != "",
+            )
+
+        wait_until(lambda: answers() == (False, 500, SERVFAIL, True), "birch denies nothing")
+        wait_until(lambda: '"birch"' in ask_http(birch.consul, "/v1/health/service/web?passing")[1], "it offers web")
+        self.assertEqual(birch.resolve("web.service.prod"), (NO_ERROR, {HERE}))
+
+        ash.agent.send_signal(signal.SIGCONT)
+        wait_until(lambda: answers() == (True, 200, NXDOMAIN, False), "birch has found its cluster")
+
     def test_a_ttl_check_passes_across_a_restart_but_not_across_a_reboot(self):
         ash = self.enterContext(Machine(self.root, "ash"))
         ash.put("service/register", {"Name": "db", "Check": {"TTL": "1h"}})
@@ -263,10 +284,10 @@ class Boot(unittest.TestCase):
         ash.put("service/register", {"Name": "db", "Check": {"TTL": "1h"}})
         ash.put("check/fail/service:db?note=first")
         ash.wait_for("db", "the report arrives", reason="its check fails: first")
-        reason = ash.wait_for("web", "the check fails", state="unhealthy")["reason"]
+        reason = ash.wait_for("web", "the check fails", reason="its check fails: exit code 2")["reason"]
 
         ash.put("check/fail/service:db?note=second")
-        count = int(reason.split()[-1])
+        count = int(ash.ask("checks", "web")[0]["checks"][0]["reason"].split()[-1])
         wait_until(
             lambda: int(ash.ask("checks", "web")[0]["checks"][0]["reason"].split()[-1]) > count + 2,
             "`checks` shows later output",
@@ -276,6 +297,25 @@ class Boot(unittest.TestCase):
             [ash.instances(name)[0]["reason"] for name in ("web", "db")], [reason, "its check fails: first"]
         )
         self.assertEqual(json.loads(ask_http(ash.consul, "/v1/agent/checks")[1])["service:db"]["Output"], "second")
+
+    def test_a_member_with_64_tags_hides_no_outage(self):
+        ash = self.enterContext(Machine(self.root, "ash"))
+        birch = self.enterContext(Machine(self.root, "birch", ash))
+        wait_until(lambda: len(ash.ask("members")) == 2, "birch joins")
+
+        def faults():
+            return str(json.loads(ask_http(ash.http, "/v1/status")[1])["faults"])
+
+        birch.ctl("tags", "set", *(f"t{number}=x" for number in range(64)))
+        wait_until(lambda: '"t63"' in ask_http(ash.http, "/v1/members")[1], "the tags are valid")
+        self.assertNotIn("birch", faults(), "a member that has nothing to report needs no room")
+
+        (birch.folder / "services/db.toml").write_text('service = "db"\ncheck = "false"\n')
+        birch.reload()
+        wait_until(lambda: "birch has no room in its tags" in faults(), "the peer doubts birch")
+
+        birch.ctl("tags", "reset")
+        wait_until(lambda: "No member serves db" in faults() and "no room" not in faults(), "the outage is named")
 
     def test_a_setting_that_an_option_overrides_is_named(self):
         ash = Machine(self.root, "ash")

@@ -89,6 +89,7 @@ TEST(Http, ShowsTheClusterAndItsFailures) {
     EXPECT_THAT(answer_to(port, "nonsense\r\n\r\n"), StartsWith("HTTP/1.1 400 "));
     EXPECT_THAT(answer_to(port, "GET /" + std::string(kHttpRequestBytesMax, 'x')),
                 StartsWith("HTTP/1.1 400 "));
+    EXPECT_THAT(get(port, "/readyz?servce=web"), StartsWith("HTTP/1.1 400 "));
     EXPECT_THAT(get(port, "/nowhere"), StartsWith("HTTP/1.1 404 "));
     EXPECT_THAT(get(port, "/v1/info", "evil.example"), StartsWith("HTTP/1.1 403 "));
 }
@@ -153,6 +154,19 @@ TEST(Http, WhoFollowsHearsOfEachChange) {
     }
     const Document past = json_of(get(port, "/v1/events?last=1"));
     EXPECT_TRUE(past.is_array()) << "without ?follow, it is the history";
+}
+
+TEST(Http, PublicMetricsLeaveConsulsLoopbackPortItsGuardAgainstDnsRebinding) {
+    TestCluster cluster(1);
+    const std::uint16_t port = free_port();
+    const std::uint16_t consul = free_port();
+    cluster[0].more_arguments = {"--http", to_string(loopback(port)), "--consul",
+                                 to_string(loopback(consul)), "--http-public"};
+    ASSERT_TRUE(cluster.start_all());
+
+    EXPECT_THAT(get(port, "/v1/info", "proxy.example"), StartsWith("HTTP/1.1 200 "));
+    EXPECT_THAT(get(consul, "/v1/catalog/nodes", "evil.example"), StartsWith("HTTP/1.1 403 "));
+    EXPECT_THAT(get(consul, "/v1/catalog/nodes", "localhost"), StartsWith("HTTP/1.1 200 "));
 }
 
 TEST(Http, DnsNamesTheMembers) {

@@ -66,8 +66,8 @@ TEST(KeyOwners, AnEmptyServiceIsNotTheMembersRing) {
     EXPECT_EQ(owners_answer(snapshot, "service=&key=a")["owners"]["a"].size(), 0U);
 }
 
-TEST(KeyOwners, RefusesAQuestionWithoutAKeyInUtf8OrWithoutCopies) {
-    for (const char* query : {"", "service=web", "key=%ff", "key=a&copies=0", "key=a&copies=x"}) {
+TEST(KeyOwners, RefusesAQuestionWithoutAKeyInUtf8) {
+    for (const char* query : {"", "service=web", "key=%ff"}) {
         EXPECT_EQ(ask_owners(snapshot_of_names({"ash"}), query).status, 400) << query;
     }
 }
