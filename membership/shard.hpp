@@ -65,8 +65,8 @@ class Stale : public ClusterError {
     Stale() : ClusterError("the row has another version") {}
 };
 
-// `load` and `save` run on the threads of requests and of the library: for several keys at once,
-// but for one key one at a time.
+// `load` and `save` run on the threads of requests and of the library, for several keys at once.
+// A key has one save at a time, but the `load` of a read() may run beside it.
 template <class T>
 struct ShardOptions {
     // Returns the value and its row version. For a key without a row, a first value and 0.
@@ -89,6 +89,8 @@ struct ShardOptions {
     std::function<void(const std::string&)> on_problem = {};
     std::string check = {};
     std::vector<std::string> listens = {};
+    // The default of Shard::read(). It excludes `save_after`.
+    std::optional<std::chrono::milliseconds> max_age = {};
 };
 
 class ShardCore;
@@ -113,7 +115,9 @@ class UntypedShard : public Keeping {
     // Shared, so that a request can copy a value while the cache evicts it.
     using Value = std::shared_ptr<const void>;
 
-    [[nodiscard]] Value current(std::string_view key, std::chrono::milliseconds wait) const;
+    [[nodiscard]] Value current(std::string_view key,
+                                std::chrono::milliseconds wait,
+                                std::optional<std::chrono::milliseconds> max_age) const;
     void replace(std::string_view key,
                  const std::function<Value(const Value&)>& next,
                  std::chrono::milliseconds wait) const;
@@ -167,12 +171,17 @@ class Shard : public UntypedShard {
         }
     }
 
-    // A copy of the key's last acknowledged value. If that is in the cache, this waits for no hold
-    // and no save. Waits for a handoff and throws as hold() does. In a network partition, the value
-    // can be out of date by up to ShardOptions::idle.
+    // A copy of the key's current value, for which this calls `load`. With `max_age`, here or in
+    // the options, a value that was loaded or saved within that time comes from memory, and may
+    // miss what another process has written in a network partition. With write-behind, memory
+    // always counts.
+    //
+    // If the key is in the cache, this waits for no hold and no save. Waits for a handoff and
+    // throws as hold() does.
     [[nodiscard]] T read(std::string_view key,
-                         std::chrono::milliseconds wait = std::chrono::seconds(5)) const {
-        return *static_cast<const T*>(current(key, wait).get());
+                         std::chrono::milliseconds wait = std::chrono::seconds(5),
+                         std::optional<std::chrono::milliseconds> max_age = {}) const {
+        return *static_cast<const T*>(current(key, wait, max_age).get());
     }
 
   private:
@@ -194,7 +203,8 @@ Shard<T> Cluster::shard(const std::string& service,
                                 .tags = options.tags,
                                 .on_problem = options.on_problem,
                                 .check = options.check,
-                                .listens = options.listens};
+                                .listens = options.listens,
+                                .max_age = options.max_age};
     if (options.load && options.save) {
         untyped.load = [load = options.load](const std::string& key) {
             std::pair<T, std::int64_t> row = load(key);

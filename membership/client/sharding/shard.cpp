@@ -5,6 +5,7 @@
 #include <condition_variable>
 #include <future>
 #include <mutex>
+#include <optional>
 #include <unistd.h>
 
 #include "membership/base/thread.hpp"
@@ -140,27 +141,21 @@ class ShardCore {
         has_group_commit_ = true;
     }
 
-    Value current(const std::string& key, std::chrono::milliseconds wait) {
+    Value current(const std::string& key,
+                  std::chrono::milliseconds wait,
+                  std::optional<std::chrono::milliseconds> max_age) {
+        const ShardEntries::Read read = entries_->begin_read(max_age);
         const auto deadline = deadline_after(wait);
-        Value value;
-        const auto try_to_read = [&] {
-            value = entries_->peek(key, ring());
-            return value != nullptr;
-        };
-        refuse_reentry(key);
-        Held held = driver_.hold(key, 0, wait, try_to_read);
-        if (value != nullptr) {
-            return value;
+        const Acknowledged known = acknowledged(key, wait);
+        if (known.is_own_load || entries_->is_write_behind()) {
+            return known.value;
         }
-        Use use(*this, key, checked(key, std::move(held)));
-        const ShardEntries::Newest newest = loaded(use.entry);
-        use.end();
-        if (newest.unsaved.valid() && !try_to_read()) {
-            // The cached value may be stale, and can't be reloaded while its save is pending. So
-            // wait for that save, whose check of the row version shows whether it is current.
-            await_saved(key, newest.unsaved, deadline);
+        Value value = entries_->confirmed(
+            key, read, std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now()));
+        if (value == nullptr) {
+            throw elsewhere(key, "the database hasn't answered an earlier read in time");
         }
-        return value != nullptr ? value : newest.value;
+        return value;
     }
 
     void replace(const std::string& key,
@@ -235,6 +230,36 @@ class ShardCore {
         ShardEntries& entries_;
         Held held_;
     };
+
+    struct Acknowledged {
+        Value value;
+        bool is_own_load = false;
+    };
+
+    // The last value that this process has acknowledged or loaded.
+    Acknowledged acknowledged(const std::string& key, std::chrono::milliseconds wait) {
+        const auto deadline = deadline_after(wait);
+        Value value;
+        const auto try_to_read = [&] {
+            value = entries_->peek(key, ring());
+            return value != nullptr;
+        };
+        refuse_reentry(key);
+        Held held = driver_.hold(key, 0, wait, try_to_read);
+        if (value != nullptr) {
+            return {value};
+        }
+        Use use(*this, key, checked(key, std::move(held)));
+        const bool must_load = entries_->newest(use.entry).value == nullptr;
+        const ShardEntries::Newest newest = loaded(use.entry);
+        use.end();
+        if (newest.unsaved.valid() && !try_to_read()) {
+            // The cached value may be stale, and can't be reloaded while its save is pending. So
+            // wait for that save, whose check of the row version shows whether it is current.
+            await_saved(key, newest.unsaved, deadline);
+        }
+        return {value != nullptr ? value : newest.value, must_load};
+    }
 
     // A forked child must not take the entries' mutex, which a thread of its parent may have had.
     [[nodiscard]] bool is_inherited() const { return process_ != ::getpid(); }
@@ -390,8 +415,9 @@ std::string UntypedShard::problem() const {
 }
 
 UntypedShard::Value UntypedShard::current(std::string_view key,
-                                          std::chrono::milliseconds wait) const {
-    return shard_->current(std::string(key), wait);
+                                          std::chrono::milliseconds wait,
+                                          std::optional<std::chrono::milliseconds> max_age) const {
+    return shard_->current(std::string(key), wait, max_age);
 }
 
 void UntypedShard::replace(std::string_view key,

@@ -42,7 +42,9 @@ std::int64_t new_row_version() {
 ShardEntries::ShardEntries(ShardOptions<Value> options, std::function<Clock::time_point()> now)
     : options_(std::move(options)),
       now_(std::move(now)),
-      save_share_(kBacklogShare / kFirstBacklog) {}
+      save_share_(kBacklogShare / kFirstBacklog) {
+    static_cast<void>(begin_read(options_.max_age));
+}
 
 ShardEntries::EntryPointer ShardEntries::check_out(const std::string& key, const Ring& ring) {
     const std::lock_guard lock(mutex_);
@@ -102,20 +104,103 @@ ShardEntries::Value ShardEntries::peek(const std::string& key, const Ring& ring)
     return entry.value;
 }
 
-// A failed load prolongs a streak of failed saves: in an outage of the database, a failed save
-// drops its entry, and later requests fail at the load. It begins no streak, because an application
-// may refuse keys by throwing.
+ShardEntries::Read ShardEntries::begin_read(
+    std::optional<std::chrono::milliseconds> max_age) const {
+    if (max_age && is_write_behind()) {
+        throw ClusterError(
+            "choose max_age or save_after: with save_after, memory has the latest value");
+    }
+    if (max_age && max_age->count() < 0) {
+        throw ClusterError("max_age must not be negative");
+    }
+    return {now_(), max_age.value_or(options_.max_age.value_or(std::chrono::milliseconds(0)))};
+}
+
+ShardEntries::Value ShardEntries::confirmed(const std::string& key,
+                                            const Read& read,
+                                            std::chrono::milliseconds wait) {
+    const auto deadline = Clock::now() + wait;
+    std::unique_lock lock(mutex_);
+    while (true) {
+        const auto cached = all_.find(key);
+        if (cached != all_.end() && is_fresh(*cached->second) &&
+            read.accepts(cached->second->confirmed_at)) {
+            return cached->second->value;
+        }
+        const auto running = queries_.find(key);
+        if (running == queries_.end()) {
+            break;
+        }
+        const Query query = running->second;
+        lock.unlock();
+        if (wait.count() <= 0) {
+            return confirm(key);
+        }
+        if (query.value.wait_until(deadline) != std::future_status::ready) {
+            return nullptr;
+        }
+        if (query.value.get() != nullptr && read.accepts(query.began_at)) {
+            return query.value.get();
+        }
+        lock.lock();
+    }
+    std::promise<Value> promise;
+    queries_.emplace(key, Query{now_(), promise.get_future().share()});
+    lock.unlock();
+    const auto end_query = [&](const Value& value) {
+        const std::lock_guard relock(mutex_);
+        queries_.erase(key);
+        promise.set_value(value);
+        return value;
+    };
+    try {
+        return end_query(confirm(key));
+    } catch (...) {
+        end_query(nullptr);
+        throw;
+    }
+}
+
+// Loads the row, and renews or expires the cached value, which a hold may be using.
+ShardEntries::Value ShardEntries::confirm(const std::string& key) {
+    const auto began_at = now_();
+    std::unique_lock lock(mutex_);
+    const auto found = all_.find(key);
+    const EntryPointer entry = found == all_.end() ? nullptr : found->second;
+    const Value known = entry == nullptr ? nullptr : entry->value;
+    lock.unlock();
+    const auto [value, version] = load(key);
+    lock.lock();
+    if (known != nullptr && entry->value == known) {
+        if (version == entry->version) {
+            entry->confirmed_at = std::max(entry->confirmed_at, began_at);
+        } else if (entry->proposed == 0 || version != entry->proposed) {
+            entry->expires_at = {};
+        }
+    }
+    return value;
+}
+
 bool ShardEntries::load_if_absent(const EntryPointer& entry) {
     if (newest(entry).value != nullptr) {
         return false;
     }
+    const auto began_at = now_();
+    auto [value, version] = load(entry->key);
+    const std::lock_guard lock(mutex_);
+    entry->value = std::move(value);
+    entry->version = version;
+    entry->expires_at = now_() + options_.idle;
+    entry->confirmed_at = began_at;
+    return true;
+}
+
+// A failed load prolongs a streak of failed saves: in an outage of the database, a failed save
+// drops its entry, and later requests fail at the load. It begins no streak, because an application
+// may refuse keys by throwing.
+std::pair<ShardEntries::Value, std::int64_t> ShardEntries::load(const std::string& key) {
     try {
-        auto [value, version] = options_.load(entry->key);
-        const std::lock_guard lock(mutex_);
-        entry->value = std::move(value);
-        entry->version = version;
-        entry->expires_at = now_() + options_.idle;
-        return true;
+        return options_.load(key);
     } catch (...) {
         std::unique_lock lock(mutex_);
         const bool has_save_failed = streak() > 0;
@@ -209,16 +294,17 @@ bool ShardEntries::try_to_defer(const EntryPointer& entry, const Value& value) {
 // fails if another owner has written.
 void ShardEntries::write(const EntryPointer& entry, const Value& value) {
     while (true) {
-        const bool is_in_doubt = entry->proposed != 0;
-        entry->proposed = is_in_doubt ? entry->proposed : new_row_version();
         const auto began_at = now_();
         std::unique_lock lock(mutex_);
+        const bool is_in_doubt = entry->proposed != 0;
+        entry->proposed = is_in_doubt ? entry->proposed : new_row_version();
         const std::uint64_t ring_number = ring_number_;
         lock.unlock();
         try {
             save_once(*entry, value, is_in_doubt);
         } catch (const Stale&) {
             if (is_in_doubt) {
+                lock.lock();
                 entry->version = std::exchange(entry->proposed, 0);
                 continue;
             }
@@ -259,6 +345,7 @@ void ShardEntries::on_saved(const EntryPointer& entry,
     entry->value = value;
     entry->expires_at = now + options_.idle;
     entry->ring_number = ring_number;
+    entry->confirmed_at = began_at;
     streak_ = 0;
     if (is_cached(entry)) {
         mark_clean(*entry);

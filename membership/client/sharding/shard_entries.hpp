@@ -8,7 +8,7 @@
 //   hold is acknowledged.
 // * One block at a time uses an entry, because each runs inside Keeping::hold(). So does each save,
 //   unless it runs in `give`, for which the holds have ended, or belongs to a Group. Shard::read()
-//   only looks at the cached value.
+//   never changes the cached value.
 // * A save that fails may have reached the database. A clean entry is then dropped, so the next
 //   hold loads the row. A dirty entry keeps the row version that it proposed, by which it
 //   recognises its own write: see write().
@@ -16,7 +16,7 @@
 //   another instance may have had the key.
 //
 // membership/python/memberd/shard/entries.py has the same rules, and groups.py beside it states the
-// invariants G1 to G6 of group commit.
+// invariants G1 to G6 of group commit, and queries.py that of a read.
 #pragma once
 
 #include <chrono>
@@ -26,6 +26,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <thread>
 #include <utility>
@@ -86,6 +87,17 @@ class ShardEntries {
         Clock::time_point expires_at = {};        // if it is clean
         Clock::time_point due_at = {};            // if it is dirty
         Clock::time_point retry_at = {};
+        Clock::time_point confirmed_at = {};  // The row had this version then, or later.
+    };
+
+    // A read accepts a value that the row had after `began_at` less `max_age`.
+    struct Read {
+        Clock::time_point began_at;
+        std::chrono::milliseconds max_age;
+
+        [[nodiscard]] bool accepts(Clock::time_point confirmed_at) const {
+            return std::chrono::floor<std::chrono::milliseconds>(began_at - confirmed_at) < max_age;
+        }
     };
 
     // Shared, because forget() may drop an entry that a late request still uses.
@@ -106,6 +118,15 @@ class ShardEntries {
     // The last acknowledged value, also while a hold or a save uses the entry. Null if it must be
     // loaded.
     [[nodiscard]] Value peek(const std::string& key, const Ring& ring);
+
+    // Throws ClusterError if `max_age` is negative, or is given with write-behind.
+    [[nodiscard]] Read begin_read(std::optional<std::chrono::milliseconds> max_age) const;
+    // A value that the read accepts: the cached one, or that of a `load`, which concurrent reads
+    // share. Null if the loads of other reads last beyond `wait`. Needs no lock of the key, and
+    // throws what `load` throws.
+    [[nodiscard]] Value confirmed(const std::string& key,
+                                  const Read& read,
+                                  std::chrono::milliseconds wait);
 
     // These are for an entry that is checked out. They throw what `load` and `save` throw.
     // Returns true if it has loaded the entry.
@@ -133,6 +154,13 @@ class ShardEntries {
     [[nodiscard]] std::string problem();
 
   private:
+    struct Query {
+        Clock::time_point began_at;
+        std::shared_future<Value> value;  // null if `load` has thrown
+    };
+
+    Value confirm(const std::string& key);
+    std::pair<Value, std::int64_t> load(const std::string& key);
     Outcome send(const EntryPointer& entry, Group& group);
     void flush(const EntryPointer& entry);
     void extend_streak(const std::string& error);
@@ -164,6 +192,7 @@ class ShardEntries {
     std::map<std::uint64_t, EntryPointer> evictable_;  // clean and unused; least recent first
     std::map<std::uint64_t, EntryPointer> dirty_;      // in the order in which they are due
     std::map<std::string, std::string> failures_;      // why the last save of a dirty entry failed
+    std::map<std::string, Query> queries_;             // in flight
     std::size_t streak_ = 0;                           // failures since the last successful save
     Clock::time_point last_failed_at_;
     std::string last_failure_;

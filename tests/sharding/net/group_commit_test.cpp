@@ -252,7 +252,8 @@ TEST_F(GroupCommit, AReadWaitsForALoadButNotForTheBlockAfterIt) {
     const auto block = [&](ChatLines& /*lines*/) { EXPECT_TRUE(may_return.acquire()); };
     const std::jthread holding([&] { rooms->hold("slow to load", block); });
     await_gate();
-    auto reading = std::async(std::launch::async, [&] { return rooms->read("slow to load", 60s); });
+    auto reading =
+        std::async(std::launch::async, [&] { return rooms->read("slow to load", 60s, 1h); });
     EXPECT_EQ(reading.wait_for(100ms), std::future_status::timeout);
 
     open_gate(SaveEnd::Commits);
@@ -260,6 +261,32 @@ TEST_F(GroupCommit, AReadWaitsForALoadButNotForTheBlockAfterIt) {
     EXPECT_EQ(reading.wait_for(30s), std::future_status::ready);
     may_return.release();
     EXPECT_EQ(reading.get(), ChatLines());
+}
+
+TEST_F(GroupCommit, ReadsThatWaitTogetherShareALoadThatBeganAfterThem) {
+    const auto read = [&] { return rooms->read("slow to load", 60s); };
+    open_gate(SaveEnd::Commits);
+    EXPECT_EQ(read(), ChatLines());
+    await_gate();
+    auto first = std::async(std::launch::async, read);
+    await_gate();
+    std::array<std::future<ChatLines>, 3> later;
+    for (auto& one : later) {
+        one = std::async(std::launch::async, read);
+        EXPECT_EQ(one.wait_for(300ms), std::future_status::timeout);
+    }
+    EXPECT_THROW(static_cast<void>(rooms->read("slow to load", 10ms)), Elsewhere);
+
+    open_gate(SaveEnd::Commits);
+    EXPECT_EQ(first.get(), ChatLines());
+    await_gate();
+    db.rows["slow to load"] = {{"other"}, 7};
+    open_gate(SaveEnd::Commits);
+
+    for (auto& one : later) {
+        EXPECT_EQ(one.get(), ChatLines{"other"});
+    }
+    EXPECT_EQ(db.loads, 3);
 }
 
 TEST_F(GroupCommit, ThreadsThatRaceStoreEachChangeOnce) {

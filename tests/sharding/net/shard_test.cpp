@@ -66,6 +66,23 @@ class ShardTest : public ::testing::Test {
     std::vector<Shard<ChatLines>> shards;
 };
 
+TEST_F(ShardTest, AReadHasWhatAnotherProcessHasWrittenUnlessMaxAgeAllowsTheCache) {
+    const auto rooms = add(db.options());
+    say_in(rooms, "a", "one");
+    db.rows["a"] = {{"other"}, 7};
+    EXPECT_EQ(rooms.read("a", 0s, 1s), ChatLines{"one"});
+    EXPECT_EQ(rooms.read("a"), ChatLines{"other"});
+    EXPECT_EQ(say_in(rooms, "a", "two"), 2U);
+
+    db.rows["a"] = {{"third"}, 8};
+    world.run_for(2s);
+    EXPECT_EQ(rooms.read("a", 0s, 1s), ChatLines{"third"});
+
+    auto both = db.options(1s);
+    both.max_age = 1s;
+    EXPECT_THROW(add(both), ClusterError);
+}
+
 TEST_F(ShardTest, OnlyAnAcknowledgedHoldChangesAValue) {
     const auto rooms = add(db.options());
     EXPECT_EQ(say_in(rooms, "a", "one"), 1U);
@@ -85,7 +102,7 @@ TEST_F(ShardTest, OnlyAnAcknowledgedHoldChangesAValue) {
     EXPECT_THROW(rooms.hold("a", throws), std::range_error);
     EXPECT_THROW(rooms.hold("a", nests), ClusterError);
 
-    EXPECT_EQ(rooms.read("a"), ChatLines{"one"});
+    EXPECT_EQ(rooms.read("a", 0s, 1h), ChatLines{"one"});
     EXPECT_EQ(db.loads, 1);
     EXPECT_EQ(db.saves, 1);
 }
@@ -170,6 +187,7 @@ TEST_F(ShardTest, GroupCommitWorksInADrivenClusterButNotWithWriteBehind) {
 TEST_F(ShardTest, EntriesAreEvictedWhenIdleAndBeyondTheMaximum) {
     auto options = db.options();
     options.idle = 10s;
+    options.max_age = 1h;
     options.max_entries = 2;
     const auto rooms = add(options);
 
