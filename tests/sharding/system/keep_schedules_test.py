@@ -31,7 +31,7 @@ from tests.support.safety import expect_safe
 ROUNDS = 2
 VERDICTS = {"partitions that drop": "drop", "partitions that reject": "reject with tcp reset"}
 # A long run without one of these has shown too little.
-EXPECTED = (*VERDICTS, "starts apart", "joins", "kills", "stops", "agent kills", "writes in a partition")
+EXPECTED = (*VERDICTS, "starts apart", "joins", "kills", "stops", "agent kills", "freezes", "writes in a partition")
 
 
 class Schedule:
@@ -61,7 +61,7 @@ class Schedule:
         if not cluster.is_partitioned and self.chance.random() < 0.8:
             self.partition()
             self.pause(0.2, 7)
-        faults = [self.kill, self.stop, self.crash, self.kill_agent, self.stop_agent, self.join, self.join]
+        faults = [self.kill, self.stop, self.crash, self.kill_agent, self.stop_agent, self.freeze, self.join, self.join]
         for _ in range(self.chance.randint(1, 3)):
             self.chance.choice([*faults, self.partition, self.heal])()
             self.pause(0.1, 3)
@@ -150,6 +150,18 @@ class Schedule:
             self.note("agent kills", machine := self.chance.choice(machines))
             self.restart_agent(machine, signal.SIGKILL)
 
+    def freeze(self):
+        """A program, an agent, or both, often for longer than their peers wait."""
+        if machines := [one for one in self.cluster.running() if one.agent]:
+            machine = self.chance.choice(machines)
+            parts = self.chance.choice([["program"], ["agent"], ["program", "agent"]])
+            self.note("freezes", machine, *parts)
+            for part in parts:
+                getattr(machine, part).send_signal(signal.SIGSTOP)
+            self.pause(1, 10)
+            for part in parts:
+                getattr(machine, part).send_signal(signal.SIGCONT)
+
     def restart_agent(self, machine, how):
         self.cluster.end_agent(machine, how)
         self.pause(0, 3)
@@ -157,14 +169,18 @@ class Schedule:
 
 
 def roll(cluster, chance, versions):
-    """As UPGRADING.md has it: first all agents, and then the programs, one at a time."""
+    """As UPGRADING.md has it: first all agents, and then the programs, one at a time.
+
+    A package restarts an agent by SIGUSR1. By SIGTERM, the member leaves, so its keys move too.
+    """
     Schedule(cluster, chance, 1).start(cluster.machines)
     cluster.settle()
     for version in versions:
         for machine in chance.sample(cluster.machines, len(cluster.machines)):
             machine.version = version
-            cluster.note("agent updates", machine)
-            cluster.end_agent(machine, signal.SIGTERM)
+            how = chance.choice([signal.SIGUSR1, signal.SIGTERM])
+            cluster.note("agent updates", machine, how.name)
+            cluster.end_agent(machine, how)
             cluster.start_agent(machine)
             cluster.settle()
         for machine in chance.sample(cluster.machines, len(cluster.machines)):

@@ -10,7 +10,6 @@ import itertools
 import json
 import os
 import pathlib
-import re
 import signal
 import socket
 import subprocess
@@ -27,7 +26,7 @@ from tests.support.waits import poll
 PYTHON_STORE = SOURCES / "tests/sharding/programs/list_store.py"
 KEY_COUNT, PORT = 16, 7000
 WRITE_PAUSE_S, STOP_S, SETTLE_S = 0.6, 40, 90
-OTHER_HISTORY = re.compile("founded|another history")  # in the problem of an instance that has left the ring
+OTHER_HISTORY = "founded twice"  # in the problem of an instance that has left the ring
 
 
 class Loss(Exception):
@@ -221,7 +220,7 @@ class Cluster:
     def has_settled(self, states):
         states.clear()
         states.update({one: ask(one.address, "state") for one in self.running()})
-        if apart := {one: state for one, state in states.items() if state and OTHER_HISTORY.search(state["problem"])}:
+        if apart := {one: state for one, state in states.items() if state and OTHER_HISTORY in state["problem"]}:
             self.give_up_history(apart)
             return False
         return all(state and state["is_settled"] and state["count"] == len(states) for state in states.values())
