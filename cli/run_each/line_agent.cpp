@@ -1,6 +1,7 @@
 #include "cli/run_each/line_agent.hpp"
 
 #include <chrono>
+#include <cstdint>
 
 #include "cli/terminal/find_agent.hpp"
 
@@ -35,7 +36,9 @@ bool LineAgent::work(Instant now) {
     if (!client_) {
         return false;
     }
+    const std::uint64_t epoch = view().epoch();
     const Batch news = client_->poll(std::chrono::milliseconds(0));
+    answered_at_ = view().epoch() == epoch ? answered_at_ : now;
     const auto polled_at = std::chrono::steady_clock::now();
     absences_.update(polled_at, view(), news, client_->restart_grace());
     takeover_.update(polled_at, view(), *client_);

@@ -26,6 +26,9 @@ class LineAgent {
 
     [[nodiscard]] handoff::AgentLink link() const;
 
+    // When the agent's present run gave its first view. kNever: no agent has answered yet.
+    [[nodiscard]] Instant answered_at() const { return answered_at_; }
+
     // True if the agent has been away for so long that the peers run this machine's work items.
     [[nodiscard]] bool is_replaced(const std::string& service) const {
         return takeover_.has_service(service);
@@ -42,6 +45,7 @@ class LineAgent {
     std::string folder_;
     std::optional<Client> client_;
     Instant find_at_;
+    Instant answered_at_ = kNever;
     Absences absences_;
     Takeover takeover_;
 };

@@ -4,6 +4,8 @@
 #include <memory>
 #include <utility>
 
+#include "membership/client/sharding/handoff_view.hpp"
+
 namespace memberd::failover {
 namespace {
 
@@ -41,11 +43,7 @@ void LineHandoff::on_view(const View& view,
                 continue;
             }
             const std::string name = instance_name(member_name, each);
-            const auto pins = std::ranges::find_if(
-                each.tags, [](const auto& tag) { return tag.first == handoff::kPinsTag; });
-            handoff::WireState& state = view_.states[name];
-            state.report = each.keys;
-            state.pins_tag = pins == each.tags.end() ? "" : pins->second;
+            view_.states[name] = wire_state_of(each);
             sessions.emplace(name, each.keys.run);
             if (name == instance) {
                 view_.has_room_for_pins = handoff::has_room_for_pins(each);
@@ -98,8 +96,8 @@ bool LineHandoff::may_start(Instant now, std::string_view line) const {
 void LineHandoff::add_state(ServiceInstance& offer) const {
     const handoff::WireState state = handoff_->wire_state();
     offer.keys = state.report;
-    if (!state.pins_tag.empty()) {
-        offer.tags.emplace_back(handoff::kPinsTag, state.pins_tag);
+    for (const auto& tag : tags_of(state)) {
+        offer.tags.emplace_back(tag);
     }
 }
 

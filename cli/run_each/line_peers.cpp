@@ -19,6 +19,8 @@ LinePeers find_peers(const View& view,
                      const std::string& instance,
                      const std::string& digest) {
     LinePeers peers;
+    const MemberInfo* const self = view.find(view.agent());
+    peers.is_in_maintenance = self != nullptr && self->health == Health::Draining;
     std::map<std::string, int> counts{{digest, 1}};
     std::set<std::string> differing;
     for (const auto& [name, member] : view.members()) {
@@ -26,14 +28,12 @@ LinePeers find_peers(const View& view,
             if (each.service != service || each.state == ServiceState::Ended) {
                 continue;
             }
-            const bool is_in_maintenance = member.health == Health::Draining;
             if (instance_name(name, each) == instance) {
-                peers.is_in_maintenance = is_in_maintenance;
                 peers.has_weight = each.weight_milli > 0;
                 continue;
             }
             peers.has_owner |= each.weight_milli > 0;
-            peers.has_successor |= each.weight_milli > 0 && !is_in_maintenance;
+            peers.has_successor |= each.weight_milli > 0 && member.health != Health::Draining;
             for (const auto& [key, value] : each.tags) {
                 if (key != kItemsTag) {
                     continue;

@@ -16,6 +16,7 @@
 #include "cli/run_each/line_owner.hpp"
 #include "cli/run_each/line_peers.hpp"
 #include "cli/run_each/line_processes.hpp"
+#include "cli/run_each/line_quorum.hpp"
 #include "cli/terminal/session.hpp"
 #include "membership/client/subscription/followed_service.hpp"
 #include "membership/config/words.hpp"
@@ -37,6 +38,9 @@ constexpr Duration kSignalSpread = milliseconds(500);
 // If no command works here, this machine yields its work items for this long, doubled each time.
 constexpr Duration kRestFirst = std::chrono::minutes(1);
 constexpr Duration kRestMax = std::chrono::hours(1);
+// The instance registers after the agent's first view, which tells whether it may have a weight.
+// Without an agent, its checks and its report to systemd wait this long.
+constexpr Duration kFirstViewAwaited = std::chrono::seconds(2);
 constexpr Duration kReportItemsEvery = milliseconds(250);
 
 class EachLine {
@@ -49,6 +53,7 @@ class EachLine {
           agent_(session.options().runtime_dir),
           file_(options_.each),
           owner_(service_),
+          quorum_(service_),
           processes_(host.watchdog(), {options_.stop_signal, stop_timeout()}, say) {
         if (!options_.may_overlap) {
             handoff_.emplace(stop_timeout() + kHandoffMargin,
@@ -72,8 +77,9 @@ class EachLine {
             }
             pass_on(now);
             follow(now);
+            update_evacuation(now);
             if (!end_) {
-                update_absence();
+                update_absence(now);
                 update_rest(now);
             }
             hand_off(now);
@@ -106,7 +112,7 @@ class EachLine {
         pass_on_at_ = signal.is_from_systemd ? now + kSignalSpread : now;
         if (!end_ && (signal.number == SIGTERM || signal.number == SIGINT)) {
             end_ = {signal.number, 0};
-            host_.presence().set_items(nullptr, "");
+            report_at_ = now;
             host_.presence().drain(now, "it is about to stop");
             host_.presence().give_up_keys();
             processes_.end(now);
@@ -145,10 +151,8 @@ class EachLine {
         peers_ = failover::find_peers(view, service_, name_, digest_);
         if (handoff_) {
             handoff_->on_view(view, service_, name_);
+            quorum_.update(now, view);
         }
-        // A machine in maintenance takes its lines back only if no other instance could run them.
-        is_evacuated_ =
-            peers_.is_in_maintenance && (is_evacuated_ ? peers_.has_owner : peers_.has_successor);
         share_.clear();
         condition_.owned = 0;
         for (const std::string& line : file_.list().lines()) {
@@ -159,14 +163,29 @@ class EachLine {
         must_choose_ = true;
     }
 
+    // A machine in maintenance takes lines only if no other instance could run them. It must be
+    // sure of that after a reboot too, or its peers would stop a share of their lines for nothing.
+    void update_evacuation(Instant now) {
+        if (agent_.answered_at() == kNever) {
+            return;
+        }
+        const bool may_have_owner =
+            peers_.has_owner || now < agent_.answered_at() + failover::LineOwner::kFinding;
+        is_evacuated_ = peers_.is_in_maintenance &&
+                        (is_evacuated_.value_or(true) ? may_have_owner : peers_.has_successor);
+    }
+
     // This machine is absent while its peers may run its lines without a handoff. It returns in a
     // new session, as if memberctl had restarted.
-    void update_absence() {
-        const bool must_stop = agent_.is_replaced(service_);
+    void update_absence(Instant now) {
+        const bool is_replaced = agent_.is_replaced(service_);
+        const bool must_stop = is_replaced || quorum_.must_stop(now);
         if (must_stop && !is_absent_) {
-            say_("the agent of this machine is away, so others run its lines");
-            owner_.leave();
-            share_.clear();
+            if (is_replaced) {
+                say_("the agent of this machine is away, so others run its lines");
+                owner_.leave();
+                share_.clear();
+            }
             is_absent_ = must_choose_ = true;
         } else if (!must_stop && is_absent_ && processes_.empty()) {
             is_absent_ = false;
@@ -196,7 +215,8 @@ class EachLine {
 
     void hand_off(Instant now) {
         if (handoff_) {
-            handoff_->work(now, agent_.link(), owner_.is_known(), processes_.running());
+            handoff_->work(now, agent_.link(), owner_.is_known() && quorum_.may_start(now),
+                           processes_.running());
             for (const std::string& news : handoff_->take_messages()) {
                 say_(news);
             }
@@ -216,7 +236,8 @@ class EachLine {
         }
         failover::Lines lines;
         for (const std::string& line : share_) {
-            if (!handoff_ || processes_.wants(line) || handoff_->may_start(now, line)) {
+            if (!handoff_ || processes_.wants(line) ||
+                (quorum_.may_start(now) && handoff_->may_start(now, line))) {
                 lines.insert(lines.end(), line);
             }
         }
@@ -245,7 +266,7 @@ class EachLine {
     void announce(Instant now) {
         services::Presence& presence = host_.presence();
         ServiceInstance offer = options_.offer;
-        if (is_evacuated_ || is_absent_ || rests_until_) {
+        if (is_evacuated_.value_or(false) || is_absent_ || rests_until_) {
             offer.weight_milli = 0;
         }
         if (handoff_) {
@@ -254,26 +275,35 @@ class EachLine {
         offer.tags.emplace_back(failover::kItemsTag, digest_);
         std::ranges::sort(offer.tags);
         presence.agent_link().set_offer(offer);
-        if (!end_ && file_.list().is_known() && !std::exchange(is_begun_, true)) {
+        const bool may_begin =
+            file_.list().is_known() && (is_evacuated_.has_value() || now >= begins_at_);
+        if (!end_ && may_begin && !std::exchange(is_begun_, true)) {
             presence.begin(now);
         }
-        if (!end_ && now >= report_at_) {
+        if (now >= report_at_) {
             report_at_ = now + kReportItemsEvery;
             update_condition(now);
-            presence.set_items(failover::details_of(condition_), faults_.update(now, condition_));
+            // The agent would remember a fault beyond the end of this process.
+            presence.set_items(failover::details_of(condition_),
+                               end_ ? "" : faults_.update(now, condition_));
         }
         presence.agent_link().work(now);
     }
 
     void update_condition(Instant now) {
         condition_.has_file = file_.list().is_known();
+        const std::string obstacle = quorum_.obstacle(now);
+        if (std::exchange(condition_.obstacle, obstacle) != obstacle && !obstacle.empty()) {
+            say_(obstacle);
+        }
         condition_.rests = rests_until_.has_value();
         if (!condition_.rests) {
             condition_.failing = processes_.failing(now);
         }
         condition_.differing = peers_.differing;
         const bool is_moving = handoff_ && !handoff_->is_settled();
-        condition_.can_move = is_begun_ && (is_evacuated_ || peers_.has_successor) &&
+        condition_.can_move = is_begun_ &&
+                              (is_evacuated_.value_or(false) || peers_.has_successor) &&
                               (peers_.has_weight || !processes_.empty() || is_moving);
     }
 
@@ -300,6 +330,7 @@ class EachLine {
     LineAgent agent_;
     failover::LineFile file_;
     failover::LineOwner owner_;
+    failover::LineQuorum quorum_;  // gets no view with --may-overlap, and so forbids nothing
     failover::LineProcesses processes_;
     std::optional<failover::LineHandoff> handoff_;  // empty with --may-overlap
 
@@ -309,9 +340,10 @@ class EachLine {
     failover::Lines share_;     // the lines that this machine should run
     bool must_choose_ = false;  // The processes may differ from that share.
     bool is_begun_ = false;
+    Instant begins_at_ = os_now() + kFirstViewAwaited;
 
     // The reasons for which this instance announces the weight 0.
-    bool is_evacuated_ = false;
+    std::optional<bool> is_evacuated_;  // empty until the agent has answered
     bool is_absent_ = false;
     std::optional<Instant> rests_until_;
     Duration rested_for_ = Duration::zero();

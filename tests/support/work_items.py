@@ -49,9 +49,9 @@ class WorkItemsCase(unittest.TestCase):
 
         wait_until(lambda: all(map(is_whole, nodes)), "a cluster")
 
-    def share(self, node, *options, script=WORKER, name=None):
+    def share(self, node, *options, script=WORKER, name=None, wrapper=()):
         """Starts `memberctl run --each`. `name` stands for it in the journal."""
-        command = "sh", "-c", script, "sh", "{}", name or node.name, self.journal
+        command = *wrapper, "sh", "-c", script, "sh", "{}", name or node.name, self.journal
         with open(self.root / f"{node.name}.said", "a", encoding="utf-8") as said:
             words = "--service", "work", "--each", self.file, *options, "--", *command
             process = node.run_under_agent(*words, stderr=said)

@@ -10,6 +10,8 @@ import sys
 import time
 import unittest
 
+from tests.support.agents import free_ports
+from tests.support.etcd import FakeEtcd
 from tests.support.waits import wait_until
 from tests.support.work_items import WORKER, WorkItemsCase
 
@@ -82,6 +84,41 @@ class Moves(WorkItemsCase):
         self.await_shared("ash")
         self.expect_no_overlap()
 
+    def test_restarts_on_a_machine_in_maintenance_disturb_no_item(self):
+        ash, birch = self.start_agents("ash", "birch")
+        self.share(ash)
+        runner = self.share(birch)
+        self.await_shared("ash", "birch")
+        self.assertIn("birch can go", birch.ctl("maintenance", "on").stdout)
+        self.await_shared("ash")
+        before = self.journal.read_text()
+
+        runner.terminate()
+        runner.wait(30)
+        self.share(birch)
+        wait_until(lambda: "birch" in ash.states("work"), "it is back")
+        time.sleep(1)
+        birch.stop_agent(signal.SIGUSR1)
+        birch.agent.stdout.close()
+        birch.start_agent()
+        time.sleep(3)
+        self.assertEqual(self.journal.read_text(), before)
+        birch.ctl("maintenance", "off")
+        self.await_shared("ash", "birch")
+
+    def test_with_a_hold_the_items_wait_for_a_restart(self):
+        ash, birch = self.start_agents("ash", "birch")
+        self.share(ash, "--hold", "1m")
+        runner = self.share(birch, "--hold", "1m")
+        self.await_shared("ash", "birch")
+        kept, before = self.items_of("ash"), len(self.journal.read_text())
+        runner.terminate()
+        runner.wait(30)
+        self.share(birch, "--hold", "1m")
+        self.await_shared("ash", "birch")
+        self.assertEqual(self.items_of("ash"), kept)
+        self.assertNotIn("ash", self.journal.read_text()[before:])
+
 
 class Stops(WorkItemsCase):
     def start_stubborn_item(self, *options):
@@ -131,8 +168,51 @@ class Faults(WorkItemsCase):
         self.await_shared("ash")
         self.assertIn("camera-", birch.ctl("why", "work").stdout)
 
+    def test_a_failing_check_moves_the_items(self):
+        ash, birch = self.start_agents("ash", "birch")
+        (well := self.root / "well").touch()
+        self.share(ash)
+        self.share(birch, "--check", f"test -e {well}")
+        self.await_shared("ash", "birch")
+        well.unlink()
+        self.await_shared("ash")
+        well.touch()
+        self.await_shared("ash", "birch")
+        self.expect_no_overlap()
+
 
 class Deploy(WorkItemsCase):
+    def test_with_a_lock_no_item_runs_twice_although_it_may_overlap(self):
+        self.write_items(12)
+        etcd = FakeEtcd(*free_ports(1))
+        self.stack.callback(etcd.close)
+        ash, birch = self.start_agents("ash", "birch")
+
+        def share(node):
+            lock = node.ctl_command("lock", "--store", etcd.address, "item-{}", "--")
+            return self.share(node, "--may-overlap", wrapper=lock)
+
+        first = share(ash)
+        self.await_shared("ash")
+        share(birch)
+        self.await_shared("ash", "birch")
+        first.terminate()
+        self.await_shared("birch")
+        self.assertEqual(first.wait(30), -signal.SIGTERM)
+        self.expect_no_overlap()
+        self.assertNotIn("killed", self.said(ash))
+
+    def test_the_last_machine_runs_all_items_after_orderly_shutdowns(self):
+        nodes = self.start_agents("ash", "birch", "cedar")
+        runners = [self.share(node) for node in nodes]
+        self.await_shared("ash", "birch", "cedar")
+        for node, runner, number in zip(nodes, runners, (signal.SIGTERM, signal.SIGUSR1)):
+            runner.terminate()
+            runner.wait(30)
+            node.stop_agent(number)
+        self.await_shared("cedar")
+        self.expect_no_overlap()
+
     def test_a_rolling_deploy_of_1000_items_has_no_overlap(self):
         self.write_items(1000)
         nodes = self.start_agents("ash", "birch", "cedar")

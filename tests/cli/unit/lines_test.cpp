@@ -9,6 +9,7 @@
 #include "cli/run_each/line_file.hpp"
 #include "cli/run_each/line_owner.hpp"
 #include "cli/run_each/line_peers.hpp"
+#include "cli/run_each/line_quorum.hpp"
 #include "tests/support/unit/service_samples.hpp"
 
 namespace memberd::failover {
@@ -170,6 +171,40 @@ TEST_F(LinesOf, AMachineThatOthersHaveReplacedComeBackWithTheNextNews) {
     EXPECT_FALSE(owner.is_known()) << "it isn't registered again";
     update(kStart + 2s, view("a", {"a", "b"}));
     EXPECT_GT(count(owner), 0);
+}
+
+TEST_F(LinesOf, AMachineStopOnlyWhileItReachesFewerThanHalf) {
+    const auto with_silent = [](View seen, const std::vector<std::string>& names) {
+        Silence silence;
+        for (const std::string& name : names) {
+            silence.members[name] = {"web"};
+        }
+        silence.members["other"] = {"db"};
+        seen.set_silence(silence);
+        return seen;
+    };
+    LineQuorum quorum("web");
+    quorum.update(kStart, view("a", all));
+    const Instant cut = kStart + 1min;
+
+    quorum.update(cut, with_silent(view("a", {"a", "b"}), {"c", "d"}));
+    EXPECT_TRUE(quorum.may_start(cut));
+    EXPECT_FALSE(quorum.must_stop(cut + 1h)) << "equal halves go on";
+
+    quorum.update(cut, with_silent(view("a", {"a", "b"}, {"f", "g"}), {"c", "d", "e"}));
+    EXPECT_FALSE(quorum.may_start(cut));
+    EXPECT_FALSE(quorum.must_stop(cut + LineQuorum::kStopAfter - 1ms));
+    EXPECT_TRUE(quorum.must_stop(cut + LineQuorum::kStopAfter)) << "idle members don't count";
+    EXPECT_NE(quorum.obstacle(cut + 1min).find("`memberctl forget c`"), std::string::npos);
+
+    quorum.update(cut + 1min, view("a", all));
+    EXPECT_FALSE(quorum.must_stop(cut + 1min));
+    EXPECT_TRUE(quorum.may_start(cut + 1min + LineQuorum::kStartAfter));
+
+    const Instant restart = cut + 2min;
+    quorum.update(restart, with_silent(view("a", {"a"}, {}, 2), {"b", "c", "d", "e"}));
+    EXPECT_FALSE(quorum.must_stop(restart + LineOwner::kFinding - 1ms)) << "it has yet to look";
+    EXPECT_TRUE(quorum.must_stop(restart + LineOwner::kFinding));
 }
 
 TEST(LineFaults, AFileIsAFaultOnlyAfterItHasDifferedForAMinute) {

@@ -1,0 +1,51 @@
+// Decides whether this machine may run work items while other machines may be cut off from it.
+//
+// Of the sides of a partition, at most one has more than half of the machines that have an instance
+// of the service. So a machine that reaches fewer than half stops its items. Equal halves both go
+// on, since only a lease could choose. The agent says which machines are silent, as opposed to
+// ended: see membership/silence.hpp. Has no clock, socket or thread.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <string>
+#include <utility>
+
+#include "detector/base/time.hpp"
+#include "membership/view.hpp"
+
+namespace memberd::failover {
+
+class LineQuorum {
+  public:
+    // A member that was wrongly declared dead refutes that within this time.
+    static constexpr Duration kStopAfter = std::chrono::seconds(2);
+    // The agent may learn of a member before that member's instances.
+    static constexpr Duration kStartAfter = std::chrono::seconds(1);
+
+    explicit LineQuorum(std::string service) : service_(std::move(service)) {}
+
+    // Call this after each change of the view.
+    void update(Instant now, const View& view);
+
+    [[nodiscard]] bool may_start(Instant now) const { return now >= starts_at_; }
+
+    [[nodiscard]] bool must_stop(Instant now) const { return now >= stops_at_; }
+
+    // Why no item runs or starts here, as a reason for the status screen. Empty: they do, or the
+    // wait is still short.
+    [[nodiscard]] std::string obstacle(Instant now) const {
+        return now >= std::min(stops_at_, complains_at_) ? obstacle_ : "";
+    }
+
+  private:
+    std::string service_;
+    std::uint64_t epoch_ = 0;  // the agent's run
+    Instant found_at_;         // when that run should know all peers at the latest
+    Instant starts_at_;
+    Instant stops_at_ = kNever;
+    Instant complains_at_ = kNever;
+    std::string obstacle_;
+};
+
+}  // namespace memberd::failover
