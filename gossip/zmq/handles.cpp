@@ -9,6 +9,7 @@
 #include "gossip/zmq/cppzmq.hpp"
 #include "gossip/zmq/frame_limit.hpp"
 #include "gossip/zmq/grouped_number.hpp"
+#include "gossip/zmq/scarce_descriptors.hpp"
 
 namespace memberd {
 namespace {
@@ -48,11 +49,17 @@ Result<ZmqContext> ZmqContext::create() {
     if (!seed_connection_ids()) {
         return Error{ErrorCode::System, "the system returned no random number"};
     }
+    const ReservedPollers pollers;
+    if (!pollers.is_complete()) {
+        return zmq_error("cannot make a ZeroMQ context", EMFILE);
+    }
     ZmqContext made;
     const Status status = zmq_try("cannot make a ZeroMQ context", [&] {
         made.context_.reset(new zmq::context_t(1, kSocketsMax));
         made.context_->set(zmq::ctxopt::blocky, 0);
         made.context_->set(zmq::ctxopt::thread_name_prefix, kLimitedThreadPrefix);
+        // The first socket starts the context's threads, which take the reserved descriptors.
+        const zmq::socket_t first(*made.context_, zmq::socket_type::pair);
     });
     return status ? Result(std::move(made)) : status.error();
 }

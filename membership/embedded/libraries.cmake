@@ -5,7 +5,7 @@
 # libzmq ends its process at some network errors, and takes a whole core while no descriptor is free. In our own programs, guards
 # replace the functions that it calls, but no library may do that to its users. So this one has a copy of the static libzmq, which
 # calls the guards by names of their own.
-foreach(call accept accept4 close getsockopt recv send)
+foreach(call accept accept4 close epoll_create1 getifaddrs getsockopt recv send)
   list(APPEND renamed --redefine-sym ${call}=memberd_${call})
   list(APPEND names ${call}=memberd_${call})
 endforeach()

@@ -6,6 +6,7 @@
 #include "gossip/zmq/accept_limit.hpp"
 #include "gossip/zmq/frame_limit.hpp"
 #include "gossip/zmq/network_errors.hpp"
+#include "gossip/zmq/scarce_descriptors.hpp"
 
 extern "C" {
 
@@ -19,6 +20,14 @@ int accept(int listener, sockaddr* address, socklen_t* size) {
 
 int close(int fd) {
     return memberd::guarded_close(fd);
+}
+
+int epoll_create1(int flags) noexcept {
+    return memberd::guarded_epoll_create(flags);
+}
+
+int getifaddrs(ifaddrs** list) noexcept {
+    return memberd::guarded_getifaddrs(list);
 }
 
 ssize_t recv(int fd, void* bytes, std::size_t size, int flags) {

@@ -114,6 +114,46 @@ TEST_F(ScarcityTest, WithoutAFreeDescriptorAMemberStays) {
     EXPECT_EQ(mine.problem(), "");
 }
 
+TEST_F(ScarcityTest, WithoutAFreeDescriptorAMemberOutlivesAPeer) {
+    // The member's descriptors lie above the limit, so a connection that ends frees none.
+    constexpr int kLimit = 128;
+    std::vector<int> files;
+    while (files.empty() || files.back() < kLimit) {
+        files.push_back(dup(0));
+    }
+    const Cluster program = join_as_program();
+    ASSERT_TRUE(eventually(5s, [&] { return is_alive(); }));
+    const auto is_dead = [&] { return program.view().find("a0")->state == MemberState::Dead; };
+    allow(kLimit);
+
+    agents[0].process().kill();
+
+    std::this_thread::sleep_for(2s);
+    allow(1024);
+    EXPECT_TRUE(eventually(30s, [&] { return is_dead() && is_alive(); }));
+    std::for_each(files.begin(), files.end(), ::close);
+}
+
+TEST_F(ScarcityTest, WithFewFreeDescriptorsJoinThrowsOrWorks) {
+    std::vector<int> files;
+    for (int fd = dup(0); fd >= 0; fd = dup(0)) {
+        files.push_back(fd);
+    }
+    bool has_joined = false;
+
+    for (int free = 0; free < 100 && !has_joined; ++free) {
+        try {
+            has_joined = !join({.name = "few", .listen = "127.0.0.1:0"}).problem();
+        } catch (const ClusterError&) {
+            ::close(files.back());
+            files.pop_back();
+        }
+    }
+
+    std::for_each(files.begin(), files.end(), ::close);
+    EXPECT_TRUE(has_joined);
+}
+
 TEST_F(ScarcityTest, StrangersTakeOnlyAShareOfTheDescriptors) {
     constexpr int kStrangers = 4000;
     const pid_t strangers = fork();  // so that its own connections don't count
