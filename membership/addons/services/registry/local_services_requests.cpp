@@ -181,6 +181,9 @@ RegisteredService* LocalServices::insert_or_replace(RegisteredService wanted,
         if (known->is_replaced_by(wanted) &&
             known->status.check.wanted == wanted.status.check.wanted) {
             wanted.status.check = known->status.check;  // The helper reports only changes.
+        }
+        // A service file may name no process. Its keys must not return when its agent restarts.
+        if (!known->has_ended() && known->owner == wanted.owner) {
             wanted.status.key_loss = known->status.key_loss;
         }
         *known = std::move(wanted);
