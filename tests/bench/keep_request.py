@@ -4,16 +4,18 @@
     tests/bench/keep_request.py MEMBERD [--only python|cpp] [--rounds 40]
 
 For each library and version, two stores run beside two agents on loopback. The versions take turns, and each figure is
-the best of its rounds, since other load only adds time. A hold alone is the library's whole share of a request. A read
-also asks the replica. For C++, this first compiles both client libraries with -O2, which takes some minutes.
+the median CPU time of its rounds. A hold alone is the library's whole share of a request. A read also asks the replica,
+and counts both processes. For C++, this first compiles both client libraries with -O2, which takes some minutes.
 The exit code is 1 if a read costs over 5 % more than in the release.
 """
 
 import argparse
 import contextlib
+import ctypes
 import os
 import pathlib
 import re
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -45,9 +47,9 @@ def compile_store(sources, program):
 
 
 def start_pair(stack, memberd, root, command, sources):
-    """Returns the ports of two settled stores."""
+    """Returns the ports of two settled stores, with their process ids."""
     root.mkdir()
-    ports = free_ports(4)
+    ports, stores = free_ports(4), {}
     for name, agent_port, port in zip(("ash", "elm"), ports, ports[2:]):
         stack.callback(stack.enter_context(start_agent(memberd, root, name, agent_port, ports[0])).kill)
         variables = {"MEMBERD_RUNTIME_DIR": str(root / name), "PYTHONPATH": str(sources / "membership/python")}
@@ -55,20 +57,28 @@ def start_pair(stack, memberd, root, command, sources):
             [*command, name, "127.0.0.1", str(port)], env=os.environ | variables, stderr=subprocess.DEVNULL
         )
         stack.callback(stack.enter_context(store).kill)
+        stores[port] = store.pid
 
     def is_shared():
-        served = [ask("127.0.0.1", "add", "item", port=port) or {} for port in ports[2:]]
+        served = [ask("127.0.0.1", "add", "item", port=port) or {} for port in stores]
         return all(served) and sum(len(holders) for one in served for holders in one.values()) == 2 * KEY_COUNT
 
     wait_until(is_shared, "both stores have keys", 90, 0.5)
-    return ports[2:]
+    return stores
 
 
-def microseconds(ports, language):
+def cpu_seconds(pid):
+    clock = ctypes.c_int()
+    ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock))
+    return time.clock_gettime(clock.value)
+
+
+def microseconds(stores, language):
     """Of a hold, and of a read."""
-    hold, began_at = ask("127.0.0.1", "time", HOLDS[language], port=ports[0], timeout=60), time.perf_counter()
-    count = sum(len(ask("127.0.0.1", "read", port=port)) for port in ports * READS)
-    return hold * 1e6, (time.perf_counter() - began_at) / count * 1e6
+    hold = ask("127.0.0.1", "time", HOLDS[language], port=min(stores), timeout=60)
+    before = sum(map(cpu_seconds, stores.values()))
+    count = sum(len(ask("127.0.0.1", "read", port=port)) for port in [*stores] * READS)
+    return hold * 1e6, (sum(map(cpu_seconds, stores.values())) - before) / count * 1e6
 
 
 def main():
@@ -91,9 +101,9 @@ def main():
                         else [sys.executable, PYTHON_STORE]
                     )
                     pairs.append(start_pair(stack, options.memberd, folder / f"{language}{number}", command, sources))
-                rounds = [[microseconds(ports, language) for ports in pairs] for _ in range(options.rounds)]
+                rounds = [[microseconds(pair, language) for pair in pairs] for _ in range(options.rounds)]
             for index, what in enumerate(("a hold alone", "a read")):
-                before, now = (min(one[version][index] for one in rounds) for version in (0, 1))
+                before, now = (statistics.median(one[version][index] for one in rounds) for version in (0, 1))
                 print(f"{language}, {what}: {before:.2f} us in {RELEASE}, {now:.2f} us now ({now / before - 1:+.1%})")
             ratios.append(now / before)
     expect(max(ratios) <= RATIO_MAX, "a request costs at most 5 % more")

@@ -248,10 +248,10 @@ def main():
     released = None
     if options.released or options.rolling:
         root = build_release().parents[1]
-        released = Version(root / "build/release/bin", root / "membership/python", has_cpp=False)
+        released = Version(root / "build/release/bin", root / "membership/python", is_release=True)
     enter_own_world()
     with tempfile.TemporaryDirectory(prefix="memberd-lists-", dir="/dev/shm") as folder:
-        today = Version(options.programs, LIBRARY, has_cpp=True)
+        today = Version(options.programs, LIBRARY, is_release=False)
         counts, failures = run_seeds(options, pathlib.Path(folder), today, released)
     for event, count in sorted(counts.items()):
         print(f"{count:8} {event}")

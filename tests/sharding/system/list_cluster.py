@@ -5,6 +5,7 @@ Requires enter_own_world(). A machine is a network namespace. The clients reach 
 
 import collections
 import contextlib
+import ctypes
 import dataclasses
 import itertools
 import json
@@ -41,7 +42,7 @@ class Outage(Exception):
 class Version:
     programs: pathlib.Path
     library: pathlib.Path
-    has_cpp: bool
+    is_release: bool  # It has no list_store in C++, and its Python library misses a SIGTERM that another thread takes.
 
 
 def ask(address, *request, port=PORT, timeout=5):
@@ -71,7 +72,7 @@ class Machine:
     def __init__(self, name, address, space, folder, version):
         self.name, self.address, self.space, self.folder, self.version = name, address, space, folder, version
         self.agent = self.program = self.id = None
-        self.has_rules = False
+        self.has_rules = self.may_miss_signal = False
         folder.mkdir(parents=True)
         self.boot()
         must(*space.inside, "mount", "-n", "--bind", folder / "boot", "/proc/sys/kernel/random/boot_id")
@@ -160,10 +161,11 @@ class Cluster:
         )
 
     def start_program(self, machine, in_cpp):
-        machine.id, in_cpp = f"{machine}.{next(self.numbers)}", in_cpp and machine.version.has_cpp
+        machine.id, in_cpp = f"{machine}.{next(self.numbers)}", in_cpp and not machine.version.is_release
         command = [machine.version.programs / "list_store"] if in_cpp else [sys.executable, PYTHON_STORE]
         poll(lambda: self.has_agent_started(machine), STOP_S, 0.05)
         machine.program = machine.spawn(f"{machine.id}.log", *command, machine.id, machine.address, PORT)
+        machine.may_miss_signal = machine.version.is_release
         self.note(f"starts in {'C++' if in_cpp else 'Python'}", machine.id)
 
     def has_agent_started(self, machine):
@@ -175,14 +177,17 @@ class Cluster:
         self.end(agent, how, f"the agent of {machine}")
 
     def end_program(self, machine, how):
-        self.end(machine.program, how, machine.id)
+        self.end(machine.program, how, machine.id, to_main_thread=machine.may_miss_signal)
         machine.program = None
         self.ended.add(machine.id)
 
-    def end(self, process, how, name):
+    def end(self, process, how, name, to_main_thread=False):
         if process.poll() is not None:
             raise Outage(f"{name} has ended by itself, with {process.returncode}")
-        process.send_signal(how)
+        if to_main_thread:
+            ctypes.CDLL(None).tgkill(process.pid, process.pid, int(how))
+        else:
+            process.send_signal(how)
         try:
             process.wait(STOP_S)
         except subprocess.TimeoutExpired:
