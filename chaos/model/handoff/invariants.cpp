@@ -6,11 +6,12 @@
 
 namespace memberd::handoff::model {
 
-std::uint8_t Model::best_kept(std::size_t key) const {
+std::uint8_t Model::best_kept(std::size_t key, bool counts_replaced) const {
     std::uint8_t best = w_.database[key];
     for (std::size_t i = 0; i < kMachines; ++i) {
         const Machine& m = w_.machines[i];
-        if (m.state != 0 && !m.is_absent && !has_bit(w_.left, i) && has_bit(process(i).has, key)) {
+        if (m.state != 0 && !m.is_absent && !has_bit(w_.left, i) && has_bit(process(i).has, key) &&
+            (counts_replaced || !has_bit(w_.replaced[i], key))) {
             best = std::max(best, m.values[key]);
         }
     }
@@ -20,13 +21,36 @@ std::uint8_t Model::best_kept(std::size_t key) const {
 // What only crashed or absent processes had is no longer owed. No guarded process counts as absent.
 void Model::forgive_losses() {
     for (std::size_t key = 0; key < kKeys; ++key) {
-        w_.owed[key] = std::min(w_.owed[key], best_kept(key));
+        w_.owed[key] = std::min(w_.owed[key], best_kept(key, false));
     }
+}
+
+// A copy that a handoff has replaced is as good as evicted. A pinned key's copies aren't replaced.
+void Model::note_agreement(std::size_t i) {
+    for (std::size_t other = 0; other < kMachines && is_guarded(); ++other) {
+        if (process(i).owners != 0 && !has_bit(process(i).owners, other)) {
+            w_.replaced[other] |= w_.requester == 0 ? kAllKeys : kAllKeys & ~1U;
+        }
+    }
+}
+
+// A known loss: an instance with keys is out of sight, and is neither a silent seed nor known to
+// this machine's agent.
+bool Model::misses_unknown_peer(std::size_t i) const {
+    for (std::size_t peer = 0; peer < kMachines && is_guarded(); ++peer) {
+        const Machine& m = w_.machines[peer];
+        if (peer != i && m.state != 0 && process(peer).has != 0 && !has_bit(w_.left, peer) &&
+            w_.machines[i].view[peer] == 0 && !has_bit(w_.hosts[i], peer) &&
+            (setup_.do_seeds_refuse || m.agent == Agent::Down)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void Model::check_guarded() {
     for (std::size_t key = 0; key < kKeys && is_guarded() && !w_.has_split_brain; ++key) {
-        require(best_kept(key) >= w_.owed[key],
+        require(best_kept(key, true) >= w_.owed[key],
                 "invariant 4: a process drops the last copy of a write");
     }
 }
@@ -86,6 +110,7 @@ bool Model::write(std::size_t i, std::size_t key, Mask replicas, std::uint32_t f
     for (std::size_t other = 0; other < kMachines; ++other) {
         w_.machines[other].values[key] =
             has_bit(replicas, other) ? value : w_.machines[other].values[key];
+        w_.replaced[other] &= static_cast<Mask>(has_bit(replicas, other) ? ~bit(key) : ~0);
     }
     if (setup_.program == Program::WriteThrough) {
         w_.database[key] = value;
@@ -117,6 +142,7 @@ Mask Model::serve() {
             // A known loss: one instance goes on while all replicas are absent, as in a partition.
             w_.has_split_brain |=
                 setup_.program >= Program::Replicas && away > 1 && !w_.machines[i].is_absent;
+            w_.has_split_brain |= misses_unknown_peer(i);
             const std::uint8_t cached = w_.machines[i].values[key];
             const bool is_current = (cached != 0 ? cached : w_.database[key]) >= w_.owed[key];
             const bool is_written =

@@ -92,7 +92,13 @@ constexpr std::array kQuickSearches{
     "guarded 2 start(c) isolate(a) ordered",
     "guarded 3 isolate(c) crash(b) ordered",
     "guarded 2 isolate(b) crash(b) start(b) ordered coarse refusing",
-    "guarded 2 isolate(b) start(c) crash(a) isolate(c) ordered coarse refusing",
+    "guarded 2 isolate(b) start(c) crash(a) isolate(c) ordered refusing",
+    "guarded 2 stop-agent(a) crash(b) start(b) ordered",
+    "guarded 1 start(b) start(c) stall(b) stall(c) ordered",
+    "guarded 1 slow-request(a) stop(a) start(b) freeze(a) ordered coarse",
+    "guarded 3 slow-request(c) isolate(a) crash(c) ordered coarse",
+    "guarded 3 crash(c) kill-agent(b) start(c) ordered",
+    "guarded 3 crash(a) crash(b) ordered",
     "guarded 2 start(c) apart ordered",
     "guarded 2 start(c) apart refusing ordered",
     "guarded 2 start(c) stall(c) ordered",
@@ -361,11 +367,13 @@ Words full_searches() {
     searches.insert(searches.end(),
                     {"write-behind 3 2 ordered", "transfer 3 2 ordered", "replicas 3 2 ordered",
                      "write-behind 1 3 ordered", "replicas 2 start(c) crash(a) start(a) delayed"});
-    searches.insert(searches.end(),
-                    {"guarded 2 1 delayed", "guarded 3 1", "guarded 1 2 ordered refusing",
-                     "guarded 2 2 ordered refusing", "guarded 3 2 ordered coarse refusing",
-                     "guarded 2 3 start(c) apart ordered coarse",
-                     "guarded 3 4 isolate(a) refusing sample", "guarded 2 4 refusing sample"});
+    searches.insert(
+        searches.end(),
+        {"guarded 2 1 delayed", "guarded 3 1", "guarded 1 2 ordered refusing",
+         "guarded 2 2 ordered refusing", "guarded 3 2 ordered coarse refusing",
+         "guarded 2 3 start(c) apart ordered coarse", "guarded 3 4 isolate(a) refusing sample",
+         "guarded 2 4 refusing sample", "guarded 2 3 ordered coarse refusing", "guarded 1 4 sample",
+         "guarded 3 3 sample", "guarded 3 4 delayed sample"});
     // One search for each first event, because all together need more than 10 GB.
     for (const std::string program : {"write-behind", "transfer", "replicas"}) {
         for (const std::string& event : all_events()) {
@@ -385,12 +393,14 @@ void print_traces() {
         const bool has_pins = std::string_view(text).find("slow") != std::string_view::npos;
         const bool hangs =
             setup.running > 1 && std::string_view(text).find("hang") != std::string_view::npos;
-        has_pins || hangs ? search.visit_all() : search.sample(12);
+        const bool is_small = setup.program == Program::Guarded && setup.events == 1;
+        has_pins || hangs || is_small ? search.visit_all()
+                                      : search.sample(setup.program == Program::Guarded ? 40 : 12);
         Processes& processes = search.model.processes;
         for (std::uint32_t state = 1, rare = 0; state < processes.count(); ++state) {
             const Outputs& outputs = processes[state].outputs;
             const bool is_rare = !outputs.notices.empty() || (outputs.is_off_ring && !hangs);
-            if (state % (has_pins || (hangs && outputs.is_off_ring) ? 5 : 50) == 0 ||
+            if (state % (has_pins || is_small || (hangs && outputs.is_off_ring) ? 5 : 50) == 0 ||
                 (is_rare && ++rare < 10)) {
                 processes.write_trace(state, std::cout);
             }

@@ -79,6 +79,9 @@ struct HandoffInspector {
         h.add(rules.wait_.kind, rules.agreements_.founded_ms_, rules.quorum_.agreed_.size(),
               rules.quorum_.was_out_of_contact_, rules.quorum_.knows_ring_);
         h.text(rules.wait_.name);
+        for (const std::uint32_t source : rules.s_.sources) {
+            h.add(source);
+        }
         for (const auto& ring : rules.quorum_.agreed_) {
             h.ring(ring);
         }

@@ -119,8 +119,11 @@ Input Model::input(std::size_t i, Call call) const {
         in.is_holding = w_.requester == i + 1;
         for (std::size_t peer = 0; peer < kMachines && is_guarded(); ++peer) {
             in.silent |= has_bit(w_.hosts[i], peer) && m.view[peer] == 0 ? bit(peer) : Mask();
-            in.has_silent_seed |=
-                !setup_.do_seeds_refuse && !can_reach(i, peer) && w_.isolated_ticks >= kDetected;
+            const Machine& seed = w_.machines[peer];
+            const bool is_missed = seed.state != 0 && m.view[peer] == 0;
+            const bool is_silent = can_reach(i, peer) ? is_missed && seed.pause == Pause::Machine
+                                                      : is_missed || w_.isolated_ticks >= kDetected;
+            in.has_silent_seed |= is_silent && !setup_.do_seeds_refuse;
         }
     }
     return in;
@@ -209,6 +212,7 @@ void Model::cause(Action action) {
     Machine& m = w_.machines[i];
     --w_.events_left;
     w_.has_had_fault = w_.has_had_fault || (act > Act::Stop && act != Act::SlowRequest);
+    w_.has_split_brain |= is_guarded() && setup_.has_odd_one && w_.has_had_fault;
     if (act == Act::Start) {
         start(i);
     } else if (act == Act::Stop) {
@@ -279,10 +283,12 @@ void Model::end(std::size_t i) {
     note_departure(i);
     w_.machines[i] = {.lives = w_.machines[i].lives, .is_renamed = w_.machines[i].is_renamed};
     w_.left &= static_cast<Mask>(~bit(i));
+    w_.replaced[i] = 0;
     if (w_.requester == i + 1) {
         w_.requester = w_.request_ticks = w_.request_replicas = 0;
         w_.request_fingerprint = 0;
     }
+    gossip();
 }
 
 void Model::hear(std::size_t i, Mask news) {
@@ -297,12 +303,17 @@ void Model::advance(std::size_t i) {
     Machine& m = w_.machines[i];
     const bool was_absent = process(i).outputs.is_stuck_and_absent;
     const Mask had = process(i).has;
+    const std::uint32_t agreed = process(i).outputs.wire.report.agreed;
     m.state = processes.step(input(i, is_overdue(i) ? Call::WorkOverdue : Call::Advance));
     const ProcessState& p = process(i);
     if (p.outputs.is_stuck_and_absent && !was_absent) {
         check_stuck_loss(i);
     } else if (is_overdue(i) && !has_database() && (had & ~p.has) != 0) {
         check_eviction(i);  // A stuck instance evicts without `forget`.
+    }
+    if (const KeyReport& now = p.outputs.wire.report;
+        now.agreed != agreed && now.agreed == now.ring) {
+        note_agreement(i);
     }
     const auto is_discard = [](const Notice& one) {
         return one.kind == Notice::Kind::DiscardedAll;
@@ -379,6 +390,7 @@ void Model::end_callback(std::size_t i) {
         }
         if (p.work == Work::Kind::Take || p.work == Work::Kind::Forget) {
             value = 0;
+            w_.replaced[i] &= static_cast<Mask>(~bit(key));
         }
         for (std::size_t source = 0; source < kMachines && !has_database(); ++source) {
             const std::uint8_t fetched = w_.machines[source].values[key];

@@ -141,7 +141,8 @@ struct World {
     // Only if guarded: the peers with an instance, as each agent last knew; and who has left.
     std::array<Mask, kMachines> hosts = {};
     Mask left = 0;
-    std::array<std::uint8_t, 2> unused = {};
+    std::array<Mask, kMachines> replaced = {};  // the copies that an agreed ring has left out
+    std::array<std::uint8_t, 3> unused = {};
 
     bool operator==(const World& other) const;
 };
@@ -203,7 +204,9 @@ class Model {
     void tick(std::size_t i);
     void mark_absent(std::size_t i);
     void forgive_losses();
-    [[nodiscard]] std::uint8_t best_kept(std::size_t key) const;
+    [[nodiscard]] std::uint8_t best_kept(std::size_t key, bool counts_replaced) const;
+    void note_agreement(std::size_t i);
+    [[nodiscard]] bool misses_unknown_peer(std::size_t i) const;
     void check_guarded();
     void leave(std::size_t i);
     void gossip();

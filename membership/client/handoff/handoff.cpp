@@ -43,6 +43,10 @@ std::optional<Work> Handoff::advance(Time now,
 std::optional<Work> Handoff::next_work(Time now,
                                        const ServiceView& view,
                                        const std::vector<std::uint64_t>& held) {
+    if (s_.absence && has_history_without_keys()) {
+        begin_session();
+        detector_.begin_absence(s_);
+    }
     if (view.link.contact != Contact::Current) {
         return flush_alone(now, held);
     }
@@ -51,7 +55,11 @@ std::optional<Work> Handoff::next_work(Time now,
     }
     const bool was_unwatched = !is_session_shown() && detector_.has_returned(view.link);
     detector_.accept_link(view.link);
-    follow_view(now, view);
+    if (const bool has_lost_peer = follow_view(now, view);
+        has_lost_peer && has_history_without_keys()) {
+        begin_session();
+        return std::nullopt;
+    }
     if (was_unwatched || agreements_.lost_peer_while_absent(s_) ||
         !reconcile_agreements(now, s_, agreements_, notices_)) {
         discard_all();
@@ -85,7 +93,8 @@ std::optional<Work> Handoff::next_work(Time now,
     return work;
 }
 
-void Handoff::follow_view(Time now, const ServiceView& view) {
+// Returns true if a peer's session has gone from the view.
+bool Handoff::follow_view(Time now, const ServiceView& view) {
     if (const std::uint32_t shown = view.states.at(name_).report.run;
         shown != s_.published_session) {
         s_.published_session = shown;
@@ -126,8 +135,12 @@ void Handoff::follow_view(Time now, const ServiceView& view) {
         const auto peer = s_.peers.find(before.first);
         return peer == s_.peers.end() || peer->second.session != before.second.session;
     };
-    if (is_guarding() && std::any_of(known.begin(), known.end(), is_gone_now)) {
-        refetch_after_loss_of_peer(now);
+    const bool has_lost_peer = std::any_of(known.begin(), known.end(), is_gone_now);
+    if (has_lost_peer && is_guarding()) {
+        // The peer may have crashed before a fetch, and a new process on its port answered with
+        // nothing. The other sources don't make up for that if they were silent.
+        refetch(now);
+        must_verify = must_verify || !s_.round_pins.empty();  // The pins may have been its own.
     }
     if (config_.is_guarded && s_.has_weight(name_)) {
         agreements_.propose_founding(view.unix_ms);
@@ -136,6 +149,7 @@ void Handoff::follow_view(Time now, const ServiceView& view) {
         s_.begin_extra_round(now);
     }
     conflict_.update(s_, name_);
+    return has_lost_peer;
 }
 
 // Keys that requests still hold are pinned: left out of a whole handoff round. When a request has
@@ -200,6 +214,12 @@ std::optional<Work> Handoff::run_round(Time now,
                                                   : agreements_.agree_on_round(now, s_, name_))) {
         return std::nullopt;
     }
+    if (is_guarding()) {
+        refetch_from_returned_peers(now);
+    }
+    if (s_.step == Step::Draining) {
+        return std::nullopt;  // That has begun an extra round.
+    }
     if (needs_take()) {
         return planner_.begin_work(
             s_, is_any_due(s_, Work::Kind::Take) ? Work::Kind::Take : Work::Kind::Retake, held);
@@ -230,9 +250,31 @@ bool Handoff::yield_to_older_history(const ServiceView& view) {
     return is_yielding();
 }
 
-// The peer may have crashed before a fetch, and a new process on its port answered with nothing.
-// The other sources don't make up for that if they were silent.
-void Handoff::refetch_after_loss_of_peer(Time now) {
+// If the instances with its keys end, such a history must not prevail over a peer that has older
+// values, nor over a service that was founded anew.
+bool Handoff::has_history_without_keys() const {
+    const auto& ranges = s_.moving.ranges;
+    return config_.is_guarded && agreements_.latest() != 0 &&
+           !(s_.has_weight(name_) && s_.has_had_keys) &&
+           std::none_of(ranges.begin(), ranges.end(), [](const auto& range) { return range.has; });
+}
+
+// A new session may have fetched while an old replica was silent, and only a peer knew of that.
+void Handoff::refetch_from_returned_peers(Time now) {
+    const auto asked = std::exchange(s_.sources, {});
+    bool has_returned = false;
+    for (const auto& [name, peer] : s_.peers) {
+        if (!peer.is_late) {
+            s_.sources.insert(peer.session);
+            has_returned = has_returned || (peer.agreed != 0 && !asked.contains(peer.session));
+        }
+    }
+    if (has_returned) {
+        refetch(now);
+    }
+}
+
+void Handoff::refetch(Time now) {
     bool has_fetched = false;
     for (MovingRange& range : s_.moving.ranges) {
         range.must_refetch |= range.is_fetched;
@@ -460,8 +502,13 @@ std::optional<Work> Handoff::flush_alone(Time now, const std::vector<std::uint64
     return now < s_.ring_changed_at + own_limit() ? flush_unheld(held) : std::nullopt;
 }
 
-// Begins a new session. To the peers, that looks like a crash and a restart.
 void Handoff::discard_all() {
+    begin_session();
+    notices_.push_back({Notice::Kind::DiscardedAll});
+}
+
+// To the peers, this looks like a crash and a restart.
+void Handoff::begin_session() {
     const std::uint32_t id = session_id(short_hash(name_ + ' ' + std::to_string(s_.id)));
     agreements_.restart();
     quorum_ = {};
@@ -469,7 +516,6 @@ void Handoff::discard_all() {
     s_ = SessionState();
     s_.id = s_.published_session = id;
     s_.moving.mark_all_stale();
-    notices_.push_back({Notice::Kind::DiscardedAll});
 }
 
 void Handoff::on_work_overdue(Time now,

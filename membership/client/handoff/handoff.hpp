@@ -115,7 +115,7 @@ class Handoff {
     std::optional<Work> next_work(Time now,
                                   const ServiceView& view,
                                   const std::vector<std::uint64_t>& held);
-    void follow_view(Time now, const ServiceView& view);
+    bool follow_view(Time now, const ServiceView& view);
     void review_pins(Time now, const std::vector<std::uint64_t>& held);
     std::optional<Work> flush_unheld(const std::vector<std::uint64_t>& held);
     std::optional<Work> run_round(Time now,
@@ -131,7 +131,9 @@ class Handoff {
     [[nodiscard]] bool is_yielding() const { return wait_.kind == Wait::Kind::OlderHistory; }
 
     bool yield_to_older_history(const ServiceView& view);
-    void refetch_after_loss_of_peer(Time now);
+    [[nodiscard]] bool has_history_without_keys() const;
+    void refetch_from_returned_peers(Time now);
+    void refetch(Time now);
     void note_guarded_flush(const ServiceView& view);
     bool pass_guard(Time now, const ServiceView& view);
     bool confirm_and_agree(Time now, const ServiceView& view);
@@ -140,6 +142,7 @@ class Handoff {
     bool accept_view(Time now, const ServiceView& view);
     std::optional<Work> flush_alone(Time now, const std::vector<std::uint64_t>& held);
     void discard_all();
+    void begin_session();
 
     void renew_limit(Time now, const AgentLink& link);
     void abandon_work();

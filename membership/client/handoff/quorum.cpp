@@ -132,11 +132,14 @@ void Quorum::on_agreed(Time now,
         return;
     }
     const Round round = *found;
-    agreed_ = round.has_pins ? rings() : Rings();  // Pinned keys are still where they were.
-    add_ring(agreed_, round.ring);
+    // Pinned keys are still where they were, which a new session doesn't know.
+    if (!round.has_pins || !agreed_.empty()) {
+        agreed_ = round.has_pins ? rings() : Rings();
+        add_ring(agreed_, round.ring);
+    }
     later_.erase(later_.begin(), found + 1);
     was_out_of_contact_ = false;
-    knows_ring_ = true;
+    knows_ring_ = !agreed_.empty();
     // Guarded instances agree only when all new replicas have their keys. From then on, the new
     // owners may go on without this instance, so its other copies are needless, and may be stale.
     bool must_fetch = false;
@@ -197,6 +200,10 @@ Wait Quorum::find_wait(const SessionState& session, const ServiceView& view) con
                        ? Wait{Wait::Kind::LatePeer, missing}
                        : Wait{Wait::Kind::SilentMember,
                               std::string(member_in_instance_name(missing))};
+        }
+        // The agreement makes the silent owners discard their copies, also those of pinned keys.
+        if (!owners.silent.empty() && !session.round_pins.empty()) {
+            return {Wait::Kind::HeldKey, *owners.silent.begin()};
         }
     }
     // The old replicas must not evict a key that a new one hasn't fetched.

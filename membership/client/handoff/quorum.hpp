@@ -27,6 +27,7 @@ struct Wait {
         SilentMember,
         SilentSeed,
         LatePeer,
+        HeldKey,       // The name is that of a silent instance.
         OlderHistory,  // This instance must stay off the ring, and keeps its state.
     };
 
@@ -36,8 +37,8 @@ struct Wait {
 
 class Quorum {
   public:
-    // False until this session has taken part in an agreement, and while owners that have ended
-    // since may have agreed on a later ring without it.
+    // False until this session has taken part in an agreement without pins, and while owners that
+    // have ended since may have agreed on a later ring without it.
     [[nodiscard]] bool knows_ring() const { return knows_ring_; }
 
     void on_absence() { was_out_of_contact_ = true; }

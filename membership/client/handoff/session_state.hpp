@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -45,6 +46,8 @@ struct SessionState {
     MovingKeys moving;
     bool has_had_keys = false;
     std::map<std::string, Peer, std::less<>> peers;
+    // If guarded: the sessions that were present when it could last fetch.
+    std::set<std::uint32_t> sources;
     std::optional<Absence> absence;
 
     std::uint32_t first_round = 0;  // of `ring`

@@ -55,6 +55,8 @@ std::string text_of(const handoff::Wait& wait) {
                    " is silent. If it is lost for good, run memberctl forget " + wait.name;
         case Kind::LatePeer:
             return "its handoff waits: " + wait.name + " doesn't answer. If it hangs, restart it";
+        case Kind::HeldKey:
+            return "its handoff waits: a request still holds a key that " + wait.name + " may have";
         case Kind::OlderHistory:
             return "it was founded twice: " + wait.name +
                    " has older data. Save what you need from this process, then restart it";

@@ -86,8 +86,8 @@ class Quorum:
         self._agreed: dict[str, RingEpoch] = {}  # by text: the latest, and earlier ones that still have pinned keys
         self._later: list[Round] = []  # the rounds that it has flushed since
         self._was_out_of_contact = False  # since the latest agreement: absent, or without a quorum
-        # False until this session has taken part in an agreement, and while owners that have ended since may have
-        # agreed on a later ring without it.
+        # False until this session has taken part in an agreement without pins, and while owners that have ended since
+        # may have agreed on a later ring without it.
         self.knows_ring = False
 
     def on_absence(self) -> None:
@@ -119,9 +119,10 @@ class Quorum:
         found = next((one for one in self._later if one.version == version), None)
         if not (found and found.ring.owners):
             return
-        self._agreed = {**(self._rings() if found.has_pins else {}), found.ring.text: found.ring}
+        if self._agreed or not found.has_pins:
+            self._agreed = {**(self._rings() if found.has_pins else {}), found.ring.text: found.ring}
         del self._later[: self._later.index(found) + 1]
-        self._was_out_of_contact, self.knows_ring = False, True
+        self._was_out_of_contact, self.knows_ring = False, bool(self._agreed)
         must_fetch = False
         for one in session.moving.ranges:
             if found.are_all_guarded and not one.is_pinned and own_name not in found.ring.names(one.last):
@@ -142,6 +143,8 @@ class Quorum:
                 return Wait(WaitKind.LATE_PEER, missing)
             if missing:
                 return Wait(WaitKind.SILENT_MEMBER, member_of(missing))
+            if owners.silent and session.round_pins:
+                return Wait(WaitKind.HELD_KEY, owners.silent[0])
         if late := [name for name, peer in session.peers.items() if peer.is_late and name in session.ring.owners]:
             return Wait(WaitKind.LATE_PEER, late[0])
         return Wait() if self.knows_ring else find_wait_to_found(session, view)
