@@ -95,6 +95,19 @@ class Setup(Bucket):
         self.assertIn("this machine's clock is 30 minutes fast", self.setup_store(STORE)[1])
 
 
+class Jobs(Bucket):
+    def test_a_failure_counts_under_its_prefix_until_it_is_dismissed(self):
+        self.ports = [free_port()]
+        self.start_agent("ash", *self.ports)
+        job = "lock", "mail", "--store", f"{STORE}?prefix=staging", "--once", "1h", "--"
+        self.assertEqual(self.memberctl("ash", *job, "false")[0], 1)
+        self.assertEqual(list(self.storage.objects), ["/bucket/office/staging/mail.json"])
+        self.assertEqual(self.memberctl("ash", *job, "echo", "again"), (125, ""))
+
+        self.assertEqual(self.memberctl("ash", *job[:4], "--dismiss")[0], 0)
+        self.assertEqual(self.memberctl("ash", *job, "echo", "again"), (0, ""))
+
+
 class Failover(Bucket):
     def setUp(self):
         super().setUp()

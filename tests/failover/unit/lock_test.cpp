@@ -49,10 +49,11 @@ TEST(Lock, AHotStandbyOfAnotherClusterOnlyWaitsUntilTheNameIsReassigned) {
     SupervisorOptions standby;
     standby.is_hot = standby.lease.awaits_own_name = true;
     standby.lease.cluster = "prod";
+    const std::size_t key_count = cluster.store.entries.size();
     const FakeMachine& ash = cluster.add("ash", standby);
     cluster.pass(20s);
     EXPECT_TRUE(ash.runs_program() && !ash.serves() && !ash.outcome());
-    EXPECT_EQ(cluster.store.entries.size(), 1U);
+    EXPECT_EQ(cluster.store.entries.size(), key_count);
 
     cluster.store.write("cluster", "prod");
     cluster.pass(20s);
