@@ -220,6 +220,9 @@ Result<AgentResources> open_all(const AgentConfig& config,
     if (!stored) {
         return stored.error();
     }
+    if (!config.data_dir) {
+        load_silence(*files, config.runtime_dir, stored->state);
+    }
     Result<UsableKeys> keys = config.keys ? open_keyring(*config.keys, *log) : UsableKeys{};
     if (!keys) {
         return keys.error();

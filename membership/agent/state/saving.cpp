@@ -15,6 +15,19 @@ using namespace std::chrono_literals;
 constexpr Duration kSaveTimeout = 2s;
 constexpr std::size_t kChangesMax = 256;
 
+// An agent that stops without an instance with a handoff state leaves no program that waits.
+void save_silence_for_programs(AgentCore& core) {
+    const MemberInfo* const self = core.recorder.view().find(core.config.name);
+    const auto has_state = [](const ServiceInstance& instance) { return instance.keys.run != 0; };
+    const bool is_needed =
+        !core.is_stopping || (self != nullptr && std::ranges::any_of(self->services, has_state));
+    const Status saved =
+        save_silence(core.config.runtime_dir, is_needed ? core.saved : SavedState());
+    if (!saved) {
+        core.log->warn("a restart will forget the silent members: {}", saved.error().text);
+    }
+}
+
 }  // namespace
 
 Saving::Saving(AgentCore& core,
@@ -38,6 +51,9 @@ void Saving::advance() {
     std::vector<Replies::WhenSaved> answers = core_.replies.take_when_saved();
     const bool is_asked = std::exchange(core_.must_save, false) || !answers.empty();
     if (!file_) {
+        if (is_asked || core_.is_stopping) {
+            save_silence_for_programs(core_);
+        }
         for (const auto& [requester, answer] : answers) {
             core_.replies.reply(requester, answer);
         }

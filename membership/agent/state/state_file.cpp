@@ -1,6 +1,7 @@
 #include "membership/agent/state/state_file.hpp"
 
 #include <algorithm>
+#include <unistd.h>
 #include <utility>
 #include <vector>
 
@@ -228,6 +229,15 @@ bool decode_silence(std::string_view line, SavedState& state) {
     return true;
 }
 
+void load_silence_file(SavedFiles& files, const SavedFile& file, SavedState& state) {
+    files.load_lines(file, [&state](std::string_view text) {
+        const std::vector<TextLine> lines = text_lines(text);
+        return std::all_of(lines.begin(), lines.end(), [&state](const TextLine& line) {
+            return decode_silence(line.text, state);
+        });
+    });
+}
+
 // Decodes lines into `values`, however an editor has ended them.
 template <typename Value, typename DecodeLine>
 SavedFiles::Decode append_decoded(std::vector<Value>& values, DecodeLine decode) {
@@ -296,6 +306,21 @@ SavedFile declarations_file(const std::string& data_dir) {
     return {data_dir + "/declarations"};
 }
 
+void load_silence(SavedFiles& files, const std::string& directory, SavedState& state) {
+    load_silence_file(files, {directory + "/silence"}, state);
+}
+
+Status save_silence(const std::string& directory, const SavedState& state) {
+    const std::string path = directory + "/silence";
+    if (state.stateful_peers.empty()) {
+        ::unlink(path.c_str());
+        return Status();
+    }
+    FileDraft draft(path, 0640);
+    const Status written = draft.write(encode_silence(state));
+    return written ? draft.commit_without_sync() : written;
+}
+
 StateFile::StateFile(const std::string& data_dir, std::shared_ptr<SavedFiles> files)
     : files_(std::move(files)),
       state_{data_dir + "/state", SavedFile::Content::Essential},
@@ -348,12 +373,7 @@ void StateFile::load_side_files(SavedState& state) {
     const auto address_in = [](const TextLine& line) { return parse_endpoint(line.text); };
     files_->load_lines(addresses_.file, append_decoded(state.addresses, address_in));
     files_->load_lines(lost_.file, append_decoded(state.lost, decode_lost));
-    files_->load_lines(silence_.file, [&state](std::string_view text) {
-        const std::vector<TextLine> lines = text_lines(text);
-        return std::all_of(lines.begin(), lines.end(), [&state](const TextLine& line) {
-            return decode_silence(line.text, state);
-        });
-    });
+    load_silence_file(*files_, silence_.file, state);
     state.is_from_before_seeds = true;
     files_->load(seeds_.file, [&state](std::string_view text) {
         state.is_from_before_seeds = !decode_excused_seeds(text, state.excused_seeds);

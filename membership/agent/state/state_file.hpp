@@ -33,6 +33,11 @@ std::optional<SavedState> decode_state(std::string_view text);
 // The file with the declarations of all members.
 SavedFile declarations_file(const std::string& data_dir);
 
+// The file with the silent members and seeds. Without a data directory it is in the runtime
+// directory, because the programs that wait for those members outlive a restart of the agent.
+void load_silence(SavedFiles& files, const std::string& directory, SavedState& state);
+Status save_silence(const std::string& directory, const SavedState& state);
+
 class StateFile {
   public:
     // Does not access the disk yet. `files` is shared with the agent's other threads.

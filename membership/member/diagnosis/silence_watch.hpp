@@ -5,8 +5,8 @@
 // Silence::members has that peer, or the peer's own agent has ended the instance, or the peer has
 // left or was forgotten. Neither an expired record nor a restart of this agent changes that.
 //
-// Assumptions: the agent has a data directory, and learns the instances of a peer that has returned
-// within kListAwaited. It can't know of a peer that fell silent before the two first met.
+// Assumptions: the agent keeps its file `silence`, and learns the instances of a peer that has
+// returned within kListAwaited. It can't know of a peer that fell silent before the two first met.
 #pragma once
 
 #include <map>
