@@ -4,6 +4,8 @@
 #include <csignal>
 #include <utility>
 
+#include "membership/member/core/forget_member.hpp"
+
 namespace memberd {
 namespace {
 
@@ -57,6 +59,18 @@ void EmbeddedMember::leave() {
     if (!core.is_stopping) {
         member.departure.on_signal(SIGINT);  // This signal makes an agent leave.
     }
+}
+
+Status EmbeddedMember::forget(const std::string& name) {
+    const bool was_silent = member.silence.forget(name);
+    const MemberInfo* const listed = core.recorder.view().find(name);
+    const bool was_known =
+        listed == nullptr ? member.absent.forget(name) : forget_member(core, *listed);
+    if (!was_silent && !was_known) {
+        return Error{ErrorCode::NotFound, name + " is neither a silent member nor a silent seed"};
+    }
+    member.cordons.forget(name);
+    return Status();
 }
 
 // Unlike an agent, an embedded member asks for no evidence, and is no witness for leases.

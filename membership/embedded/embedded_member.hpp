@@ -45,6 +45,9 @@ class EmbeddedMember final : private LoopHooks {
     // Begins to leave the cluster. The peers have learned of it when has_ended() is true.
     void leave();
 
+    // Cluster::forget(). Fails unless `name` is a silent member or seed.
+    Status forget(const std::string& name);
+
     // True if the member has left or failed. AgentCore::failure has the reason for a failure.
     [[nodiscard]] bool has_ended() const { return member.departure.exit_code().has_value(); }
 

@@ -20,7 +20,6 @@
 #include "membership/addons/keys/rotation/key_rotation.hpp"
 #include "membership/embedded/embedded_member.hpp"
 #include "membership/member/bootstrap/initial_sync.hpp"
-#include "membership/member/core/forget_member.hpp"
 #include "membership/member/machine_network.hpp"
 #include "membership/os/resolver.hpp"
 
@@ -333,28 +332,21 @@ Status JoinedSource::forget(const std::string& name) {
         return Error{ErrorCode::Unavailable, refused};
     }
     // Shared, because the member's thread may run it after this call has given up.
-    const auto task = std::make_shared<std::packaged_task<bool()>>([this, name] {
-        ClusterMember& member = running_->member->member;
-        const bool was_silent = member.silence.forget(name);
-        const MemberInfo* const listed = member.core.recorder.view().find(name);
-        const bool was_known =
-            listed == nullptr ? member.absent.forget(name) : forget_member(member.core, *listed);
-        if (was_silent || was_known) {
-            member.cordons.forget(name);
+    const auto task = std::make_shared<std::packaged_task<Status()>>([this, name] {
+        Status status = running_->member->forget(name);
+        if (status) {
             running_->rotation->forget(name);
         }
-        return was_silent || was_known;
+        return status;
     });
-    std::future<bool> result = task->get_future();
+    std::future<Status> result = task->get_future();
     running_->inbox->put([task] { (*task)(); });
     work(0ms);
     if (result.wait_for(is_driven() ? Duration::zero() : kForgetTimeout) !=
         std::future_status::ready) {
         return Error{ErrorCode::Unavailable, name_ + " doesn't answer"};
     }
-    return result.get()
-               ? Status()
-               : Error{ErrorCode::NotFound, name + " is neither a silent member nor a silent seed"};
+    return result.get();
 }
 
 void JoinedSource::watch(int fd) {

@@ -395,6 +395,12 @@ class World::Network::NodeSource final : public ClusterSource {
         return std::chrono::steady_clock::time_point(network_.now.time_since_epoch());
     }
 
+    Status forget(const std::string& name) override {
+        const std::string refused = refusal();
+        return refused.empty() ? node()->member->forget(name)
+                               : Status(Error{ErrorCode::Unavailable, refused});
+    }
+
     int connect() override { return program_end_.release(); }
 
     [[nodiscard]] bool is_driven() const override { return true; }
