@@ -1,4 +1,4 @@
-"""Unmodified programs give up their keys while their check fails, or they stop. State of keep() outlasts its agent.
+"""Unmodified programs give up their keys while their check fails, or they stop. A slow starter gets no requests.
 
 work_test.py MEMBERD MEMBERCTL
 """
@@ -11,7 +11,7 @@ import time
 import unittest
 
 from tests.support import LIBRARY
-from tests.support.agents import Node, agent_command, agent_folder, free_ports
+from tests.support.agents import NodeWithFiles, agent_folder, free_ports
 from tests.support.instances import serve, start
 from tests.support.waits import wait_until
 
@@ -20,6 +20,17 @@ import memberd
 
 MEMBERD, MEMBERCTL = sys.argv.pop(1), sys.argv.pop(1)
 SLOW_STOP = "import signal, sys, time; signal.signal(15, signal.SIG_IGN); open(sys.argv[1], 'w'); time.sleep(60)"
+SLOW_START = """
+import signal, socket, sys
+sys.path.insert(0, sys.argv[1])
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+import memberd
+cluster = memberd.connect(sys.argv[2])
+me = cluster.serve("web", int(sys.argv[3]))
+signal.sigwait([signal.SIGUSR1])
+server = socket.create_server(("127.0.0.1", int(sys.argv[3])))
+signal.pause()
+"""
 
 
 class Work(unittest.TestCase):
@@ -27,21 +38,17 @@ class Work(unittest.TestCase):
         self.folder = pathlib.Path(self.enterContext(agent_folder()))
         self.stack = self.enterContext(contextlib.ExitStack())
         ports = free_ports(2)
-        commands = {
-            name: agent_command(MEMBERD, str(self.folder), name, port, ports[0])
-            for name, port in zip(("ash", "birch"), ports)
-        }
-        self.ash, self.birch = (
-            self.stack.enter_context(Node(name, f"{self.folder}/{name}", command, MEMBERCTL))
-            for name, command in commands.items()
-        )
+        nodes = [NodeWithFiles(name, self.folder / name, MEMBERD, MEMBERCTL) for name in ("ash", "birch")]
+        for node, port in zip(nodes, ports):
+            node.configure(self.folder, port, ports[0])
+        self.ash, self.birch = map(self.stack.enter_context, nodes)
         serve(self.stack, self.birch, "work")
 
-    def await_weights(self, *wanted):
-        def weights():
-            return [one["weight"] > 0 for one in self.birch.instances("work")]
+    def weights(self):
+        return [one["weight"] > 0 for one in self.birch.instances("work")]
 
-        wait_until(lambda: weights() == list(wanted), f"birch sees the owners {wanted}", pause_s=0.1)
+    def await_weights(self, *wanted):
+        wait_until(lambda: self.weights() == list(wanted), f"birch sees the owners {wanted}", pause_s=0.1)
 
     def run_work(self, *options):
         started = self.folder / "started"
@@ -59,6 +66,39 @@ class Work(unittest.TestCase):
         self.await_weights(False, True)
         sick.unlink()
         self.await_weights(True, True)
+
+    def test_the_keys_of_a_service_file_move_after_its_hold_and_stay_away_at_a_restart_of_the_agent(self):
+        sick = self.folder / "sick"
+        check = f'{{command = "test ! -e {sick}", every = "200ms", timeout = "5s"}}'
+        (self.ash.files / "work.toml").write_text(f'service = "work"\nhold = "2s"\ncheck = {check}\n')
+        self.ash.reload()
+        self.await_weights(True, True)
+        began = time.monotonic()
+        sick.touch()
+        self.await_weights(False, True)
+        self.assertGreater(time.monotonic() - began, 2)
+
+        self.ash.stop_agent(signal.SIGUSR1)
+        self.ash.start_agent()
+        end = time.monotonic() + 3
+        while time.monotonic() < end:
+            self.assertEqual(self.weights(), [False, True])
+            time.sleep(0.2)
+        sick.unlink()
+        self.await_weights(True, True)
+
+    def test_a_slow_starter_gets_no_requests_until_it_listens_or_no_other_instance_is_ready(self):
+        other, port = serve(self.stack, self.birch, "web"), free_ports(1)[0]
+        slow = start(self.stack, sys.executable, "-c", SLOW_START, LIBRARY, self.ash.runtime_dir, str(port))
+        time.sleep(12)
+        self.assertEqual(self.birch.states("web"), {"ash": "unhealthy", "birch": "ready"})
+
+        other.kill()
+        self.ash.wait_for("web", "the only instance is presumed to listen", member="ash", state="ready")
+        serve(self.stack, self.birch, "web")
+        self.ash.wait_for("web", "it gives way to an instance that listens", member="ash", state="unhealthy")
+        slow.send_signal(signal.SIGUSR1)
+        self.ash.wait_for("web", "it listens", member="ash", state="ready", reason="")
 
     def test_run_gives_up_its_keys_when_it_passes_on_sigterm(self):
         process = self.run_work("--drain-before-stop", "3s")

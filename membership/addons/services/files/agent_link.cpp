@@ -72,8 +72,9 @@ short AgentLink::events() const {
                                                                           : POLLIN);
 }
 
+// While a connection is open, `retry_at_` is in the past, so a change is sent at once.
 Instant AgentLink::wake_at() const {
-    return !requests_ && has_news() ? retry_at_ : kNever;
+    return has_news() && (!requests_ || requests_->is_ready()) ? retry_at_ : kNever;
 }
 
 std::string AgentLink::take_message() {
