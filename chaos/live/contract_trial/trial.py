@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import pathlib
 import select
 import time
@@ -23,15 +24,18 @@ RECORDED_WHEN_DONE = ("heal", "link_up", "thaw", "set_tag", "resume_instance")
 
 
 class Trial:
-    def __init__(self, plan: Plan, programs: pathlib.Path, logs: pathlib.Path, probes: dict[str, list[str]]) -> None:
-        """`probes` has the command of each library, or is empty."""
+    def __init__(
+        self, plan: Plan, programs: list[pathlib.Path], logs: pathlib.Path, probes: dict[str, list[str]]
+    ) -> None:
+        """The machines take the `programs` in turn. `probes` has the command of each library, or is empty."""
         self.plan = plan
         self.records: list[Record] = []
         self.switch = Switch(len(plan.names))
         self.switch.fix_neighbours()
-        run(f"{programs}/memberd", "--generate-key", KEYS)
+        run(f"{programs[0]}/memberd", "--generate-key", KEYS)
         self.machines = {
-            name: Machine(name, self.switch, programs, logs, self.records, plan.values[name]) for name in plan.names
+            name: Machine(name, self.switch, folder, logs, self.records, plan.values[name])
+            for name, folder in zip(plan.names, itertools.cycle(programs))
         }
         for machine in self.machines.values() if plan.phi_threshold > 8 else ():
             machine.set_phi_threshold(plan.phi_threshold)
