@@ -87,6 +87,15 @@ Result<Stored> open_data_dir(const std::string& directory,
     return stored;
 }
 
+Result<Stored> open_stored(const AgentConfig& config, const std::shared_ptr<SavedFiles>& files) {
+    if (config.data_dir) {
+        return open_data_dir(*config.data_dir, files);
+    }
+    Stored stored;
+    load_silence(*files, config.runtime_dir, stored.state);
+    return stored;
+}
+
 Result<UsableKeys> open_keyring(const std::string& directory, spdlog::logger& log) {
     Result<UsableKeys> keys = load_usable_keys(directory);
     if (keys) {
@@ -216,12 +225,9 @@ Result<AgentResources> open_all(const AgentConfig& config,
     if (!directory) {
         return directory.error();
     }
-    Result<Stored> stored = config.data_dir ? open_data_dir(*config.data_dir, files) : Stored{};
+    Result<Stored> stored = open_stored(config, files);
     if (!stored) {
         return stored.error();
-    }
-    if (!config.data_dir) {
-        load_silence(*files, config.runtime_dir, stored->state);
     }
     Result<UsableKeys> keys = config.keys ? open_keyring(*config.keys, *log) : UsableKeys{};
     if (!keys) {

@@ -61,7 +61,7 @@ class Servers(unittest.TestCase):
                 time.sleep(cls.fetch_delay_s)
                 cls.fetched.update(get(source.port))
 
-        cls.heir = cluster.keep("game", 0, take=take)
+        cls.heir = cluster.keep("game", 0, take=take, may_lose_writes=True)
 
     def until(self, condition):
         wait_until(condition, self.log, LIMIT_S)
