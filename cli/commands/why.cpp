@@ -27,21 +27,12 @@ bool is_known_service(const Case& about, const std::string& name) {
            !terms_of(name, about.history).empty();
 }
 
-Error unknown_member(const Case& about, const std::string& name, Error error) {
-    if (is_known_service(about, name)) {
-        error.text = "no member " + printable(name) +
-                     " is listed here; for the service, use: memberctl why --service " +
-                     printable(shell_word(name));
-    }
-    return error;
-}
-
 }  // namespace
 
 int run_why(Session& session) {
     const Options& options = session.options();
     if (!options.why.service.empty()) {
-        return run_why_service(session);
+        return run_why_service(session, options.why.service);
     }
     Case about;
     const Result<Document> why =
@@ -54,7 +45,7 @@ int run_why(Session& session) {
                                {"state", nullptr},
                                {"evidence", Document::array()}};
     const bool is_listed = !text_at(about.why, "state").empty();
-    if (!session.is_json()) {
+    if (!session.is_json() || !why) {
         // Only the impact of a loss needs the instances, and only an unknown name the status.
         auto overview =
             session.overview(text_at(about.why, "state") == "alive"
@@ -79,7 +70,9 @@ int run_why(Session& session) {
         about.why["name"] = text_at(former, "name");
         about.why["last_listed"] = former;
     } else if (!why) {
-        return session.fail(unknown_member(about, options.why.member, why.error()));
+        return is_known_service(about, options.why.member)
+                   ? run_why_service(session, options.why.member)
+                   : session.fail(why.error());
     }
     return session.print(
         about.why, why_text(about, options.why.verbose, os_wall_time(), session.console().look()));

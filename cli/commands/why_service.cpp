@@ -509,8 +509,8 @@ std::string why_service_text(const ServiceCase& about, WallTime now, const Look&
            timed_lines_text(timeline_of(has_one_lease ? in_causal_order(terms) : terms), now, look);
 }
 
-int run_why_service(Session& session) {
-    ServiceCase about{session.options().why.service, std::nullopt, Document::array()};
+int run_why_service(Session& session, const std::string& service) {
+    ServiceCase about{service, std::nullopt, Document::array()};
     auto history = ask_for_history(session);
     if (!history) {
         return session.fail(history.error());

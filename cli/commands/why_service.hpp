@@ -29,6 +29,6 @@ std::vector<Term> terms_of(const std::string& service, const Document& history);
 
 std::string why_service_text(const ServiceCase& about, WallTime now, const Look& look);
 
-int run_why_service(Session& session);
+int run_why_service(Session& session, const std::string& service);
 
 }  // namespace memberd::ctl

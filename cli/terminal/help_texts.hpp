@@ -172,7 +172,8 @@ inline constexpr CommandHelp kWhy{
        memberctl why --service SERVICE
 
 Explains what happened to a member, with a short timeline. A member that the cluster has forgotten
-is explained for as long as `memberctl events` has its death or its leave.
+is explained for as long as `memberctl events` has its death or its leave. If no member has this
+NAME but a service does, it explains the service, as --service does.
 
   Cause        why it failed, as far as its observers could see
   Agreed       how many of its observers accused it
@@ -258,6 +259,10 @@ inline constexpr CommandHelp kForget{
 Removes members that are dead or have left from the lists of all members. Their service files no
 longer count for the status, and no key rotation waits for them. Exit code 1 if one of them is
 unknown or still in the cluster; the others are forgotten nevertheless.
+
+A service of keep() or `run --each` that waits for such a member goes on without it. NAME may also
+be a member that is no longer listed, or the address of a silent seed. If it still runs, writes may
+be lost.
 
 Warns if this agent sees no majority: the members may then be running beyond a partition.
 

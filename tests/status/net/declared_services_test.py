@@ -418,7 +418,7 @@ def test_why_tells_the_truth_about_a_service_without_a_lease(cluster):
         None,
         None,
     ]
-    assert "memberctl why --service web" in ash.ctl("why", "web").stderr
+    assert ash.ctl("why", "web").stdout.startswith("web is ready on ash.")
 
     status, members = ash.ctl("status", "--wide"), ash.ctl("members", "--wide")
     assert (status.returncode, status.stderr.count("\n"), members.stderr) == (0, 1, ""), (status, members)
