@@ -121,10 +121,10 @@ bool end_units(Session& session,
     const Instant keep_at = os_now() + kAwaitDisks;
     for (Instant look_at = os_now() + kLookAtSurvivors; !left.kill(os_now());) {
         ::usleep(10'000);
+        keeper.keep(units::find_stop_command(left.unit_state()));
         if (os_now() >= keep_at && !disks->unit_in_use().empty()) {
             keeper.keep("the file system of " + disks->unit_in_use() + " is still in use");
         }
-        keeper.keep(units::find_stop_command(left.unit_state()));
         if (os_now() >= look_at) {
             look_at = os_now() + kLookAtSurvivors;
             const std::string disk = disks->find_mounted(left.unit_state());

@@ -36,7 +36,8 @@ class UnitPair(unittest.TestCase):
         form_cluster(cls.ash, cls.elm)
         cls.elm.must("memberctl", "setup", "--store")
         # A candidate whose unit runs already doesn't wait for other candidates.
-        cls.ash.must("systemctl", "start", *cls.units)
+        if cls.units:
+            cls.ash.must("systemctl", "start", *cls.units)
         cls.offer(cls.ash, cls.units)
         for name in cls.units:
             cls.expect_on(cls.ash, name)

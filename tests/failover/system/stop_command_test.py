@@ -69,7 +69,8 @@ class StopCommand(unit_pair.UnitPair):
         self.assertEqual([file.name for file in self.elm.root.glob("srv/*.fenced")], ["fenced.fenced"])
         time.sleep(3)
         self.assertEqual(self.starts(self.elm, "awaited"), [])
-        self.assertIn("the ExecStop= of awaited.service has not finished", self.elm.log("memberd-unit@awaited"))
+        self.assertIn("it has not ended on ash", self.elm.log("memberd-unit@awaited"))
+        self.assertIn("the ExecStop= of fenced.service has not finished", self.elm.log("memberd-unit@fenced"))
 
     def step_a_hanging_exec_stop_delays_neither_the_kill_nor_the_unmount(self):
         self.assertEqual(self.show(self.ash, "awaited", "SubState"), "stop")
