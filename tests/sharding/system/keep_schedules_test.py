@@ -250,9 +250,10 @@ def main():
         root = build_release().parents[1]
         released = Version(root / "build/release/bin", root / "membership/python", is_release=True)
     enter_own_world()
-    with tempfile.TemporaryDirectory(prefix="memberd-lists-", dir="/dev/shm") as folder:
-        today = Version(options.programs, LIBRARY, is_release=False)
-        counts, failures = run_seeds(options, pathlib.Path(folder), today, released)
+    with tempfile.TemporaryDirectory(prefix="memberd-lists-", dir="/dev/shm") as name:
+        folder = pathlib.Path(name)
+        today = Version(options.programs, LIBRARY, is_release=False).compiled_in(folder / "today")
+        counts, failures = run_seeds(options, folder, today, released and released.compiled_in(folder / "released"))
     for event, count in sorted(counts.items()):
         print(f"{count:8} {event}")
     losses = sorted(seed for seed, error in failures.items() if isinstance(error, Loss))

@@ -4,6 +4,7 @@ Requires enter_own_world(). A machine is a network namespace. The clients reach 
 """
 
 import collections
+import compileall
 import contextlib
 import ctypes
 import dataclasses
@@ -11,6 +12,7 @@ import itertools
 import json
 import os
 import pathlib
+import shutil
 import signal
 import socket
 import subprocess
@@ -43,6 +45,12 @@ class Version:
     programs: pathlib.Path
     library: pathlib.Path
     is_release: bool  # It has no list_store in C++, and its Python library misses a SIGTERM that another thread takes.
+
+    def compiled_in(self, folder):
+        """With a copy of the library, because each start would otherwise compile that again."""
+        shutil.copytree(self.library / "memberd", folder / "memberd")
+        compileall.compile_dir(folder, quiet=1)
+        return dataclasses.replace(self, library=folder)
 
 
 def ask(address, *request, port=PORT, timeout=5):
@@ -85,8 +93,6 @@ class Machine:
 
     def spawn(self, log, *command):
         variables = {"MEMBERD_RUNTIME_DIR": f"{self.folder}/run", "PYTHONPATH": str(self.version.library)}
-        # Each start would otherwise compile the library again.
-        variables |= {"PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": f"{self.folder.parents[1]}/bytecode"}
         with (self.folder / log).open("a") as output:
             return subprocess.Popen(
                 [*self.space.inside, *map(str, command)], env=os.environ | variables, stdout=output, stderr=output
