@@ -301,7 +301,7 @@ def documents(state):
         "problem_kind": state if state in PROBLEMS else None,
         "seeds": [{"address": "store-1.example.org:7747"}],
     }
-    restarted = {**members[-1], "id": "0"}
+    restarted = {**members[-1], "id": "0", "services": [{**one, "state": "ready"} for one in members[-1]["services"]]}
     events = [
         {
             "seq": 1,

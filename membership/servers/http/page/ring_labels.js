@@ -4,7 +4,7 @@
 const NARROW_PX = 560;
 const LABEL_GAP_PX = 8;
 const LETTERS_MIN_PX = 11;
-const ROWS_MAX = 3;
+const ROWS_MAX = 4;
 const LINE_HEIGHT = 1.25;
 
 const font_of_line = ({size, kind}) => font_of(size, kind ? 650 : 400);
