@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "cli/terminal/find_agent.hpp"
+#include "membership/client/subscription/client_internals.hpp"
 
 namespace memberd::ctl {
 namespace {
@@ -56,6 +57,10 @@ handoff::AgentLink LineAgent::link() const {
                             std::chrono::steady_clock::now() < client_->heard_at() + kViewTrusted;
     return {is_current ? handoff::Contact::Current : handoff::Contact::Silent,
             absences_.return_count(), view().epoch()};
+}
+
+Duration LineAgent::takeover_time() const {
+    return (client_ ? ClientInternals::takeover_times(*client_) : TakeoverTimes()).hung;
 }
 
 Instant LineAgent::wake_at(Instant now) const {

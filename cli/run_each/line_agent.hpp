@@ -34,6 +34,9 @@ class LineAgent {
         return takeover_.has_service(service);
     }
 
+    // How long the peers tolerate the silence of this machine at most.
+    [[nodiscard]] Duration takeover_time() const;
+
     [[nodiscard]] int descriptor() const { return client_ ? client_->fd() : -1; }
 
     [[nodiscard]] Instant wake_at(Instant now) const;

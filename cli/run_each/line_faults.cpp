@@ -31,7 +31,7 @@ std::string LineFaults::update(Instant now, const LineCondition& condition) {
         return condition.obstacle;
     }
     if (condition.rests) {
-        return "its work items all keep failing: other machines have them for now";
+        return "its work items all keep failing: it leaves them to other machines for now";
     }
     if (failing > 0) {
         return fmt::format("its work items keep failing: {} of the {} there", failing,

@@ -17,9 +17,7 @@ struct Sharers {
     std::size_t suspected = 0;
     std::set<std::string> silent;
 
-    [[nodiscard]] std::size_t reached() const { return answering + suspected; }
-
-    [[nodiscard]] std::size_t total() const { return reached() + silent.size(); }
+    [[nodiscard]] std::size_t total() const { return answering + suspected + silent.size(); }
 };
 
 Sharers count_sharers(const View& view, const std::string& service) {
@@ -39,23 +37,20 @@ Sharers count_sharers(const View& view, const std::string& service) {
     return sharers;
 }
 
-// A reason is cut after 160 bytes, so these leave room for a long name.
-std::string minority_text(const Sharers& sharers) {
-    return fmt::format(
-        "its work items are stopped: it reaches {} of {} machines. If one is lost, run `memberctl "
-        "forget {}`",
-        sharers.reached(), sharers.total(), shell_word(*sharers.silent.begin()));
+// A reason is cut after 160 bytes, so the texts leave room for a long name.
+std::string remedy_for(const std::string& silent) {
+    return fmt::format(". If one is lost, run `memberctl forget {}`", shell_word(silent));
 }
 
-std::string silent_seed_text(const std::string& seed) {
-    return fmt::format(
-        "its work items wait: a seed is silent. If it is lost, run `memberctl forget {}`",
-        shell_word(seed));
+std::string minority_text(const Sharers& sharers) {
+    return fmt::format("its work items are stopped: it reaches {} of {} machines{}",
+                       sharers.answering, sharers.total(),
+                       sharers.silent.empty() ? "" : remedy_for(*sharers.silent.begin()));
 }
 
 }  // namespace
 
-void LineQuorum::update(Instant now, const View& view) {
+void LineQuorum::update(Instant now, const View& view, Duration takeover_time) {
     if (view.epoch() == 0) {
         return;
     }
@@ -63,20 +58,24 @@ void LineQuorum::update(Instant now, const View& view) {
         found_at_ = now + LineOwner::kFinding;
     }
     const Sharers sharers = count_sharers(view, service_);
-    const bool is_minority = 2 * sharers.reached() < sharers.total();
     const bool is_removed = view.problem().kind == ProblemKind::Removed;
     const bool seeks_cluster = view.silence().seeks_cluster && !view.silence().seeds.empty();
-    stops_at_ = is_minority || is_removed
-                    ? std::min(stops_at_, std::max(found_at_, now + kStopAfter))
-                    : kNever;
+    const bool is_minority = 2 * sharers.answering < sharers.total();
+    const bool is_certain = 2 * (sharers.answering + sharers.suspected) < sharers.total();
+    // An agent that is cut off only suspects its peers for 20 s or more, while they declare it dead
+    // within seconds. So a suspicion counts too, once the peers must have taken over.
+    const auto deadline = [&](bool applies, Instant earlier, Duration wait) {
+        return applies ? std::min(earlier, std::max(found_at_, now + wait)) : kNever;
+    };
+    deaths_count_at_ = deadline(is_certain || is_removed, deaths_count_at_, kStopAfter);
+    suspicions_count_at_ = deadline(is_minority, suspicions_count_at_, takeover_time);
     complains_at_ = seeks_cluster ? found_at_ : kNever;
-    // A machine that is being cut off declares its peers dead one by one, and must not start the
-    // items of the first while it only suspects the others.
-    const bool must_wait = 2 * sharers.answering < sharers.total() || is_removed || seeks_cluster;
+    const bool must_wait = is_minority || is_removed || seeks_cluster;
     starts_at_ = must_wait ? kNever : std::min(starts_at_, now + kStartAfter);
     obstacle_ = is_minority     ? minority_text(sharers)
                 : is_removed    ? "its work items are stopped: the cluster has declared it dead"
-                : seeks_cluster ? silent_seed_text(view.silence().seeds.front())
+                : seeks_cluster ? "its work items wait: a seed is silent" +
+                                      remedy_for(view.silence().seeds.front())
                                 : "";
 }
 

@@ -25,17 +25,20 @@ class LineQuorum {
 
     explicit LineQuorum(std::string service) : service_(std::move(service)) {}
 
-    // Call this after each change of the view.
-    void update(Instant now, const View& view);
+    // Call this after each change of the view. After `takeover_time`, the peers of a silent machine
+    // have started its items.
+    void update(Instant now, const View& view, Duration takeover_time);
 
     [[nodiscard]] bool may_start(Instant now) const { return now >= starts_at_; }
 
-    [[nodiscard]] bool must_stop(Instant now) const { return now >= stops_at_; }
+    [[nodiscard]] bool must_stop(Instant now) const {
+        return now >= std::min(deaths_count_at_, suspicions_count_at_);
+    }
 
     // Why no item runs or starts here, as a reason for the status screen. Empty: they do, or the
     // wait is still short.
     [[nodiscard]] std::string obstacle(Instant now) const {
-        return now >= std::min(stops_at_, complains_at_) ? obstacle_ : "";
+        return must_stop(now) || now >= complains_at_ ? obstacle_ : "";
     }
 
   private:
@@ -43,7 +46,8 @@ class LineQuorum {
     std::uint64_t epoch_ = 0;  // the agent's run
     Instant found_at_;         // when that run should know all peers at the latest
     Instant starts_at_;
-    Instant stops_at_ = kNever;
+    Instant deaths_count_at_ = kNever;      // set while most machines are silent
+    Instant suspicions_count_at_ = kNever;  // set while most are silent or suspect
     Instant complains_at_ = kNever;
     std::string obstacle_;
 };

@@ -151,7 +151,7 @@ class EachLine {
         peers_ = failover::find_peers(view, service_, name_, digest_);
         if (handoff_) {
             handoff_->on_view(view, service_, name_);
-            quorum_.update(now, view);
+            quorum_.update(now, view, agent_.takeover_time());
         }
         share_.clear();
         condition_.owned = 0;

@@ -39,9 +39,16 @@ class WorkItemsCase(unittest.TestCase):
     def start_agents(self, *names):
         ports = free_ports(len(names))
         commands = [agent_command(self.memberd, str(self.root), *pair, ports[0]) for pair in zip(names, ports)]
-        nodes = [self.add_node(*pair) for pair in zip(names, commands)]
+        nodes = [
+            self.add_node(name, [*words, "--data-dir", f"{self.root}/{name}.data"])
+            for name, words in zip(names, commands)
+        ]
         self.await_cluster(nodes)
         return nodes
+
+    def start_again(self, node):
+        node.agent.stdout.close()
+        node.start_agent()
 
     def await_cluster(self, nodes):
         def is_whole(node):

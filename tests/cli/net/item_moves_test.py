@@ -99,12 +99,25 @@ class Moves(WorkItemsCase):
         wait_until(lambda: "birch" in ash.states("work"), "it is back")
         time.sleep(1)
         birch.stop_agent(signal.SIGUSR1)
-        birch.agent.stdout.close()
-        birch.start_agent()
+        self.start_again(birch)
         time.sleep(3)
         self.assertEqual(self.journal.read_text(), before)
         birch.ctl("maintenance", "off")
         self.await_shared("ash", "birch")
+
+    def test_an_agent_that_leaves_hands_off_the_items_first(self):
+        ash, birch = self.start_agents("ash", "birch")
+        self.share(ash)
+        self.share(birch)
+        self.await_shared("ash", "birch")
+        birch.stop_agent()
+        self.await_shared("ash")
+        ash.stop_agent()
+        wait_until(lambda: not self.items_of("ash"), "a machine that has left runs no item")
+        self.start_again(ash)
+        self.start_again(birch)
+        self.await_shared("ash", "birch")
+        self.expect_no_overlap()
 
     def test_with_a_hold_the_items_wait_for_a_restart(self):
         ash, birch = self.start_agents("ash", "birch")
@@ -156,6 +169,7 @@ class Faults(WorkItemsCase):
         for node in ash, birch:
             self.await_fault(node, "its work items keep failing on ash: 2 of the 24 there")
         self.assertIn("keep failing (exit code 3): camera-3, camera-7", ash.ctl("why", "work").stdout)
+        self.assertEqual(ash.ask("why", "work")["failing_items"][0]["names"], "camera-3, camera-7")
         self.assertNotIn("camera-3", birch.ctl("why", "work").stdout + birch.ctl("members", "--json").stdout)
         broken.unlink()
         wait_until(lambda: "keep failing" not in birch.ctl().stdout, "the fault ends", 60)

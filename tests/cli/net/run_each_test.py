@@ -152,7 +152,7 @@ def test_lookup(machines, lines):
 
 def test_restart_of_agent(machine, machines, lines):
     before = machine.running()
-    for number in (signal.SIGTERM, signal.SIGKILL):
+    for number in (signal.SIGUSR1, signal.SIGKILL):
         machine.agent.send_signal(number)
         machine.agent.wait()
         time.sleep(0.3)

@@ -49,7 +49,7 @@ class Partition(WorkItemsCase):
         (_, _, cedar), _ = self.share_among(NAMES)
         own = self.items_of("cedar")
         self.cut("cedar")
-        self.await_shared("ash", "birch", limit_s=60)
+        self.await_shared("ash", "birch", limit_s=18)  # before cedar shows its peers as dead
         self.await_fault(cedar, "its work items are stopped on cedar: it reaches 1 of 3 machines")
         self.assertLessEqual(self.replay()[1], set(own), "the smaller side has started no further item")
 

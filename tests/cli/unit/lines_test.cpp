@@ -184,27 +184,44 @@ TEST_F(LinesOf, AMachineStopOnlyWhileItReachesFewerThanHalf) {
         return seen;
     };
     LineQuorum quorum("web");
-    quorum.update(kStart, view("a", all));
+    quorum.update(kStart, view("a", all), 7s);
     const Instant cut = kStart + 1min;
 
-    quorum.update(cut, with_silent(view("a", {"a", "b"}), {"c", "d"}));
+    quorum.update(cut, with_silent(view("a", {"a", "b"}), {"c", "d"}), 7s);
     EXPECT_TRUE(quorum.may_start(cut));
     EXPECT_FALSE(quorum.must_stop(cut + 1h)) << "equal halves go on";
 
-    quorum.update(cut, with_silent(view("a", {"a", "b"}, {"f", "g"}), {"c", "d", "e"}));
+    quorum.update(cut, with_silent(view("a", {"a", "b"}, {"f", "g"}), {"c", "d", "e"}), 7s);
     EXPECT_FALSE(quorum.may_start(cut));
     EXPECT_FALSE(quorum.must_stop(cut + LineQuorum::kStopAfter - 1ms));
     EXPECT_TRUE(quorum.must_stop(cut + LineQuorum::kStopAfter)) << "idle members don't count";
     EXPECT_NE(quorum.obstacle(cut + 1min).find("`memberctl forget c`"), std::string::npos);
 
-    quorum.update(cut + 1min, view("a", all));
+    quorum.update(cut + 1min, view("a", all), 7s);
     EXPECT_FALSE(quorum.must_stop(cut + 1min));
     EXPECT_TRUE(quorum.may_start(cut + 1min + LineQuorum::kStartAfter));
 
     const Instant restart = cut + 2min;
-    quorum.update(restart, with_silent(view("a", {"a"}, {}, 2), {"b", "c", "d", "e"}));
+    quorum.update(restart, with_silent(view("a", {"a"}, {}, 2), {"b", "c", "d", "e"}), 7s);
     EXPECT_FALSE(quorum.must_stop(restart + LineOwner::kFinding - 1ms)) << "it has yet to look";
     EXPECT_TRUE(quorum.must_stop(restart + LineOwner::kFinding));
+}
+
+TEST_F(LinesOf, AMachineStopAlsoIfItSuspectsMostMachinesUntilTheyHaveTakenOver) {
+    View doubting = view("a", {"a", "b", "c"});
+    for (const char* const name : {"b", "c"}) {
+        doubting.mutable_members().at(name).state = MemberState::Suspect;
+    }
+    LineQuorum quorum("web");
+    quorum.update(kStart, view("a", {"a", "b", "c"}), 7s);
+    const Instant cut = kStart + 1min;
+
+    quorum.update(cut, doubting, 7s);
+
+    EXPECT_FALSE(quorum.may_start(cut));
+    EXPECT_FALSE(quorum.must_stop(cut + 7s - 1ms));
+    EXPECT_TRUE(quorum.must_stop(cut + 7s));
+    EXPECT_EQ(quorum.obstacle(cut + 7s), "its work items are stopped: it reaches 1 of 3 machines");
 }
 
 TEST(LineFaults, AFileIsAFaultOnlyAfterItHasDifferedForAMinute) {

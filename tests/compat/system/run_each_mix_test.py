@@ -29,9 +29,8 @@ class Mix(WorkItemsCase):
 
         for node, folder in [*((node, NEW) for node in nodes), (nodes[0], old)]:
             node.stop_agent()
-            node.agent.stdout.close()
             node.command[0], node.memberctl = f"{folder}/memberd", f"{folder}/memberctl"
-            node.start_agent()
+            self.start_again(node)
             self.await_cluster(nodes)
             self.await_shared(*names)
             runners[node].terminate()
