@@ -58,6 +58,9 @@ PortOwner owner_of_port(std::uint16_t port) {
 
 PortWatch PortWatch::before_start(std::uint16_t port, pid_t process) {
     PortWatch watch(port, process);
+    if (port == 0) {  // as for a lock, which would otherwise probe each address of the machine
+        return watch;
+    }
     watch.earlier_ = sockets_on(port);
     watch.has_answered_earlier_ = watch.earlier_.empty() && !answering_addresses(port).empty();
     return watch;
