@@ -5,6 +5,15 @@
 #include <set>
 
 namespace memberd::failover {
+namespace {
+
+// A member that has announced a restart is draining too, but keeps its work items.
+bool is_in_maintenance(const MemberInfo& member) {
+    return member.health == Health::Draining &&
+           (member.cause != kCauseRestarting || member.tags.contains("maintenance"));
+}
+
+}  // namespace
 
 std::string digest_of(const Lines& lines) {
     std::string text;
@@ -20,7 +29,7 @@ LinePeers find_peers(const View& view,
                      const std::string& digest) {
     LinePeers peers;
     const MemberInfo* const self = view.find(view.agent());
-    peers.is_in_maintenance = self != nullptr && self->health == Health::Draining;
+    peers.is_in_maintenance = self != nullptr && is_in_maintenance(*self);
     std::map<std::string, int> counts{{digest, 1}};
     std::set<std::string> differing;
     for (const auto& [name, member] : view.members()) {
@@ -33,7 +42,7 @@ LinePeers find_peers(const View& view,
                 continue;
             }
             peers.has_owner |= each.weight_milli > 0;
-            peers.has_successor |= each.weight_milli > 0 && member.health != Health::Draining;
+            peers.has_successor |= each.weight_milli > 0 && !is_in_maintenance(member);
             for (const auto& [key, value] : each.tags) {
                 if (key != kItemsTag) {
                     continue;
