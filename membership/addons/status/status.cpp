@@ -504,8 +504,13 @@ ClusterStatus cluster_status(const StatusSources& sources) {
     } else if (text_at(sources.info, "problem_kind") != "doubt") {
         // An agent in doubt accuses no member, so it doesn't even have a view of its own side.
         status.own_view = all_faults(sources, status.services, store_faults);
-        std::erase_if(status.own_view,
-                      [](const Fault& fault) { return fault.level != FaultLevel::Unserved; });
+        // What a program of this machine reports is certain, and may say what the partition costs.
+        const std::vector<std::string> self{text_at(sources.info, "name")};
+        std::erase_if(status.own_view, [&self](const Fault& fault) {
+            const bool is_own_failure =
+                fault.members == self && fault.text.starts_with(fault.service + " fails: ");
+            return fault.level != FaultLevel::Unserved && !is_own_failure;
+        });
     }
     return status;
 }
