@@ -100,6 +100,14 @@ class Work(unittest.TestCase):
         slow.send_signal(signal.SIGUSR1)
         self.ash.wait_for("web", "it listens", member="ash", state="ready", reason="")
 
+    def test_an_instance_that_starts_drains_or_calls_itself_unhealthy_keeps_its_keys(self):
+        serve(self.stack, self.ash, "work", state="draining")
+        serve(self.stack, self.ash, "work", state="unhealthy", reason="no disk")
+        serve(self.stack, self.ash, "work", port=free_ports(1)[0])
+        self.await_weights(True, True, True, True)
+        time.sleep(2)
+        self.assertEqual(self.weights(), [True] * 4)
+
     def test_run_gives_up_its_keys_when_it_passes_on_sigterm(self):
         process = self.run_work("--drain-before-stop", "3s")
         began = time.monotonic()
