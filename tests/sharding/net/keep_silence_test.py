@@ -23,6 +23,10 @@ class GuardedKeep(Machines):
     def forget(self, number, name):
         subprocess.run([MEMBERCTL, "--runtime-dir", f"{self.root}/m{number}", "forget", name], check=True)
 
+    def status_screen(self, number):
+        command = [MEMBERCTL, "--runtime-dir", f"{self.root}/m{number}"]
+        return " ".join(subprocess.run(command, capture_output=True, text=True, check=False).stdout.split())
+
     def test_one_copy_is_refused_unless_the_program_accepts_the_loss(self):
         for options in {}, {"database": self.database}, {"database": self.database, "copies": 2}:
             self.assertEqual(self.start(0, may_lose_writes=False, **options).wait(30), 1)
@@ -37,7 +41,7 @@ class GuardedKeep(Machines):
 
         freeze(low, self.agents[0])
         self.await_wait(high, "m0")
-        until(lambda: re.search("game.*memberctl forget m0", self.screen(1)), "the status names the service and remedy")
+        until(lambda: re.search("game: .*memberctl forget m0", self.status_screen(1)), "the status has the remedy")
         resume(low, self.agents[0])
         settle(low, high)
         self.assertEqual(step_all(low, high), {3})
