@@ -60,6 +60,10 @@ class Upgrade:
     def status(self):
         return " ".join(self.oak.run("memberctl")[1].split())
 
+    def history(self):
+        """Why each service has moved."""
+        return "".join(self.oak.run("memberctl", "why", "--service", name)[1] for name in self.services)
+
     def step_the_release_serves(self):
         until(
             lambda: all(len(names) == 1 for names in self.holders().values()) and self.oak.run("memberctl")[0] == 0,
@@ -78,17 +82,17 @@ class Upgrade:
             self.assertNotIn(RELEASE, machine.must("memberd", "--version"))
             until(lambda: self.oak.run("memberctl")[0] == 0, self.status, 60)
 
-        self.assertEqual((self.holders(), self.runs()), self.before)
+        self.assertEqual((self.holders(), self.runs()), self.before, self.history())
 
     def step_restarted_standbys_stop_no_holder(self):
         holders, runs = self.before
         for service, unit in self.supervisors:
             for machine in self.all:
-                if [machine.name] != holders[service]:
-                    machine.must("systemctl", "try-restart", unit)
+                if [machine.name] != holders[service] and machine.run("systemctl", "is-active", unit)[0] == 0:
+                    machine.must("systemctl", "restart", unit)
         time.sleep(12)  # A takeover would have happened by now.
 
-        self.assertEqual(self.holders(), holders)
+        self.assertEqual(self.holders(), holders, self.history())
         self.expect_same_runs(runs)
 
     def expect_same_runs(self, runs):
