@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 import unittest
 
@@ -109,6 +110,18 @@ class GuardedKeep(Machines):
             end(program)
         self.assertEqual((step_all(survivor, keys=lost), step_all(survivor, keys=set(KEYS) - set(lost))), ({1}, {2}))
         self.assertIn("starts some keys empty", self.log(2))
+
+    def test_a_silent_replica_is_replaced_only_after_the_requests_have_ended(self):
+        low, high = self.start_two(copies=2, first={"gate": "request"})
+        key = next(key for key in KEYS if call(low, "token", key))
+        threading.Thread(target=call, args=(low, "step", key, "request"), daemon=True).start()
+        until(lambda: status(low)["is_at_gate"], "the request holds its key")
+        end(self.agents[1])
+        end(high)
+        until(lambda: "a request still holds a key" in status(low)["problem"], "its problem says why")
+
+        call(low, "open_gate")
+        self.assertEqual(step_all(low), {2})
 
     def test_no_key_moves_while_an_owner_hangs(self):
         hanging, other = self.start_two(copies=2)
