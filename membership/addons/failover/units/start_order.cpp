@@ -69,6 +69,9 @@ std::string path_of_source(const std::string& what) {
 // A loop or nbd device that isn't set up yet opens too, but is empty.
 bool source_opens(const std::string& path) {
     const OwnedFd source(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    // While a device is open, the kernel caches it, and misses what another machine writes.
+    constexpr off_t kSuperblockBytes = 2 << 20;
+    ::posix_fadvise(source.get(), 0, kSuperblockBytes, POSIX_FADV_DONTNEED);
     char byte = 0;
     const ssize_t size = ::read(source.get(), &byte, 1);
     return size == 1 || (size < 0 && errno == EISDIR);

@@ -30,6 +30,7 @@ std::vector<std::string> order_for_stop(std::vector<std::string> units,
 std::string path_of_source(const std::string& what);
 
 // Whether this is a folder, or a device or image with data. May wait for a dead disk.
+// Drops the cached superblock, so that a later reader sees the disk's present UUID.
 bool source_opens(const std::string& path);
 
 }  // namespace memberd::units
