@@ -34,7 +34,7 @@ class EventPrinter {
             return;  // The view already includes the events of the batch.
         }
         for (const Event& event : batch.events) {
-            if (event.type == EventType::Keys) {
+            if (event.type == EventType::Keys || event.type == EventType::Silence) {
                 continue;
             }
             const Document document = to_document(event);
