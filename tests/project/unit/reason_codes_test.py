@@ -7,7 +7,7 @@ from tests.layers import files
 from tests.support import SOURCES
 
 CPP_TABLE = "membership/local_api/reason_codes.hpp"
-PRODUCT = r"(detector|gossip|membership|cli)/.*(?<!_test)\.(cpp|hpp|py|go|html)"
+PRODUCT = r"(detector|gossip|membership|cli)/.*(?<!_test)\.(cpp|hpp|py|go|js)"
 
 QUOTED = r"(?:(?!(?P=quote)).)*"
 # A literal with a space beside a letter, or a row of the table.
@@ -72,7 +72,7 @@ class Tables(unittest.TestCase):
         self.assert_are_prefixes_on_the_page([(code.title().replace("_", ""), text) for code, text in rows])
 
     def test_the_web_page_has_the_words_of_the_page(self):
-        rows = found_in("membership/servers/http/page.html", r"REASON_([A-Z]+) = '(.*)'")
+        rows = found_in("membership/servers/http/page/events.js", r"REASON_([A-Z]+) = '(.*)'")
         self.assert_are_prefixes_on_the_page([(code.title(), text) for code, text in rows])
 
     def test_go_has_the_words_of_the_page(self):

@@ -29,7 +29,7 @@ def keep(cluster):
     callbacks = (
         {"give": give, "forget": lambda _: note("forget")} if os.environ["DATABASE"] else {"take": lambda _: None}
     )
-    return cluster.keep("game", int(os.environ["PORT"]), limit=60, **callbacks)
+    return cluster.keep("game", int(os.environ["PORT"]), limit=60, may_lose_writes=True, **callbacks)
 
 
 def post_worker_init(_):
