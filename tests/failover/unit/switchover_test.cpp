@@ -96,6 +96,30 @@ TEST_F(RestoredService, StartsOnlyOnTheMachineThatTheOperatorHasChosen) {
     }
 }
 
+TEST_F(RestoredService, GivesNoneOfSeveralLeasesToAStandbyFromTheBackup) {
+    restore("held ash 5f+ 17 4 -", "fit");
+    store.run({{},
+               {{"count", "3"},
+                {"slot/001", "free fir"},
+                {"insync/001", "6a+ healthy oak"},
+                {"slot/002", "new"}},
+               {},
+               ""});
+    Transaction change;
+    mark_as_restored(store.entries, "slot/001", change);
+    store.run(change);
+    EXPECT_TRUE(needs_next_holder(store.entries));
+
+    ASSERT_TRUE(choose_elm());
+
+    for (const char* const lease : {"slot/000", "slot/001", "slot/002"}) {
+        for (const std::string member : {"ash", "elm", "fir", "oak"}) {
+            EXPECT_EQ(standby(member).may_take(store.entries, lease), member == "elm")
+                << member << ' ' << lease;
+        }
+    }
+}
+
 TEST_F(RestoredService, KeepsItsHolderToFenceButNotAsAFitStandby) {
     restore("held ash 5f+ 17 4 -", "fit");
 
