@@ -153,6 +153,28 @@ class Kept(unittest.TestCase):
             self.assertRaisesRegex(ValueError, r"drop_fields=\['Item.colour'\]", after_hold, Cart, row, block)
         self.assertEqual(after_hold(Cart, row, exchange)["by_number"], {"8": item("d")})
 
+    def test_a_copy_of_a_replaced_object_keeps_them(self):
+        def archive(cart):
+            cart.saved.append(copy.copy(cart.gift))
+            cart.gift = Item("d")
+
+        self.assertEqual(after_hold(Cart, {"gift": A}, archive)["saved"], [A])
+
+    def test_copies_that_change_places_never_get_the_fields_of_another_object(self):
+        def shift(items):
+            return {key + 1: copy.copy(one) for key, one in items.items()}
+
+        def swap(items):
+            return {1: copy.copy(items[2]), 2: copy.copy(items[1])}
+
+        def count_up(items):
+            return {key: dataclasses.replace(one, count=one.count + 1) for key, one in items.items()}
+
+        kind, row = dict[int, Item], {"1": A, "2": B | {"count": 2}}
+        for block in shift, swap:
+            self.assertRaisesRegex(ValueError, r"drop_fields=\['Item.colour'\]", after_hold, kind, row, block)
+        self.assertEqual(after_hold(kind, row, count_up), {"1": A | {"count": 2}, "2": B | {"count": 3}})
+
 
 class Dropped(unittest.TestCase):
     def test_a_field_is_dropped_on_purpose(self):

@@ -4,10 +4,11 @@ A load finds these fields, and they stay beside the cached value. In a hold, eac
 
 1. wherever the block has moved that object;
 2. or to the object of the same class that has replaced it in a field, or under a key of a dict;
-3. or to an equal copy.
+3. or to an equal copy, also beside such a replacement.
 
 Otherwise the block has removed the object, and its fields go with it. But if a new object may be a changed copy of
-it, the hold is refused: a guess could lose the field, or give it to the wrong object.
+it, the hold is refused: a guess could lose the field, or give it to the wrong object. The same holds if the object has
+nothing of its own in common with its replacement, but with another new object.
 """
 
 from __future__ import annotations
@@ -149,6 +150,12 @@ class Transfer:
 
     def run(self) -> None:
         self._follow(self._new, self._old)
+        changed = {
+            new: old
+            for new, old in self._origins.items()
+            if old.owner and id(new.value) not in self._by_identity and new.written != old.written
+        }
+        copied = self._follow_copies_of(changed.values())
         gone = collections.defaultdict(list)
         for old in self._old.walk():
             if old not in self._taken:
@@ -157,11 +164,12 @@ class Transfer:
             if new not in self._origins:
                 equals = gone[new.owner, compact(new.written)]
                 self._follow(new, next((old for old in equals if old not in self._taken), None))
-        self._refuse_changed_copies(list(self._old.walk()), list(self._new.walk()))
+        self._taken |= copied
+        self._refuse_changed_copies(list(self._old.walk()), list(self._new.walk()), changed)
         for new, old in self._origins.items():
             if isinstance(new.written, list):
                 self._refuse_replaced_items(old, new)
-                self._refuse_changed_copies(old.children.values(), new.children.values())
+                self._refuse_changed_copies(old.children.values(), new.children.values(), {})
             else:
                 new.unknown = old.unknown
                 new.unset = {name for name in old.unset if new.written.get(name, MISSING) == old.written[name]}
@@ -176,6 +184,16 @@ class Transfer:
         for step, child in new.children.items():
             self._follow(child, old.children.get(step) if old and isinstance(new.written, dict) else None)
 
+    def _follow_copies_of(self, replaced: Collection[Node]) -> set[Node]:
+        """For a block that archives a copy of an object, and replaces the object. Returns the old nodes with a copy."""
+        by_text = {(old.owner, compact(old.written)): old for old in replaced}
+        copied = set()
+        for new in self._new.walk() if by_text else ():
+            if new not in self._origins and (old := by_text.get((new.owner, compact(new.written)))):
+                for part, original in zip(new.walk(), old.walk()):
+                    copied.add(self._origins.setdefault(part, original))
+        return copied
+
     def _refuse_replaced_items(self, old: Node, new: Node) -> None:
         """A new item of a list may be a changed copy of the missing one whose place it has."""
         added = collections.defaultdict(list)
@@ -184,25 +202,35 @@ class Transfer:
         for place, item in places_of(old, lambda one: one if one in self._taken else None):
             self._refuse_doubt(item, added[place])
 
-    def _refuse_changed_copies(self, olds: Collection[Node], news: Collection[Node]) -> None:
-        """A new object may be a changed copy of a missing one if it has a value that only the missing one had."""
+    def _refuse_changed_copies(self, olds: Collection[Node], news: Collection[Node], changed: dict[Node, Node]) -> None:
+        """A new object may be a changed copy of a missing one if it has a value that only the missing one had.
+
+        `changed` has the old object of each replacement. One that has kept no such value counts as new, and the old
+        object as missing.
+        """
         missing = [old for old in olds if old not in self._taken and self._labels_at_risk(old)]
+        if not (missing or changed):
+            return
+        counts = collections.Counter((old.owner, leaf) for old in olds for leaf in leaves_of(old.written))
+
+        def own_leaves(old: Node) -> set[Any]:
+            return {leaf for leaf in leaves_of(old.written) if counts[old.owner, leaf] == 1}
+
+        unrelated = {new: old for new, old in changed.items() if own_leaves(old).isdisjoint(leaves_of(new.written))}
         added = collections.defaultdict(list)
-        for new in news if missing else ():
-            for leaf in leaves_of(new.written) if new not in self._origins else ():
+        for new in news:
+            for leaf in leaves_of(new.written) if new not in self._origins or new in unrelated else ():
                 added[leaf].append(new)
-        counts = collections.Counter((old.owner, leaf) for old in olds if added for leaf in leaves_of(old.written))
-        for old in missing:
-            for leaf in leaves_of(old.written):
-                if counts[old.owner, leaf] == 1:
-                    self._refuse_doubt(old, added[leaf])
+        for old in [*missing, *unrelated.values()]:
+            for leaf in own_leaves(old):
+                self._refuse_doubt(old, added[leaf])
 
     def _refuse_doubt(self, missing: Node, successors: list[Node]) -> None:
         if any(is_same_kind(missing, one) for one in successors) and (labels := self._labels_at_risk(missing)):
             raise refusal(labels, "the hold may have replaced its object with a changed copy. Change it in place")
 
     def _labels_at_risk(self, old: Node) -> list[str]:
-        return [one.label(name) for one in old.walk() if one not in self._taken for name in one.unknown]
+        return [one.label(name) for one in old.walk() if one is old or one not in self._taken for name in one.unknown]
 
 
 def places_of(items: Node, origin_of: Callable[[Node], Node | None]) -> Iterator[tuple[Node | None, Node]]:
