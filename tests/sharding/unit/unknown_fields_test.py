@@ -122,6 +122,18 @@ class Kept(unittest.TestCase):
         self.assertEqual(after_hold(Item, row, lambda one: setattr(one, "count", 2), holds=2), row | {"count": 2})
         self.assertEqual(after_hold(Item, row, lambda one: setattr(one, "sku", "b")), row | {"sku": "b"})
 
+    def test_the_name_of_a_field_that_reads_only_its_alias_is_kept(self):
+        class Lot(pydantic.BaseModel):
+            price: int = pydantic.Field(0, alias="cost")
+
+        class ByName(
+            pydantic.BaseModel, **{"allow_population_by_field_name" if IS_VERSION_1 else "populate_by_name": True}
+        ):
+            price: int = pydantic.Field(0, alias="cost")
+
+        self.assertEqual(after_hold(Lot, {"price": 5}), {"price": 5})
+        self.assertEqual(after_hold(ByName, {"price": 5}), {"cost": 5})
+
     def test_a_random_default_hides_none(self):
         class Lot(pydantic.BaseModel):
             id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)

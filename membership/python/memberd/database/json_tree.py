@@ -89,11 +89,12 @@ def describe(value: Any, annotation: Any, written: dict[str, Any]) -> tuple[str,
     A plain mapping declares None: it reads all keys, though its validator may filter them.
     """
     if (fields := fields_of(value.__class__)) is not None:
-        parts = {}
+        parts, declared = {}, {key for field in fields.values() for key in field.inputs}
         for name, field in fields.items():
             if (key := next((key for key in field.names if key in written), None)) is not None:
                 parts[key] = getattr(value, name, MISSING), field.annotation
-        declared = {key for field in fields.values() for key in field.names + field.inputs}
+            else:  # Only here do all names count: a field that is written under its alias may not read its own name.
+                declared.update(field.names)
         return type(value).__name__.partition("[")[0], declared, parts
     if not isinstance(value, Mapping):
         return "", set(), {}
