@@ -88,6 +88,20 @@ class Kept(unittest.TestCase):
         ):
             self.assertEqual(after_hold(kind, row), row)
 
+    def test_a_typed_dict_keeps_them_however_its_annotation_names_it(self):
+        content, address = typing.TypeVar("content"), {"city": "Ulm", "zip": "89073"}
+
+        @dataclasses.dataclass
+        class Box(typing.Generic[content]):
+            inside: content
+
+        cases = [(dict[str, Address], {"city": address})]
+        if not IS_VERSION_1:
+            cases += [(Box[Address], {"inside": address})]
+            cases += [(typing_extensions.TypeAliasType("Addresses", list[Address]), [address])]
+        for kind, row in cases:
+            self.assertEqual(after_hold(kind, row), row)
+
     def test_the_fields_of_an_item_follow_it(self):
         self.assertEqual(items_after(list.reverse), [C, B, A])
         self.assertEqual(items_after(lambda items: items.pop(0)), [B, C])

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any
+from typing import Any, get_args, get_origin
 
-from .round_trip import classes_in, is_root_model, is_typed_dict
+from .round_trip import is_root_model, is_typed_dict
 from .value_parts import MISSING, SCALARS, SEQUENCES, SETS, fields_of, hints_of
 
 Path = tuple[Any, ...]
@@ -92,7 +92,7 @@ def describe(value: Any, annotation: Any, written: dict[str, Any]) -> tuple[str,
         parts, declared = {}, {key for field in fields.values() for key in field.inputs}
         for name, field in fields.items():
             if (key := next((key for key in field.names if key in written), None)) is not None:
-                parts[key] = getattr(value, name, MISSING), field.annotation
+                parts[key] = getattr(value, name, MISSING), [field.annotation, annotation]
             else:  # Only here do all names count: a field that is written under its alias may not read its own name.
                 declared.update(field.names)
         return type(value).__name__.partition("[")[0], declared, parts
@@ -100,10 +100,24 @@ def describe(value: Any, annotation: Any, written: dict[str, Any]) -> tuple[str,
         return "", set(), {}
     has_same_keys = value.keys() == written.keys() or len(value) != len(written)
     items = value if has_same_keys else dict(zip(written, value.values()))
-    for kind in filter(is_typed_dict, classes_in(annotation)):
+    for kind in typed_dicts_in(annotation):
         if value.keys() <= (hints := hints_of(kind) or kind.__annotations__).keys():
-            return kind.__name__, set(hints), {key: (one, hints.get(key, Any)) for key, one in items.items()}
+            return kind.__name__, set(hints), {key: (one, [hints.get(key), annotation]) for key, one in items.items()}
     return "", None, {key: (one, annotation) for key, one in items.items()}
+
+
+def typed_dicts_in(annotation: Any, aliases: tuple[Any, ...] = ()) -> Iterator[Any]:
+    """Takes a list too: a field's annotation, then the outer ones, which have the arguments of a generic class."""
+    origin = get_origin(annotation) or annotation
+    parts = annotation if isinstance(annotation, list) else get_args(annotation)
+    if is_typed_dict(origin):
+        yield origin
+    elif hasattr(origin, "__supertype__"):  # of NewType
+        parts = [origin.__supertype__]
+    elif type(origin).__name__ == "TypeAliasType" and origin not in aliases:  # It may be recursive.
+        parts, aliases = [origin.__value__, *parts], (*aliases, origin)
+    for part in parts:
+        yield from typed_dicts_in(part, aliases)
 
 
 def keys_with_defaults(value: Any) -> Iterator[str]:
