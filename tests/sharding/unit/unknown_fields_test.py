@@ -6,6 +6,7 @@ unknown_fields_test.py [TEST]...
 import copy
 import dataclasses
 import json
+import random
 import typing
 import unittest
 import uuid
@@ -152,7 +153,12 @@ class Kept(unittest.TestCase):
         class Lot(pydantic.BaseModel):
             id: uuid.UUID = pydantic.Field(default_factory=uuid.uuid4)
 
+        class Turn(pydantic.BaseModel):
+            die: int = pydantic.Field(default_factory=lambda: random.randint(1, 6))
+
         self.assertEqual(after_hold(Lot, {"note": "x"}).keys(), {"id", "note"})
+        for _ in range(50):
+            self.assertEqual(after_hold(Turn, {"note": "x"}).keys(), {"die", "note"})
 
     def test_a_hold_that_may_have_replaced_an_item_is_refused_and_names_the_field(self):
         def replace(items):

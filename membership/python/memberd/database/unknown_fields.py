@@ -25,6 +25,8 @@ from .json_tree import Node, has_all_keys, is_container, leaves_of, tree_of
 from .round_trip import Lost
 from .value_parts import MISSING, fields_of
 
+REPEATS = 20  # A random default with few values often comes out the same twice.
+
 compact = functools.partial(json.dumps, separators=(",", ":"))
 
 
@@ -107,10 +109,12 @@ class UnknownFields:
                 found = self._leaves_after_load(variant)
             except Exception:
                 return True
-            if found != before:
-                after = self._leaves_after_load(text)
-                if {path for path, _ in before ^ found} - {path for path, _ in before ^ after}:
-                    return True
+            paths = {path for path, _ in before ^ found}
+            for _ in range(REPEATS):
+                if paths:
+                    paths -= {path for path, _ in before ^ self._leaves_after_load(text)}
+            if paths:
+                return True
         return False
 
     def _leaves_after_load(self, text: str) -> set[Any]:
