@@ -61,15 +61,20 @@ std::string nearest(std::string_view word, const std::vector<std::string>& known
     std::string best;
     std::size_t least = 1 + std::min<std::size_t>(2, word.size() / 3);
     for (const std::string& other : known) {
-        // The fewest insertions, deletions and replacements (Levenshtein).
+        // The fewest insertions, deletions, replacements and swaps of two neighbours (optimal
+        // string alignment).
         std::vector<std::size_t> row(other.size() + 1);
         std::iota(row.begin(), row.end(), std::size_t{0});
+        std::vector<std::size_t> above;
         for (std::size_t i = 0; i < word.size(); ++i) {
-            std::size_t diagonal = std::exchange(row[0], i + 1);
+            const std::vector<std::size_t> two_above = std::exchange(above, row);
+            row[0] = i + 1;
             for (std::size_t k = 0; k < other.size(); ++k) {
-                const std::size_t replaced = diagonal + (word[i] == other[k] ? 0 : 1);
-                diagonal = row[k + 1];
-                row[k + 1] = std::min({replaced, diagonal + 1, row[k] + 1});
+                const std::size_t replaced = above[k] + (word[i] == other[k] ? 0 : 1);
+                row[k + 1] = std::min({replaced, above[k + 1] + 1, row[k] + 1});
+                if (i > 0 && k > 0 && word[i] == other[k - 1] && word[i - 1] == other[k]) {
+                    row[k + 1] = std::min(row[k + 1], two_above[k - 1] + 1);
+                }
             }
         }
         if (row.back() < least) {

@@ -17,7 +17,7 @@ namespace {
 
 struct QueryParameter {
     enum class Value : std::uint8_t {
-        Text,
+        Service,
         Texts,  // The parameter may be repeated.
         Number,
         NumberFromOne,
@@ -25,7 +25,7 @@ struct QueryParameter {
     };
 
     std::string_view name;
-    Value value = Value::Text;
+    Value value = Value::Service;
     std::string_view needs = {};     // another parameter, without which this one has no effect
     std::string_view excludes = {};  // another parameter, beside which this one has no effect
 };
@@ -45,7 +45,7 @@ constexpr std::array kOwnerParameters{QueryParameter{"key", QueryValue::Texts},
                                       QueryParameter{"service"},
                                       QueryParameter{"copies", QueryValue::NumberFromOne}};
 constexpr std::array kEventParameters{QueryParameter{"follow", QueryValue::Flag},
-                                      QueryParameter{"service", QueryValue::Text, "follow"},
+                                      QueryParameter{"service", QueryValue::Service, "follow"},
                                       QueryParameter{"last", QueryValue::Number, "", "follow"},
                                       QueryParameter{"since_s", QueryValue::Number, "", "follow"}};
 constexpr std::array kTargetParameters{
@@ -93,7 +93,8 @@ std::string_view unmet_rule(QueryValue wanted, const std::string& value) {
             return value.empty() || value == "1" || lower_case(value) == "true"
                        ? ""
                        : "empty, 1 or true";
-        case QueryValue::Text:
+        case QueryValue::Service:
+            return value.empty() ? "the name of a service" : "";
         case QueryValue::Texts:
             break;
     }

@@ -66,7 +66,10 @@ HttpResponse from_answer(const ClientInternals::EncodedAnswer& answer) {
     if (answer.ok) {
         return json_page_of(answer.document);
     }
-    return http_error(answer.code == "unavailable" || answer.code == "limit" ? 503 : 404,
+    const bool is_temporary = answer.code == "unavailable" || answer.code == "limit";
+    return http_error(is_temporary                   ? 503
+                      : answer.code == "bad_request" ? 400
+                                                     : 404,
                       answer.message);
 }
 
@@ -109,9 +112,6 @@ std::string why_not_ready(const SharedView& view, const std::string& service) {
 }
 
 HttpResponse service_readiness_page(const Snapshot& snapshot, const std::string& service) {
-    if (service.empty()) {
-        return http_error(400, "service must be the name of a service");
-    }
     const std::string why = why_not_ready(*snapshot.view, service);
     return why.empty() ? http_text(200, "ok") : http_error(503, why);
 }

@@ -21,6 +21,8 @@ TEST(HttpParameters, AMistypedNameIsRefusedWithTheNearestOne) {
               "/v1/owners has no parameter \"replicas\"; it has key, service, copies");
     EXPECT_EQ(problem_of_target("/v1/targets/agents?copies=2&shar=a"),
               "/v1/targets/agents has no parameter \"shar\"; did you mean share?");
+    EXPECT_EQ(problem_of_target("/v1/events?lats=5"),
+              "/v1/events has no parameter \"lats\"; did you mean last?");
     EXPECT_EQ(problem_of_target("/v1/why/ash?last=1"), "/v1/why/ has no parameter \"last\"");
 }
 
@@ -30,7 +32,8 @@ TEST(HttpParameters, AValueThatWouldBeIgnoredIsRefused) {
           "/v1/owners?key=a&service=a&service=b", "/v1/targets/services?share=a&copies=two",
           "/v1/targets/services?copies=2", "/v1/ring?detail=all", "/v1/events?last=-1",
           "/v1/events?since_s=", "/v1/events?follow=false", "/v1/events?service=web",
-          "/v1/events?follow&last=5", "/readyz?service=a&service=b", "/v1/members?state=dead"}) {
+          "/v1/events?follow&last=5", "/readyz?service=a&service=b", "/v1/members?state=dead",
+          "/readyz?service=", "/v1/owners?key=a&service=", "/v1/events?follow&service="}) {
         EXPECT_NE(problem_of_target(target), "") << target;
     }
 }
