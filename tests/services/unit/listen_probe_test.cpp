@@ -179,6 +179,16 @@ TEST_F(ListenProbeTest, ASlowStarterGetsNoRequestsBesideAnInstanceThatServes) {
     EXPECT_EQ(after(2s).reason, "");
 }
 
+TEST_F(ListenProbeTest, AProgramWithoutAnyPortIsReadyIfItsCheckPasses) {
+    const std::uint16_t port = port_of(listener_at("127.0.0.1"));
+    offer(port);
+    all[0].status.has_serving_sibling = true;
+    EXPECT_EQ(after(10s).state, ServiceState::Unhealthy);
+
+    all[0].apply_check_result({{"problem", ""}});
+    EXPECT_EQ(after(2s).state, ServiceState::Ready);
+}
+
 TEST_F(ListenProbeTest, AStartEndsAfterTenSecondsAlthoughTheSocketsCannotBeListed) {
     const std::uint16_t port = port_of(listener_at("127.0.0.1"));
     offer(port);

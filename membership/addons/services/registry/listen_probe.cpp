@@ -182,7 +182,10 @@ bool update_listeners(Instant now,
         port.silent_since = now;
     } else if (!status.has_listened && now >= start_ends(port)) {
         seen.reset();
-        status.has_no_port = listens_nowhere(registered.owner.pid, pass).value_or(had_no_port);
+        // A check that has passed proves that something serves the port, such as another's proxy.
+        const bool is_served = status.check.problem && !status.check.is_rejected();
+        status.has_no_port =
+            !is_served && listens_nowhere(registered.owner.pid, pass).value_or(had_no_port);
     }
     return std::exchange(status.seen, seen) != seen || status.has_no_port != had_no_port;
 }
