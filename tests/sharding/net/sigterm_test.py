@@ -50,6 +50,10 @@ class Sigterm(unittest.TestCase):
         handler = "signal.signal(signal.SIGTERM, lambda *_: print('own', flush=True))\n"
         self.check("own", handler + SIGNAL + "time.sleep(2); os._exit(0)", ["own"], 0)
 
+    def test_so_does_a_handler_that_puts_the_former_one_back(self):
+        handler = "former = signal.signal(signal.SIGTERM, lambda *_: signal.signal(signal.SIGTERM, former))\n"
+        self.check("back", handler + "signal.raise_signal(signal.SIGTERM); time.sleep(2); os._exit(0)", [], 0)
+
     def test_a_signal_to_a_forked_child_does_not_end_its_parent(self):
         child = "signal.signal(signal.SIGTERM, lambda *_: None); signal.raise_signal(signal.SIGTERM); os._exit(0)"
         self.check("fork", f"if not os.fork(): {child}\nos.wait(); time.sleep(1); os._exit(0)", [], 0)

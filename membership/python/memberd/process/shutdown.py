@@ -27,7 +27,7 @@ from typing import Any, NoReturn
 
 from ..local_api.registrar import Registrar, registrars
 from .hosts import is_exit_orderly, is_importing_application, is_spawned_worker, settle_exit, watch_main_function
-from .signal_watch import end_watch_in_child, restore_default_action, watch_signal
+from .signal_watch import end_watch_in_child, watch_signal
 
 SERVERS = "hypercorn", "uvicorn", "gunicorn", "granian", "daphne"
 DRAIN_S, DRAIN_TURN_S, LINGER_TURNS = 4, 0.05, 10
@@ -41,7 +41,6 @@ forwarding_loops: weakref.WeakSet[Any] = weakref.WeakSet()  # the event loops of
 open_requests: dict[object, Callable[[], bool]] = {}  # of Forward. Each says if it will end without the server's help.
 processes_watched: set[int] = set()
 workers_watched: set[int] = set()
-ending_threads: dict[int, threading.Thread] = {}  # by process: the one that ends it after SIGTERM
 
 
 def own_keepings() -> list[Any]:
@@ -305,23 +304,12 @@ def warn_if_port_closes_first(name: str) -> None:
 
 def handle_sigterm() -> None:
     signal.signal(signal.SIGTERM, on_sigterm)
-    watch_signal(signal.SIGTERM, on_sigterm_in_any_thread)
+    watch_signal(signal.SIGTERM, on_sigterm)
 
 
 def on_sigterm(*_: Any) -> None:
     """Runs in the main thread, which goes on with its work. A second signal ends the process at once."""
     signal.signal(signal.SIGTERM, end_as_by_sigterm if os.getpid() == 1 else signal.SIG_DFL)
-    begin_to_end()
-
-
-def on_sigterm_in_any_thread() -> None:
-    if signal.getsignal(signal.SIGTERM) is on_sigterm:
-        with contextlib.suppress(RuntimeError):  # No thread starts while the interpreter exits.
-            begin_to_end()
-
-
-def begin_to_end() -> None:
-    """Only the first call counts."""
 
     def end() -> None:
         try:
@@ -332,8 +320,6 @@ def begin_to_end() -> None:
         end_as_by_sigterm()
 
     thread = threading.Thread(target=end, name="memberd", daemon=False)
-    if ending_threads.setdefault(os.getpid(), thread) is not thread:
-        return
     if "gevent.monkey" in sys.modules:
         _thread.start_new_thread(thread.start, ())  # start() waits, which gevent forbids in a handler.
     else:
@@ -380,8 +366,6 @@ def end_as_by_sigterm(*_: Any) -> None:
     """
     if os.getpid() == 1:
         os._exit(128 + signal.SIGTERM)
-    if signal.getsignal(signal.SIGTERM) is on_sigterm:  # The main thread has slept through the signal.
-        restore_default_action(signal.SIGTERM)
     os.kill(os.getpid(), signal.SIGTERM)
 
 

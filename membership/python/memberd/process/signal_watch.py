@@ -1,8 +1,11 @@
-"""Notices a signal that the main thread sleeps through.
+"""Wakes the main thread for a signal that it would sleep through.
 
 The kernel may deliver a signal to any thread that doesn't block it, and under load it often does so to one that is
 starting another thread. Python then only sets a flag, and runs the handler when the main thread next runs. A main
 thread that waits without a timeout never does. But Python also writes the signal's number to its wakeup descriptor.
+
+A thread that reads this descriptor can't act on the signal: the program may have handled it already, and put the
+library's handler back. So that thread only interrupts the main thread's wait, with a signal that has no other effect.
 """
 
 from __future__ import annotations
@@ -11,35 +14,52 @@ import contextlib
 import os
 import signal
 import sys
+import threading
+import time
 from collections.abc import Callable
+from typing import Any
 
 from ..base.threads import start_own_thread
 
+WAKE_SIGNAL = signal.SIGURG  # Its default action is to ignore it.
+WAKE_AGAIN_S = 0.1  # The main thread misses a signal that comes just before it begins to wait.
+
 pipe: list[int] = []
+has_woken = False
 
 
-def watch_signal(number: int, on_signal: Callable[[], None]) -> None:
-    """Call this in the main thread. on_signal() runs on a thread of the library, beside the signal's handler.
+def watch_signal(number: int, handler: Callable[..., None]) -> None:
+    """Call this in the main thread. It wakes that thread only while the signal has this handler.
 
     An event loop that has the wakeup descriptor, now or later, keeps it: that loop wakes the main thread. So does
     gevent's.
     """
-    if "gevent.monkey" in sys.modules:
+    if "gevent.monkey" in sys.modules or signal.getsignal(WAKE_SIGNAL) not in (signal.SIG_DFL, on_wake):
         return
+    signal.signal(WAKE_SIGNAL, on_wake)
     with contextlib.suppress(OSError):  # The process has no descriptor left.
         if not pipe:
             pipe.extend(os.pipe2(os.O_CLOEXEC))
             os.set_blocking(pipe[1], False)
-            start_own_thread(read_signals, pipe[0], number, on_signal, name="memberd-signals")
+            start_own_thread(read_signals, pipe[0], number, handler, threading.get_ident(), name="memberd-signals")
         if (other := signal.set_wakeup_fd(pipe[1], warn_on_full_buffer=False)) not in (pipe[1], -1):
             signal.set_wakeup_fd(other, warn_on_full_buffer=False)
 
 
-def read_signals(descriptor: int, number: int, on_signal: Callable[[], None]) -> None:
+def on_wake(*_: Any) -> None:
+    """Python runs all pending handlers together."""
+    global has_woken
+    has_woken = True
+
+
+def read_signals(descriptor: int, number: int, handler: Callable[..., None], main_thread: int) -> None:
+    global has_woken
     with contextlib.suppress(OSError):  # The program has closed all descriptors.
         while numbers := os.read(descriptor, 64):
-            if number in numbers:
-                on_signal()
+            has_woken = number not in numbers
+            while not has_woken and (signal.getsignal(number), signal.getsignal(WAKE_SIGNAL)) == (handler, on_wake):
+                signal.pthread_kill(main_thread, WAKE_SIGNAL)
+                time.sleep(WAKE_AGAIN_S)
 
 
 def end_watch_in_child() -> None:
@@ -51,10 +71,3 @@ def end_watch_in_child() -> None:
     while pipe:
         with contextlib.suppress(OSError):
             os.close(pipe.pop())
-
-
-def restore_default_action(number: int) -> None:
-    """signal.signal() works only in the main thread."""
-    import ctypes
-
-    ctypes.CDLL(None).signal(int(number), None)
