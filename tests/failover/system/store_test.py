@@ -576,6 +576,17 @@ class HotRestore(Store):
         command = self.ash.inside("memberctl", "store", "restore")
         return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
+    def step_a_new_lock_waits_again_after_a_restore(self):
+        def is_acquired_at_once():
+            return self.ash.run("memberctl", "lock", f"new-{time.monotonic_ns()}", "--wait", "0s", "--", "true")[0] == 0
+
+        until(is_acquired_at_once, "a new lock is quick", 60)
+        self.ash.must("memberctl", "store", "backup", "/root/aged")
+        self.ash.must("memberctl", "store", "restore", "/root/aged")
+        began = time.monotonic()
+        until(is_acquired_at_once, "a new lock is quick again", 60)
+        self.assertGreaterEqual(time.monotonic() - began, 5.5)
+
     def step_an_empty_or_damaged_backup_changes_nothing(self):
         self.ash.must("sh", "-c", self.etcdctl("put /kept x"))
         self.ash.must("memberctl", "store", "backup", "/root/early")
