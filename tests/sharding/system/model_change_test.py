@@ -66,6 +66,11 @@ class ModelChange(Rooms, Threads, unittest.TestCase):
         self.assertEqual(self.row_after(list[Item], copy.deepcopy), [blue, red])
         self.assertEqual(self.row_after(list[Item], lambda items: items[1:]), [red])
 
+    def test_copies_that_swap_their_keys_are_refused(self):
+        self.row_after(dict[str, ColouredItem], lambda _: {"x": ColouredItem(1, "red"), "y": ColouredItem(2, "blue")})
+        with self.assertRaisesRegex(memberd.Error, "Item.colour"):
+            self.row_after(dict[str, Item], lambda items: {"x": copy.copy(items["y"]), "y": copy.copy(items["x"])})
+
     def test_a_field_is_renamed_while_two_releases_take_turns(self):
         class Aliased(pydantic.BaseModel):
             price: int = pydantic.Field(0, alias="cost")
