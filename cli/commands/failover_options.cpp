@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <cstdlib>
 #include <filesystem>
+#include <functional>
 #include <random>
 #include <unistd.h>
 #include <utility>
@@ -12,6 +13,7 @@
 #include <fmt/format.h>
 
 #include "cli/commands/find_socket.hpp"
+#include "cli/terminal/document.hpp"
 #include "cli/terminal/find_agent.hpp"
 #include "cli/terminal/session.hpp"
 #include "membership/addons/failover/process/survivors.hpp"
@@ -21,6 +23,7 @@
 #include "membership/addons/failover/units/wait_notes.hpp"
 #include "membership/addons/failover/units/waiting_units.hpp"
 #include "membership/addons/services/checks/schedule.hpp"
+#include "membership/client.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/ring/ring.hpp"
 
@@ -35,6 +38,22 @@ std::string find_maintenance(const std::string& given_runtime_dir) {
     const Result<std::string> folder = runtime_dir(given_runtime_dir);
     const bool is_there = folder && ::access((*folder + "/maintenance").c_str(), F_OK) == 0;
     return is_there ? "this machine is in maintenance" : "";
+}
+
+// It asks only every few seconds, so that a silent agent can't occupy the caller's loop.
+std::function<std::string()> cluster_finder(const std::string& given_runtime_dir) {
+    return [folder = runtime_dir(given_runtime_dir), ask_at = Instant()]() mutable -> std::string {
+        if (!folder || os_now() < ask_at) {
+            return "";
+        }
+        ask_at = os_now() + std::chrono::seconds(3);
+        auto agent = Client::open(*folder);
+        if (!agent) {
+            return "";
+        }
+        const auto info = agent->request("info", Document::object(), std::chrono::seconds(1));
+        return info && info->ok ? text_at(info->document, "cluster") : "";
+    };
 }
 
 failover::SupervisorOptions supervisor_options(const Options& all,
@@ -277,6 +296,7 @@ failover::LeaseMachineOptions lease_options(Session& session, const StoreChoice&
     result.member = choice.member.empty() ? host_name() : choice.member;
     result.has_agent = !choice.member.empty();
     result.cluster = choice.cluster;
+    result.find_cluster = cluster_finder(session.options().runtime_dir);
     // An exit would stop a hot standby's program, and systemd would restart a unit's supervisor.
     result.awaits_own_name = options.policy.is_hot || is_of_service_file(options);
     result.run = run_id(options);

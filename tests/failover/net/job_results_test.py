@@ -128,8 +128,13 @@ class JobResults(LeaseCluster):
                 self.assertIn(result, self.program(LEASE_HOLDER, end, self.ash.runtime_dir, "--job", "done"))
 
     def test_a_job_that_ends_early_for_a_move_is_finished_elsewhere(self):
+        self.expect_move(sys.executable, "-c", MOVED_PROGRAM, self.ash.runtime_dir)
+        self.etcd.put("memberd/failover/db/job", "done 1")
+        self.expect_move(LEASE_HOLDER, "db", self.ash.runtime_dir, "--job", "on-end")
+
+    def expect_move(self, *command):
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            first = pool.submit(self.program, sys.executable, "-c", MOVED_PROGRAM, self.ash.runtime_dir)
+            first = pool.submit(self.program, *command)
             wait_until(lambda: "ash" in self.cedar.ctl("leader", "db").stdout, "the job runs")
             second = pool.submit(self.job, self.birch, "echo finished")
             wait_until(lambda: self.cedar.ctl("move", "db", "--to", "birch") and first.done(), "the job moves")
@@ -142,6 +147,20 @@ class JobResults(LeaseCluster):
         self.expect(self.cedar.ctl("why", "--service", "db"), 0, "belongs to the cluster staging")
         self.expect(self.ash.ctl("maintenance", "on", "--force"), 0)
         self.assertRegex(self.etcd.text("memberd/failover/db/slot/000"), "^held ash ")
+
+    def test_running_candidates_follow_the_renaming_of_their_cluster(self):
+        self.hold(self.ash)
+        self.stand_by(self.birch)
+        for node in self.nodes:
+            node.stop_agent()
+            node.agent.stdout.close()
+            node.command[node.command.index("--cluster") + 1] = "renamed"
+        for node in self.nodes:
+            node.start_agent()
+        wait_until(lambda: "birch" in self.service(self.cedar).get("waits", ()), "birch is a standby again")
+        self.expect(self.cedar.ctl("store", "assign", "db"), 0, "belongs to the cluster renamed")
+        self.expect(self.cedar.ctl("move", "db", "--to", "birch"), 0)
+        self.expect(self.cedar.ctl("move", "db", "--to", "ash"), 0)
 
     def test_a_name_belongs_to_one_cluster_unless_the_address_names_a_prefix(self):
         (port,) = free_ports(1)

@@ -4,9 +4,10 @@
 //
 // With a timeout, its on_end takes twice as long as that. Or it runs a job, which ends as named:
 //
-//     lease_holder NAME RUNTIME_DIR --job done|throw|interrupt
+//     lease_holder NAME RUNTIME_DIR --job done|throw|interrupt|on-end
 #include <chrono>
 #include <csignal>
+#include <future>
 #include <iostream>
 #include <stdexcept>
 #include <string>
@@ -18,7 +19,11 @@
 namespace {
 
 int run_job(const std::string& name, const std::string& runtime_dir, const std::string& end) try {
-    auto lease = memberd::Lease::take(name, runtime_dir, {.once = std::chrono::hours(1)});
+    std::promise<void> must_end;
+    auto lease =
+        memberd::Lease::take(name, runtime_dir,
+                             {.on_end = [&must_end](const std::string&) { must_end.set_value(); },
+                              .once = std::chrono::hours(1)});
     if (!lease) {
         return 1;
     }
@@ -28,6 +33,9 @@ int run_job(const std::string& name, const std::string& runtime_dir, const std::
     }
     if (end == "interrupt") {
         lease->release(memberd::JobEnd::Interrupted);
+    }
+    if (end == "on-end") {
+        must_end.get_future().wait_for(std::chrono::seconds(50));
     }
     return 0;
 

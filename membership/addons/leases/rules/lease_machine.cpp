@@ -153,6 +153,9 @@ void LeaseMachine::on_store_news(Instant now, const StoreNews& news) {
 void LeaseMachine::on_entries_changed(Instant now) {
     schedule_.on_entries_changed(now);
     view_.on_entries_changed(now);
+    if (!is_held()) {  // A holder must not wait for its agent.
+        view_.follow_renaming();
+    }
     candidate_.rank_candidates(now, view_);
     if (const MoveState move = parse_move(value_in(view_.entries, keys::kMove)).state;
         move != MoveState::Ready) {
@@ -161,6 +164,7 @@ void LeaseMachine::on_entries_changed(Instant now) {
     if (is_held()) {
         if (!holder_.adopt_own_record(now, view_, holder_.key())) {
             on_lease_lost(now);
+            view_.follow_renaming();
         }
         return;
     }
