@@ -409,6 +409,15 @@ class SqliteThreads(WithSqlite, Threads, unittest.TestCase):
         [error] = filter(None, [start.exception(60) for start in starts])
         self.assertIn("uses another database", str(error))
 
+    def test_an_instance_is_refused_although_it_sees_its_own_keys_before_those_of_its_peer(self):
+        first = self.open(database=f"sqlite:///{ROOT}/one.db", weight=0)
+        self.addCleanup(self.stop, first)
+        start = self.pool.submit(self.open, database=f"sqlite:///{ROOT}/two.db")
+        until(lambda: first.owner("lobby"), "the second instance has the keys", 30)
+        self.assertRaises(TimeoutError, start.result, 0.5)
+        first._core.set_weight(1)
+        self.assertIn("uses another database", str(start.exception(60)))
+
     def test_a_file_that_is_replaced_refuses_no_instance(self):
         url = f"sqlite:///{ROOT}/replaced.db"
         first = self.shard(database=url)

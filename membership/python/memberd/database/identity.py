@@ -62,14 +62,19 @@ class Comparison:
         """Stops the instance and raises, unless all owners soon have its identity.
 
         In a graceful reload, the old worker soon has no weight. Of two instances that start at once and both get keys,
-        the lower name waits longer, and so outlasts the other.
+        the lower name waits longer, and so outlasts the other. Each may get its keys before it sees those of the other,
+        so it also waits a while beside a peer that has none yet.
         """
         began_at = time.monotonic()
-        while owners := self._differing(but=keeping.name, has_keys=True):
-            may_be_first = not self._withheld_weight and keeping.name < min(owners)
-            if time.monotonic() > began_at + REFUSE_AFTER_S * (2 if may_be_first else 1):
-                keeping.stop()
-                raise Error(f"{min(owners)} uses another database than this process. {ADVICE}")
+        while self._differing(but=keeping.name):
+            waited = time.monotonic() - began_at
+            if owners := self._differing(but=keeping.name, has_keys=True):
+                may_be_first = not self._withheld_weight and keeping.name < min(owners)
+                if waited > REFUSE_AFTER_S * (2 if may_be_first else 1):
+                    keeping.stop()
+                    raise Error(f"{min(owners)} uses another database than this process. {ADVICE}")
+            elif self._withheld_weight or waited > REFUSE_AFTER_S:
+                break
             time.sleep(TICK_S)
             self._own = self._identify() or self._own
             self._update_tag(keeping)
