@@ -396,7 +396,14 @@ class Commands(unittest.TestCase):
         self.expect_undisturbed(first, "api")
 
     def test_the_errors_of_a_drivers_promotion_and_check_are_on_the_status_screen(self):
-        driver, failing = self.folder / "driver", self.folder / "failing"
+        self.expect_errors_of_driver("memberd-driver-redis", "exit code 3: NOPERM {}")
+
+    def test_the_status_screen_has_only_the_exit_code_of_a_users_driver(self):
+        self.expect_errors_of_driver("driver", "exit code 3")
+        self.assertIn("NOPERM promote", self.log("ash"))
+
+    def expect_errors_of_driver(self, name, error):
+        driver, failing = self.folder / name, self.folder / "failing"
         driver.write_text(f"#!/bin/sh\ngrep -qx $1 {failing} && {{ echo NOPERM $1; exit 3; }}\necho 0\n")
         driver.chmod(0o755)
         failing.write_text("promote\nstandby-check\n")
@@ -406,15 +413,16 @@ class Commands(unittest.TestCase):
             return " ".join(run(MEMBERCTL, "--runtime-dir", self.folder / "elm")[1].split())
 
         self.expect(
-            "the promotion's error", lambda: "db can't be promoted on ash: exit code 3: NOPERM promote." in screen()
+            "the promotion's error", lambda: f"db can't be promoted on ash: {error.format('promote')}." in screen()
         )
         failing.write_text("")
         self.expect_status(0, "All is well")
         failing.write_text("check\n")
-        self.expect("the check's error", lambda: "NOPERM check" in screen())
+        self.expect("the check's error", lambda: error.format("check") in screen())
+        self.assertEqual("NOPERM" in screen(), "NOPERM" in error)
 
     def test_the_error_of_a_failing_demotion_is_on_the_status_screen_until_it_succeeds(self):
-        driver, repaired = self.folder / "driver", self.folder / "repaired"
+        driver, repaired = self.folder / "memberd-driver-redis", self.folder / "repaired"
         driver.write_text(
             "#!/bin/sh\n"
             f"test $1 != demote || test -e {repaired} || {{ echo NOPERM replicaof >&2; echo details; exit 3; }}\n"

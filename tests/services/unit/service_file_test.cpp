@@ -141,6 +141,7 @@ TEST(ServiceFile, ADriverStandsForTheHooksAndChecksOfAHotStandby) {
     EXPECT_TRUE(file->policy.prepare_move.ends_with("exec /bin/true prepare-move"));
     ASSERT_EQ(file->checks.size(), 2U);
     EXPECT_EQ(name_of(file->checks[1]), "/bin/true check");
+    EXPECT_EQ(public_reason(file->checks[1], "exit code 1: password=x"), "exit code 1");
     EXPECT_EQ(file->policy.prefer_command, "");
     for (const auto& [text, error] : std::map<std::string, std::string>{
              {start + driver, "driver needs active = 1 and vip"},

@@ -39,7 +39,7 @@ struct Check {
     std::uint32_t healthy_after = 1;    // successes in a row
     std::string name = {};              // for display; empty: the target
     bool is_of_driver = false;
-    bool is_of_consul_client = false;
+    bool has_public_output = false;
     bool is_one_timeout_enough = false;  // It counts as `unhealthy_after` failures.
 
     friend bool operator==(const Check&, const Check&) = default;
@@ -68,10 +68,10 @@ struct Finding {
 std::string outcome_in(const std::string& reason);
 
 // The part of a reason that other users and machines may see. A check's output may hold a password,
-// so that is only the outcome. But Consul's clients expect the output everywhere, and a driver must
-// print no secret (docs/DRIVERS.md).
+// so that is only the outcome. But Consul's clients expect the output everywhere, and memberd's own
+// driver prints no secret.
 inline std::string public_reason(const Check& check, const std::string& reason) {
-    return check.is_of_driver || check.is_of_consul_client ? reason : outcome_in(reason);
+    return check.has_public_output ? reason : outcome_in(reason);
 }
 
 // What an HTTP response says, for the reason of a finding: its first line, or the title of an HTML

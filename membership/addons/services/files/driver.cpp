@@ -35,6 +35,10 @@ Result<std::string> find_driver(const std::string& driver) {
 
 }  // namespace
 
+bool is_bundled_driver(std::string_view driver) {
+    return driver == "redis" || driver.ends_with("/memberd-driver-redis");
+}
+
 Status add_driver(const ServiceInstance& offer,
                   const std::string& state_folder,
                   FailoverPolicy& policy,
@@ -62,6 +66,7 @@ Status add_driver(const ServiceInstance& offer,
         check.timeout = std::chrono::seconds(2);
         check.unhealthy_after = 2;
         check.is_of_driver = true;
+        check.has_public_output = is_bundled_driver(policy.driver);
         return check;
     };
     checks.push_back(check_of("check"));

@@ -13,6 +13,10 @@
 
 namespace memberd::services {
 
+// True for the driver that comes with memberd. Only its messages are public, because a user's
+// driver may print a password, like any other check or hook.
+bool is_bundled_driver(std::string_view driver);
+
 // Does nothing without a driver. Requires settings in which mistake_in_policy() finds no mistake.
 // The hooks and the checks must all be able to write into `state_folder`.
 Status add_driver(const ServiceInstance& offer,

@@ -178,7 +178,7 @@ class FileFollower {
             ServiceFolder folder = read_service_folder(folders_.registered);
             for (ServiceFile& file : folder.files) {
                 for (checks::Check& check : file.checks) {
-                    check.is_of_consul_client = true;
+                    check.has_public_output = true;
                 }
             }
             return folder;
