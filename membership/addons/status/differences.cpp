@@ -14,6 +14,7 @@
 #include "membership/addons/status/gossip_status.hpp"
 #include "membership/config/words.hpp"
 #include "membership/local_api/reason_codes.hpp"
+#include "membership/member/core/omitted_status.hpp"
 #include "membership/member/diagnosis/peer_faults.hpp"
 #include "membership/os/folder_owner.hpp"
 
@@ -145,6 +146,22 @@ std::string declared_text(const Declaration& declaration) {
     return few_of(std::move(words), kNamesInFault);
 }
 
+// The members that have left, and whose tags had no room for their declaration.
+std::vector<std::string> left_undeclared(const StatusSources& sources) {
+    const auto is_crowded = [](const MemberFinding& found) {
+        return found.kind == finding::kCrowded;
+    };
+    std::vector<std::string> names;
+    for (const auto& [name, member] : sources.members) {
+        if (member.state == MemberState::Left && !sources.expectations().declared->contains(name) &&
+            (member.cause == kTroubleStatusOmitted ||
+             std::ranges::any_of(findings_in_tags(member.tags), is_crowded))) {
+            names.push_back(name);
+        }
+    }
+    return names;
+}
+
 }  // namespace
 
 std::vector<std::string> absent_members(const StatusSources& sources) {
@@ -185,6 +202,15 @@ void find_absent_members(const StatusSources& sources, std::vector<Fault>& fault
             names.size(), few_of(names, kNamesInFault));
     }
     faults.insert(faults.end(), found.begin(), found.end());
+    if (const std::vector<std::string> left = left_undeclared(sources); !left.empty()) {
+        faults.push_back(
+            {FaultLevel::Warning,
+             fmt::format(
+                 "The services of {} may be down: a member that has no room in its tags has left "
+                 "without declaring them. If it is gone for good, run `memberctl forget {}`.",
+                 few_of(left, kNamesInFault), shell_word(left.front())),
+             fmt::format("on {}: {}", left.front(), kAgentAdvice), "", left});
+    }
 }
 
 void find_reported_faults(const StatusSources& sources, std::vector<Fault>& faults) {

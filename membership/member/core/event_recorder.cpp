@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "membership/member/core/cordoned_view.hpp"
+#include "membership/member/core/omitted_status.hpp"
 #include "membership/ring/table.hpp"
 #include "membership/ring/weight.hpp"
 
@@ -78,7 +79,8 @@ MemberInfo member_info(const Claim& claim, const Metadata& metadata) {
     if (metadata.restarting && claim.state != MemberState::Left) {
         member.cause = kCauseRestarting;
     } else if (claim.state == MemberState::Alive ||
-               (claim.state != MemberState::Left && metadata.trouble == kCauseUnreached)) {
+               metadata.trouble ==
+                   (claim.state == MemberState::Left ? kTroubleStatusOmitted : kCauseUnreached)) {
         member.cause = metadata.trouble;
     }
     return member;

@@ -12,6 +12,7 @@
 #include "gossip/wire/link_tags.hpp"
 #include "membership/config/version.hpp"
 #include "membership/member/core/arguments.hpp"
+#include "membership/member/core/omitted_status.hpp"
 
 namespace memberd {
 namespace {
@@ -24,8 +25,6 @@ constexpr Duration kFindOthersFor = 10s;
 constexpr Duration kLossCheckInterval = 20s;
 constexpr Duration kClockWrongMin = 2s;
 constexpr int kPeriodsAway = 16;
-constexpr std::string_view kTroubleStatusOmitted =
-    "has no room in its tags to report its services and faults";
 static_assert(kTroubleStatusOmitted.size() <= kTroubleBytesMax);
 
 bool has_key(const TagList& tags, std::string_view key) {

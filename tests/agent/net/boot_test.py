@@ -298,6 +298,11 @@ class Boot(unittest.TestCase):
         )
         self.assertEqual(json.loads(ask_http(ash.consul, "/v1/agent/checks")[1])["service:db"]["Output"], "second")
 
+    def test_a_number_out_of_range_is_a_bad_request(self):
+        ash = self.enterContext(Machine(self.root, "ash"))
+        wait_until(lambda: ask_http(ash.http, "/v1/events?last=1")[0] == 200, "the agent answers")
+        self.assertEqual(ask_http(ash.http, "/v1/events?last=0")[0], 400)
+
     def test_a_member_with_64_tags_hides_no_outage(self):
         ash = self.enterContext(Machine(self.root, "ash"))
         birch = self.enterContext(Machine(self.root, "birch", ash))
@@ -313,6 +318,11 @@ class Boot(unittest.TestCase):
         (birch.folder / "services/db.toml").write_text('service = "db"\ncheck = "false"\n')
         birch.reload()
         wait_until(lambda: "birch has no room in its tags" in faults(), "the peer doubts birch")
+
+        birch.stop_agent(signal.SIGTERM)
+        wait_until(lambda: "The services of birch may be down" in faults(), "the doubt outlasts the leave")
+        birch.agent.stdout.close()
+        birch.start_agent()
 
         birch.ctl("tags", "reset")
         wait_until(lambda: "No member serves db" in faults() and "no room" not in faults(), "the outage is named")
