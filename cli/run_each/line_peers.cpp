@@ -9,7 +9,7 @@ namespace {
 
 // A member that has announced a restart is draining too, but keeps its work items.
 bool is_in_maintenance(const MemberInfo& member) {
-    return member.health == Health::Draining &&
+    return member.health == memberd::Health::Draining &&
            (member.cause != kCauseRestarting || member.tags.contains("maintenance"));
 }
 
