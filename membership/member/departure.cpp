@@ -4,6 +4,8 @@
 #include <csignal>
 #include <utility>
 
+#include "membership/local_api/items_tag.hpp"
+
 namespace memberd {
 namespace {
 
@@ -15,6 +17,16 @@ constexpr Duration kLinger = 150ms;
 constexpr Duration kMargin = 1s;
 // The time limit for handoffs. It stays below the 10 s after which `docker stop` kills the agent.
 constexpr Duration kHandoffMax = 6s;
+// systemd allows this much time for the leave, after the handoffs.
+constexpr Duration kLeaveAllowed = 15s;
+
+// A work item runs on without the agent, and would run twice once the member has left. So it gets
+// its whole stop timeout. An instance that has yet to see a ring runs no item.
+Duration time_limit_of(const ServiceInstance& instance) {
+    return has_work_items(instance) && instance.keys.ring != 0
+               ? std::max<Duration>(kHandoffMax, std::chrono::milliseconds(instance.keys.limit_ms))
+               : kHandoffMax;
+}
 
 }  // namespace
 
@@ -91,7 +103,14 @@ void Departure::begin(Kind kind) {
         } else {
             core_.log->info("waiting until local programs have finished the handoff of their keys");
             core_.gives_up_keys = true;
-            keys_leave_by_ = core_.now + kHandoffMax;
+            Duration longest = kHandoffMax;
+            for (const ServiceInstance& instance : handoff_instances()) {
+                longest = std::max(longest, time_limit_of(instance));
+            }
+            began_at_ = core_.now;
+            keys_leave_by_ = core_.now + longest;
+            systemd_.notify("EXTEND_TIMEOUT_USEC=" +
+                            std::to_string((longest + kLeaveAllowed) / 1us));
         }
         return;
     }
@@ -121,11 +140,14 @@ std::vector<ServiceInstance> Departure::handoff_instances() const {
     return found;
 }
 
-bool Departure::have_handed_over() const {
-    const std::vector<ServiceInstance> all = handoff_instances();
-    return std::all_of(all.begin(), all.end(), [this](const ServiceInstance& instance) {
-        return !core_.unfinished_handoffs.contains(instance_name("", instance));
-    });
+std::optional<Instant> Departure::handoffs_end_by() const {
+    std::optional<Instant> end;
+    for (const ServiceInstance& instance : handoff_instances()) {
+        if (core_.unfinished_handoffs.contains(instance_name("", instance))) {
+            end = std::max(end.value_or(began_at_), began_at_ + time_limit_of(instance));
+        }
+    }
+    return end;
 }
 
 void Departure::acknowledged(std::uint64_t count) {
@@ -145,12 +167,14 @@ void Departure::acknowledged(std::uint64_t count) {
 
 void Departure::advance() {
     if (keys_leave_by_ != kNever) {
-        const bool is_late = core_.now >= keys_leave_by_;
+        const std::optional<Instant> end = handoffs_end_by();
+        keys_leave_by_ = std::min(keys_leave_by_, end.value_or(kNever));
+        const bool is_late = end && core_.now >= keys_leave_by_;
         if (is_late) {
             core_.log->warn(
                 "some programs still have their keys: their latest changes may be lost");
         }
-        if (is_late || have_handed_over()) {
+        if (is_late || !end) {
             keys_leave_by_ = kNever;
             leave();
         }

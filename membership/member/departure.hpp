@@ -62,11 +62,13 @@ class Departure {
     void leave();
     // The local instances that take part in handoffs.
     [[nodiscard]] std::vector<ServiceInstance> handoff_instances() const;
-    [[nodiscard]] bool have_handed_over() const;
+    // The latest time limit of the unfinished handoffs. Empty: all have finished.
+    [[nodiscard]] std::optional<Instant> handoffs_end_by() const;
 
     AgentCore& core_;
     const ServiceNotifier& systemd_;
     std::vector<Requester> requesters_;
+    Instant began_at_;                // of the handoffs
     Instant keys_leave_by_ = kNever;  // set while programs hand over their keys
     Instant timeout_at_ = kNever;     // when to stop waiting for the other members
     Instant ends_ = kNever;

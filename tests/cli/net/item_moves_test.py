@@ -119,6 +119,21 @@ class Moves(WorkItemsCase):
         self.await_shared("ash", "birch")
         self.expect_no_overlap()
 
+    def test_an_agent_that_leaves_waits_for_a_slow_item(self):
+        ash, birch = self.start_agents("ash", "birch")
+        self.share(ash)
+        self.share(birch)
+        self.await_shared("ash", "birch")
+        slow = self.items_of("birch")[0]
+        hold = self.hold(slow)
+        birch.agent.terminate()
+        self.await_shared("ash", but=[slow])
+        time.sleep(7)  # Other handoffs get 6 s.
+        hold.unlink()
+        self.assertEqual(birch.agent.wait(10), 0)
+        self.await_shared("ash")
+        self.expect_no_overlap()
+
     def test_with_a_hold_the_items_wait_for_a_restart(self):
         ash, birch = self.start_agents("ash", "birch")
         self.share(ash, "--hold", "1m")
