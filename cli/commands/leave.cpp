@@ -14,6 +14,7 @@ namespace memberd::ctl {
 namespace {
 
 constexpr std::chrono::seconds kServiceStops{20};
+constexpr std::chrono::seconds kItemsWaitMax = std::chrono::days(1);
 
 // Returns without an error only if systemd says that the agent is off.
 Status switch_service_off() {
@@ -23,6 +24,17 @@ Status switch_service_off() {
     const bool is_off = seen.output.find("UnitFileState=disabled") != std::string::npos &&
                         seen.output.find("ActiveState=active") == std::string::npos;
     return is_off ? Status() : Error{ErrorCode::System, "systemd says: " + seen.output};
+}
+
+// Before it leaves, the agent waits up to this long for the work items of `memberctl run --each`.
+Duration work_items_take(Session& session) {
+    std::uint64_t limit_s = 0;
+    if (const Result<Document> reports = session.ask_quietly("checks", Document::value_t::array)) {
+        for (const Document& report : *reports) {
+            limit_s = std::max(limit_s, count_at(at(report, "items"), "limit_s").value_or(0));
+        }
+    }
+    return std::chrono::seconds(std::min<std::uint64_t>(limit_s, kItemsWaitMax.count()));
 }
 
 }  // namespace
@@ -52,7 +64,7 @@ int run_leave(Session& session) {
     const std::uint64_t others = alive > 0 ? alive - 1 : 0;
     const Result<Document> answer =
         session.change("leave", for_good ? Document{{"for_good", 1}} : Document::object(),
-                       Session::agent_itself, kLeaveTakes);
+                       Session::agent_itself, kLeaveTakes + work_items_take(session));
     if (!answer) {
         return session.fail(answer.error());
     }

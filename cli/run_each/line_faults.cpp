@@ -61,7 +61,10 @@ Document details_of(const LineCondition& condition) {
         bytes += names.size();
         failing.push_back({{"end", end}, {"names", names}, {"more", lines.size() - named}});
     }
-    return {{"failing", std::move(failing)}, {"can_move", condition.can_move}};
+    const auto limit = std::chrono::ceil<std::chrono::seconds>(condition.handoff_limit);
+    return {{"failing", std::move(failing)},
+            {"can_move", condition.can_move},
+            {"limit_s", limit.count()}};
 }
 
 }  // namespace memberd::failover

@@ -25,6 +25,7 @@ struct LineCondition {
     FailingLines failing;
     std::vector<std::string> differing;  // see LinePeers
     bool can_move = false;  // Peers could take this machine's items, and don't run all of them yet.
+    Duration handoff_limit{};  // how long its peers, and a leaving agent, wait for its processes
 };
 
 class LineFaults {

@@ -2,16 +2,13 @@
 #pragma once
 
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "cli/run_each/line_file.hpp"
+#include "membership/local_api/items_tag.hpp"
 #include "membership/view.hpp"
 
 namespace memberd::failover {
-
-// The tag of an instance that has the digest of its work items.
-inline constexpr std::string_view kItemsTag = "memberd.items";
 
 // The same for files that differ only in order, comments or spaces.
 std::string digest_of(const Lines& lines);

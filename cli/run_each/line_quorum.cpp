@@ -20,17 +20,17 @@ struct Sharers {
     [[nodiscard]] std::size_t total() const { return answering + suspected + silent.size(); }
 };
 
-Sharers count_sharers(const View& view, const std::string& service) {
+Sharers count_sharers(const View& view,
+                      const std::string& service,
+                      const std::set<std::string>& unreached) {
     Sharers sharers;
     sharers.silent = view.silence().members_of(service);
     sharers.silent.erase(view.agent());
-    const auto runs = [&service](const ServiceInstance& instance) {
-        return instance.service == service && instance.state != ServiceState::Ended;
-    };
     for (const auto& [name, member] : view.members()) {
-        if (name != view.agent() && member.is_on_ring() &&
-            std::ranges::any_of(member.services, runs)) {
-            ++(member.state == MemberState::Alive ? sharers.answering : sharers.suspected);
+        if (name != view.agent() && is_sharer(member, service)) {
+            const bool answers =
+                member.state == MemberState::Alive && !unreached.contains(member.address);
+            ++(answers ? sharers.answering : sharers.suspected);
             sharers.silent.erase(name);
         }
     }
@@ -50,14 +50,24 @@ std::string minority_text(const Sharers& sharers) {
 
 }  // namespace
 
-void LineQuorum::update(Instant now, const View& view, Duration takeover_time) {
+bool is_sharer(const MemberInfo& member, const std::string& service) {
+    const auto runs = [&service](const ServiceInstance& instance) {
+        return instance.service == service && instance.state != ServiceState::Ended;
+    };
+    return member.is_on_ring() && std::ranges::any_of(member.services, runs);
+}
+
+void LineQuorum::update(Instant now,
+                        const View& view,
+                        Duration takeover_time,
+                        const std::set<std::string>& unreached) {
     if (view.epoch() == 0) {
         return;
     }
     if (std::exchange(epoch_, view.epoch()) != view.epoch()) {
         found_at_ = now + LineOwner::kFinding;
     }
-    const Sharers sharers = count_sharers(view, service_);
+    const Sharers sharers = count_sharers(view, service_, unreached);
     const bool is_removed = view.problem().kind == ProblemKind::Removed;
     const bool seeks_cluster = view.silence().seeks_cluster && !view.silence().seeds.empty();
     const bool is_minority = 2 * sharers.answering < sharers.total();

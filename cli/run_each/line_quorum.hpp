@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -15,6 +16,9 @@
 #include "membership/view.hpp"
 
 namespace memberd::failover {
+
+// True for a live or suspect member that has an instance of the service.
+bool is_sharer(const MemberInfo& member, const std::string& service);
 
 class LineQuorum {
   public:
@@ -26,8 +30,11 @@ class LineQuorum {
     explicit LineQuorum(std::string service) : service_(std::move(service)) {}
 
     // Call this after each change of the view. After `takeover_time`, the peers of a silent machine
-    // have started its items.
-    void update(Instant now, const View& view, Duration takeover_time);
+    // have started its items. Members at the addresses `unreached` count as suspect: see LineReach.
+    void update(Instant now,
+                const View& view,
+                Duration takeover_time,
+                const std::set<std::string>& unreached = {});
 
     [[nodiscard]] bool may_start(Instant now) const { return now >= starts_at_; }
 

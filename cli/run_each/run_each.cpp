@@ -17,6 +17,7 @@
 #include "cli/run_each/line_peers.hpp"
 #include "cli/run_each/line_processes.hpp"
 #include "cli/run_each/line_quorum.hpp"
+#include "cli/run_each/line_reach.hpp"
 #include "cli/terminal/session.hpp"
 #include "membership/client/subscription/followed_service.hpp"
 #include "membership/config/words.hpp"
@@ -56,8 +57,8 @@ class EachLine {
           quorum_(service_),
           processes_(host.watchdog(), {options_.stop_signal, stop_timeout()}, say) {
         if (!options_.may_overlap) {
-            handoff_.emplace(stop_timeout() + kHandoffMargin,
-                             static_cast<std::uint32_t>(picker_random()));
+            condition_.handoff_limit = stop_timeout() + kHandoffMargin;
+            handoff_.emplace(condition_.handoff_limit, static_cast<std::uint32_t>(picker_random()));
         }
     }
 
@@ -144,14 +145,15 @@ class EachLine {
         own.number = host_.presence().agent_link().number();
         const std::string name = instance_name(view.agent(), own);
         const bool is_renamed = std::exchange(name_, name) != name;
-        if (!has_other_lines && !has_news && !is_renamed && now < owner_.wake_at()) {
+        const bool has_probed = handoff_ && reach_.work(now, view, service_);
+        if (!has_other_lines && !has_news && !is_renamed && !has_probed && now < owner_.wake_at()) {
             return;
         }
         owner_.update(now, view, name_);
         peers_ = failover::find_peers(view, service_, name_, digest_);
         if (handoff_) {
             handoff_->on_view(view, service_, name_);
-            quorum_.update(now, view, agent_.takeover_time());
+            quorum_.update(now, view, agent_.takeover_time(), reach_.unreached());
         }
         share_.clear();
         condition_.owned = 0;
@@ -272,7 +274,7 @@ class EachLine {
         if (handoff_) {
             handoff_->add_state(offer);
         }
-        offer.tags.emplace_back(failover::kItemsTag, digest_);
+        offer.tags.emplace_back(kItemsTag, digest_);
         std::ranges::sort(offer.tags);
         presence.agent_link().set_offer(offer);
         const bool may_begin =
@@ -331,6 +333,7 @@ class EachLine {
     failover::LineFile file_;
     failover::LineOwner owner_;
     failover::LineQuorum quorum_;  // gets no view with --may-overlap, and so forbids nothing
+    failover::LineReach reach_;
     failover::LineProcesses processes_;
     std::optional<failover::LineHandoff> handoff_;  // empty with --may-overlap
 

@@ -27,10 +27,15 @@ class Partition(WorkItemsCase):
             self.spaces[name] = NetworkNamespace(name, f"10.9.0.{number}", "switch")
             self.stack.callback(self.spaces[name].close)
 
-    def boot(self, name):
-        words = "--name", name, "--bind", f"10.9.0.{NAMES.index(name) + 1}:7747", "--join", "10.9.0.1,10.9.0.2"
+    def boot(self, name, *options, host=None, port=7747):
+        host = host or name
+        words = "--name", name, "--bind", f"10.9.0.{NAMES.index(host) + 1}:{port}", "--join", "10.9.0.1,10.9.0.2"
         folders = "--runtime-dir", self.root / name, "--data-dir", self.root / f"{name}.data"
-        return self.add_node(name, [*self.spaces[name].inside, self.memberd, *words, *folders, "--insecure"])
+        inside = self.spaces[host].inside
+        node = self.add_node(name, [*inside, self.memberd, *words, *folders, *options, "--insecure"])
+        outside = node.ctl_command
+        node.ctl_command = lambda *words: [*inside, *outside(*words)]
+        return node
 
     def share_among(self, names, *options):
         nodes = [self.boot(name) for name in names]
@@ -58,6 +63,34 @@ class Partition(WorkItemsCase):
         self.heal("cedar")
         self.await_shared(*NAMES, limit_s=60)
         self.expect_no_overlap()
+
+    def test_a_machine_stops_its_items_although_it_suspects_few_members_of_a_large_cluster(self):
+        self.write_items(200)
+        nodes = [self.boot(name) for name in NAMES]
+        nodes += [self.boot(f"oak{port}", host="ash", port=port) for port in range(8001, 8014)]
+        self.await_cluster(nodes)
+        for node in nodes:
+            self.share(node)
+        self.await_shared(*(node.name for node in nodes), limit_s=60)
+        self.cut("cedar")
+        wait_until(lambda: not self.items_of("cedar"), "cedar stops long before it is alone, after 40 s", 25)
+        self.await_fault(nodes[2], "its work items are stopped on cedar: it reaches 1 of 16 machines")
+        self.heal("cedar")
+        self.await_shared(*(node.name for node in nodes), limit_s=60)
+
+    def test_a_new_instance_runs_all_items_once_the_lost_ephemeral_machines_have_expired(self):
+        nodes = [self.boot("ash"), *(self.boot(name, "--ephemeral", "5s") for name in NAMES[1:])]
+        self.await_cluster(nodes)
+        runners = [self.share(node) for node in nodes[1:]]
+        self.await_shared(*NAMES[1:])
+        for node, runner in zip(nodes[1:], runners):
+            node.agent.kill()
+            runner.kill()
+        wait_until(
+            lambda: all(nodes[0].member(name)["state"] == "dead" for name in NAMES[1:]), "ash has found the deaths"
+        )
+        self.share(nodes[0])
+        wait_until(lambda: self.items_of("ash") == sorted(self.items), "ash runs all items", 60)
 
     def test_the_last_machine_runs_all_items_once_a_lost_one_is_forgotten(self):
         (ash, _, _), _ = self.share_among(NAMES)
