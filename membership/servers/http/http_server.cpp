@@ -333,6 +333,8 @@ bool HttpServer::advance(Waiting& waiting, const Snapshot& snapshot) {
     }
     if (!std::exchange(waiting.has_begun, true)) {
         add_headers(request, *response);
+        // Otherwise nginx holds the lines back until they fill its buffer, which takes minutes.
+        evhttp_add_header(evhttp_request_get_output_headers(request), "X-Accel-Buffering", "no");
         evhttp_send_reply_start(request, response->status, reason_of(response->status));
     }
     evhttp_send_reply_chunk(request, buffer_with(response->body).get());

@@ -13,6 +13,7 @@ import socket
 import sys
 import time
 import unittest
+import urllib.request
 
 from tests.support import browser
 from tests.support.agents import Node, agent_command, agent_folder, free_ports, spawn_program
@@ -201,6 +202,10 @@ class PageState(unittest.TestCase):
         self.expect_marked(f"Stale since {CLOCK}: new data hasn’t come yet.")
         self.page.value("window.trouble = null")
         self.expect("h1", r"cedar has died\.")
+
+    def test_the_stream_tells_a_proxy_not_to_buffer_it(self):
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.http}/v1/events?follow", timeout=30) as stream:
+            self.assertEqual(stream.headers["X-Accel-Buffering"], "no")
 
     def test_a_hidden_tab_has_a_neutral_title(self):
         self.open()
