@@ -39,6 +39,13 @@ TROUBLED_OVERVIEW = """window.fetch = (real => async (path, options) => {
   }
   return real(path, options);
 })(window.fetch)"""
+# Eight hours have passed. The open stream still yields lines, as a socket's buffer does, but no request is answered.
+WAKE_WITHOUT_NETWORK = """window.real_fetch = window.fetch;
+Date.now = (real => () => real() + 8 * 3600e3)(Date.now);
+window.fetch = (path, {signal}) => new Promise((_, reject) => {
+  window.lost_stream ||= path.includes('follow');
+  signal.onabort = reject;
+})"""
 SERVE_WEB = r"""import signal, socket, sys
 client = socket.socket(socket.AF_UNIX)
 client.connect(sys.argv[1])
@@ -206,6 +213,15 @@ class PageState(unittest.TestCase):
     def test_the_stream_tells_a_proxy_not_to_buffer_it(self):
         with urllib.request.urlopen(f"http://127.0.0.1:{self.http}/v1/events?follow", timeout=30) as stream:
             self.assertEqual(stream.headers["X-Accel-Buffering"], "no")
+
+    def test_after_a_sleep_the_page_is_stale_and_gives_up_a_connection_that_is_never_answered(self):
+        self.open()
+        self.page.value(WAKE_WITHOUT_NETWORK)
+        wait_until(lambda: self.page.value("window.lost_stream"), "the page tries to reconnect")
+        self.expect("h1", r"No news from ash for 8 h\.")
+
+        self.page.value("window.fetch = window.real_fetch")
+        self.expect_live()
 
     def test_a_hidden_tab_has_a_neutral_title(self):
         self.open()

@@ -135,7 +135,8 @@ function on_stream_line(line) {
 async function follow() {
   const end = new AbortController();
   const end_if_hidden = () => document.hidden && end.abort();
-  let silence;
+  const end_after_silence = () => setTimeout(() => end.abort(), RECONNECT_AFTER_MS);
+  let silence = end_after_silence();
   document.addEventListener('visibilitychange', end_if_hidden);
   try {
     end_if_hidden();
@@ -143,10 +144,11 @@ async function follow() {
     const reader = reply.body.pipeThrough(new TextDecoderStream()).getReader();
     for (let rest = ''; reply.ok;) {
       const {value, done} = await reader.read();
-      if (done) break;
+      // Timers stop while a laptop sleeps, and a line that has waited for it to wake is no news.
+      if (done || feed.stream && Date.now() - feed.heard_at > RECONNECT_AFTER_MS) break;
       feed.heard_at = Date.now();
       clearTimeout(silence);
-      silence = setTimeout(() => end.abort(), RECONNECT_AFTER_MS);
+      silence = end_after_silence();
       const lines = (rest + value).split('\n');
       rest = lines.pop();
       if (lines.length) on_stream_line(lines.at(-1));
