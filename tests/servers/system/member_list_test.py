@@ -55,7 +55,7 @@ class MemberList(unittest.TestCase):
         self.assertEqual(problems, [])
 
     def open(self, state, query="", event_copies=1, **status):
-        server = page_mock.serve(0, state)
+        server = self.server = page_mock.serve(0, state)
         server.documents["events"] *= event_copies
         server.documents["status"].update(status)
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
@@ -185,6 +185,23 @@ class MemberList(unittest.TestCase):
         self.assertEqual(self.texts("#rows button"), ["ash"])
         self.assertRegex(self.texts(".details")[0], r"db/1\s+unhealthy: it is declared")
         self.assertIn("ash", self.texts("#ring .suspect"))
+
+    def test_a_large_cluster_shows_what_changes_without_an_event(self):
+        self.open("twenty")
+        documents = self.server.documents
+        name = next(one["name"] for one in documents["overview"]["members"] if one["state"] == "alive")
+        fault = {"level": 2, "title": "db fails", "text": "db fails.", "next": "", "service": "db", "members": [name]}
+
+        documents["status"].update(faults=[fault], services=[{"service": "db", "declared": [name]}])
+        self.assertTrue(self.page.wait_for("document.querySelector('#services')?.innerText.includes('Missing')", 30))
+
+        events, documents["events"] = documents["events"], []
+        documents["overview"]["info"]["history"] = {"loading": True}
+        self.page.call("Page.reload")
+        self.assertTrue(self.page.wait_for("known.info?.history.loading", 30))
+        documents["events"] = events
+        documents["overview"]["info"]["history"] = {"loading": False}
+        self.assertTrue(self.page.wait_for("known.events.length > 0", 30))
 
     def test_before_its_death_a_member_has_its_instances_although_their_start_is_older_than_the_history(self):
         self.open("hundred")

@@ -9,7 +9,7 @@ const EVENTS_ASKED = 2000;
 const RETRY_MS = 500;
 const RECONNECT_AFTER_MS = 5000;  // of silence
 
-const known = {info: null, members: [], services: [], ring: {members: [], moved: []}, events: [], has_earlier_events: false,
+const known = {info: null, members: [], registered: [], services: [], ring: {members: [], moved: []}, events: [], has_earlier_events: false,
   whys: new Map(), versions: new Map(), fault_seen_at: 0};
 
 // The times are those of Date.now().
@@ -53,7 +53,7 @@ async function load() {
 async function load_overview() {
   const {stream} = feed;
   const began_at = asked_at = Date.now();
-  const {info, members, services: all, ring, status} = await ask(`v1/overview?detail=${DETAILED_DEATHS}`);
+  const {info, members, services: registered, ring, status} = await ask(`v1/overview?detail=${DETAILED_DEATHS}`);
   const lag_s = time_of(info.started) + info.uptime_s - Date.now() / 1000;
   const version = `${info.epoch} ${info.seq} ${info.history?.loading}`;
   const events = version !== events_version && await ask(`v1/events?last=${EVENTS_ASKED}&since_s=${WEEK_S}`).catch(() => null);
@@ -61,8 +61,7 @@ async function load_overview() {
     Object.assign(known, {events: read_events(events), has_earlier_events: events.length >= EVENTS_ASKED});
     events_version = version;
   }
-  const services = with_missing_instances(all, members, status).filter(is_for_people);
-  Object.assign(known, {info, members, services, ring, failures: failures_in(known.events, members, services)});
+  Object.assign(known, {info, members, registered, ring, failures: failures_in(known.events, members, registered)});
   Object.assign(feed, {lag_s, current_at: began_at});
   take_status(status);
   // Without its events, the page shows the overview, but stays stale.
@@ -94,13 +93,15 @@ function with_missing_instances(all, members, status) {
 
 function take_status(status) {
   known.status = status;
+  known.services = with_missing_instances(known.registered, known.members, status).filter(is_for_people);
   if (status.faults.length) known.fault_seen_at = agent_time();
 }
 
-// Without an event, only the status changes, since time alone ends a transition; and the round trips of a small cluster.
+// Without an event, only the status changes, since time alone ends a transition; the round trips of a small cluster;
+// and the history, while an agent that has started reads its files.
 async function refresh() {
   if (is_loading || Date.now() - asked_at < Math.max(2000, STATUS_PAUSE_MS * known.members.length)) return;
-  if (known.members.length <= POLLED_MEMBERS) return load();
+  if (known.members.length <= POLLED_MEMBERS || known.info.history?.loading) return load();
   const began_at = asked_at = Date.now();
   ask_why();
   await ask('v1/status').then(status => began_at === asked_at && take_status(status), () => { feed.behind_since ??= began_at; });
