@@ -10,6 +10,7 @@
 
 #include "membership/addons/services/consul_tags.hpp"
 #include "membership/addons/status/status.hpp"
+#include "membership/base/wall_time.hpp"
 #include "membership/instance.hpp"
 #include "membership/local_api/msgpack_tree.hpp"
 #include "membership/local_protocol.hpp"
@@ -165,8 +166,10 @@ HttpResponse services_page(const Snapshot& snapshot, std::uint64_t detail) {
 
 // All data of the web page comes from one snapshot, so that its sentences match its tables.
 HttpResponse overview_page(const Snapshot& snapshot, std::uint64_t detail) {
-    JsonText text(
-        Document{{"info", snapshot.info}, {"status", status_document(snapshot, os_moment())}});
+    const Moment now = os_moment();
+    JsonText text(Document{{"time", rfc3339(now.wall)},
+                           {"info", snapshot.info},
+                           {"status", status_document(snapshot, now)}});
     write_members(snapshot, "members", text);
     write_services(snapshot, detail, "services", text);
     text.add(ring_overview_document(snapshot, detail), "ring");

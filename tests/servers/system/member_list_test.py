@@ -203,6 +203,14 @@ class MemberList(unittest.TestCase):
         documents["overview"]["info"]["history"] = {"loading": False}
         self.assertTrue(self.page.wait_for("known.events.length > 0", 30))
 
+    def test_ages_are_right_after_the_agents_clock_has_been_set(self):
+        self.open("hundred")
+        self.server.documents["overview"]["info"].update(started=page_mock.stamp(7200), uptime_s=60)
+
+        self.page.value("load_overview()")
+
+        self.assertLess(abs(self.page.value("view.at - Date.now() / 1000")), 30)
+
     def test_before_its_death_a_member_has_its_instances_although_their_start_is_older_than_the_history(self):
         self.open("hundred")
         self.assertEqual(self.texts("#services tr")[1].split("\t")[:2], ["api", "23"])

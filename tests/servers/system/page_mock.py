@@ -407,7 +407,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         elif key in self.server.documents:
             document = self.server.documents[key]
             if key == "overview":
-                document = {**document, "info": {**document["info"], "uptime_s": 23 * DAY + time.time() - START}}
+                document = {**document, "time": stamp(START - time.time())}
             elif key == "owners":  # the same for each key
                 (service,) = urllib.parse.parse_qs(self.path.partition("?")[2]).get("service", [""])
                 document = {"owners": {"any": [{"name": name} for name in document.get(service, [])[-3:]]}}

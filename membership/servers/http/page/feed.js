@@ -53,8 +53,8 @@ async function load() {
 async function load_overview() {
   const {stream} = feed;
   const began_at = asked_at = Date.now();
-  const {info, members, services: registered, ring, status} = await ask(`v1/overview?detail=${DETAILED_DEATHS}`);
-  const lag_s = time_of(info.started) + info.uptime_s - Date.now() / 1000;
+  const {time, info, members, services: registered, ring, status} = await ask(`v1/overview?detail=${DETAILED_DEATHS}`);
+  const lag_s = time_of(time) - Date.now() / 1000;
   const version = `${info.epoch} ${info.seq} ${info.history?.loading}`;
   const events = version !== events_version && await ask(`v1/events?last=${EVENTS_ASKED}&since_s=${WEEK_S}`).catch(() => null);
   if (events) {
