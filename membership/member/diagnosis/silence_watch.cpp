@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "membership/local_api/items_tag.hpp"
 #include "membership/member/diagnosis/ephemeral.hpp"
 
 namespace memberd {
@@ -14,9 +15,28 @@ bool has_handoff_state(const ServiceInstance& instance) {
     return instance.keys.run != 0 && instance.state != ServiceState::Ended;
 }
 
-// LOCAL_API.md section 9: the remainder 3 is the last step.
+// LOCAL_API.md section 9: the remainder 3 is the last step. Work items have no state to wait for,
+// and their new instance stays at the first step for as long as the silent members count.
 bool is_in_handoff(const ServiceInstance& instance) {
-    return has_handoff_state(instance) && instance.keys.step % 4 != 3;
+    return has_handoff_state(instance) && !has_work_items(instance) && instance.keys.step % 4 != 3;
+}
+
+// The services of `self` whose keys no instance takes. Work items have no state to lose.
+std::set<std::string> services_without_owner(const MemberInfo& self, const SharedMembers& members) {
+    std::set<std::string> services;
+    for (const ServiceInstance& instance : self.services) {
+        if (!has_work_items(instance)) {
+            services.insert(instance.service);
+        }
+    }
+    for (const auto& [name, member] : members) {
+        for (const ServiceInstance& instance : member.services) {
+            if (member.is_on_ring() && has_handoff_state(instance) && instance.weight_milli > 0) {
+                services.erase(instance.service);
+            }
+        }
+    }
+    return services;
 }
 
 std::set<std::string> forgotten_by(const MemberInfo* member) {
@@ -96,7 +116,33 @@ void SilenceWatch::on_change(const Change& change) {
     } else if (was_dead && ephemeral_time(*member)) {
         expired_.insert(name);
     } else {
+        on_left(name);
+    }
+}
+
+// A peer that leaves together with this agent may have found no new owner for its keys.
+void SilenceWatch::on_left(const std::string& name) {
+    if (!core_.gives_up_keys) {
         set_peer(name, {});
+    }
+}
+
+// If all agents of a service leave at once, no key moves, and the programs may run on. So the next
+// run must wait for these peers, even if a member tells it that they have left.
+void SilenceWatch::silence_peers_without_successor() {
+    if (!core_.gives_up_keys) {
+        return;
+    }
+    const SharedMembers& members = core_.recorder.view().members();
+    if (const MemberInfo* const self = members.get(core_.config.name);
+        self != nullptr && self->is_on_ring()) {
+        unowned_ = services_without_owner(*self, members);
+    }
+    const auto is_unowned = [&](const std::string& service) { return unowned_.contains(service); };
+    for (const auto& [name, peer] : std::map(core_.saved.stateful_peers)) {
+        if (std::ranges::any_of(peer.services, is_unowned)) {
+            set_peer(name, {peer.address, peer.services, true});
+        }
     }
 }
 
@@ -129,7 +175,7 @@ void SilenceWatch::read_member(const MemberInfo* before, const MemberInfo& membe
     }
     if (member.state == MemberState::Left) {
         seeds_.release_member(member.name, SeedRelease::Left);
-        set_peer(member.name, {});
+        on_left(member.name);
     }
     if (!member.is_on_ring()) {
         return;
@@ -275,6 +321,7 @@ void SilenceWatch::publish_seeds() {
 
 void SilenceWatch::advance() {
     read_view();
+    silence_peers_without_successor();
     if (must_review_seeds_ || core_.recorder.view().silence().seeks_cluster) {
         publish_seeds();
     }

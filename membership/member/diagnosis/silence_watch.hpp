@@ -44,6 +44,8 @@ class SilenceWatch {
   private:
     void read_view();
     void read_member(const MemberInfo* before, const MemberInfo& member);
+    void on_left(const std::string& name);
+    void silence_peers_without_successor();
     void set_peer(const std::string& name, StatefulPeer peer);
     std::vector<std::string> release(const std::string& name);
     void release_expired();
@@ -61,6 +63,7 @@ class SilenceWatch {
     std::map<std::string, Instant> returned_at_;  // of silent peers that are live again
     std::set<std::string> expired_;               // ephemeral peers that the cluster has forgotten
     std::set<std::string> unheard_;     // were live in the last run, and unlisted in this one
+    std::set<std::string> unowned_;     // services that had no owner when this agent left
     std::vector<Endpoint> last_peers_;  // of the last run
     std::map<std::string, Instant> forgotten_;  // the words of kForgottenTag, and since when
 };
