@@ -59,7 +59,8 @@ def tree_of(value: Any, annotation: Any, written: Any, stored: Any = None, store
     while is_root_model(value):
         [(name, field)] = (fields_of(value.__class__) or {}).items()
         value, annotation = getattr(value, name), field.annotation
-    node, parts = Node(value, written, stored_at), {}
+    node = Node(value, written, stored_at)
+    parts: dict[Any, Any] = {}
     stored = stored if type(stored) is type(written) else type(written)()
     sources: dict[Any, Any] = {}
     if isinstance(written, dict):
