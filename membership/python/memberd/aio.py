@@ -77,8 +77,9 @@ class Opening(Generic[T]):
 
     async def __aenter__(self) -> T:
         self._opened = await self._opening
-        if isinstance(self._opened, Lease):
-            self._opened._lease._refuse_ended_job()
+        opened: object = self._opened
+        if isinstance(opened, Lease):
+            opened._lease._refuse_ended_job()
         return self._opened
 
     async def __aexit__(self, _kind: Any = None, error: BaseException | None = None, _traceback: Any = None) -> None:
