@@ -16,11 +16,12 @@ constexpr Duration kSaveTimeout = 2s;
 constexpr std::size_t kChangesMax = 256;
 
 // An agent that stops without an instance with a handoff state leaves no program that waits.
+// The view lacks the instances of an agent that has left.
 void save_silence_for_programs(AgentCore& core) {
     const MemberInfo* const self = core.recorder.view().find(core.config.name);
     const auto has_state = [](const ServiceInstance& instance) { return instance.keys.run != 0; };
-    const bool is_needed =
-        !core.is_stopping || (self != nullptr && std::ranges::any_of(self->services, has_state));
+    const bool is_needed = !core.is_stopping || core.gives_up_keys ||
+                           (self != nullptr && std::ranges::any_of(self->services, has_state));
     const Status saved =
         save_silence(core.config.runtime_dir, is_needed ? core.saved : SavedState());
     if (!saved) {

@@ -61,6 +61,23 @@ class GuardedKeep(Machines):
         self.assertTrue(call(high, "forget_member", "m0"))
         self.assertEqual(step_all(high), {2})
 
+    def test_agents_that_leave_together_wait_for_each_other(self):
+        programs = [*self.start_two(copies=2), self.start(2, copies=2)]
+        settle(*programs)
+        freeze(*programs)  # So that no handoff is over before the last agent has its signal.
+        for agent in self.agents.values():
+            agent.terminate()
+        resume(*programs)
+        for agent in self.agents.values():
+            agent.wait(40)
+
+        self.start_agent(0)
+        self.await_wait(programs[0], "m1")
+        self.start_agent(1)
+        self.start_agent(2)
+        settle(*programs)
+        self.assertEqual(step_all(*programs), {2})
+
     def test_no_service_is_founded_while_a_silent_member_had_an_instance(self):
         self.start_agent(1)
         first = self.start(0, copies=2)
