@@ -39,6 +39,18 @@ std::set<std::string> services_without_owner(const MemberInfo& self, const Share
     return services;
 }
 
+std::set<std::string> without_work_items(std::set<std::string> services,
+                                         const SharedMembers& members) {
+    for (const auto& [name, member] : members) {
+        for (const ServiceInstance& instance : member.services) {
+            if (has_work_items(instance)) {
+                services.erase(instance.service);
+            }
+        }
+    }
+    return services;
+}
+
 std::set<std::string> forgotten_by(const MemberInfo* member) {
     std::set<std::string> words;
     if (member == nullptr || !member->tags.contains(kForgottenTag)) {
@@ -112,7 +124,12 @@ void SilenceWatch::on_change(const Change& change) {
     returned_at_.erase(name);
     unheard_.erase(name);
     if (change.claim.state != MemberState::Left) {
-        set_peer(name, {known->second.address, known->second.services, true});
+        // A death expires only on the larger side of a partition. If it still counted for work
+        // items, single deaths would add up over months, and stop the items on all machines.
+        const std::set<std::string>& had = known->second.services;
+        const bool has_expired = change.kind == ChangeKind::Forgotten;
+        set_peer(name,
+                 {known->second.address, has_expired ? without_work_items(had, seen_) : had, true});
     } else if (was_dead && ephemeral_time(*member)) {
         expired_.insert(name);
     } else {

@@ -8,6 +8,7 @@ import time
 import unittest
 
 from tests.support.commands import must
+from tests.support.fake_clock import FakeClock
 from tests.support.machines import enter_own_world
 from tests.support.namespaces import NetworkNamespace
 from tests.support.waits import wait_until
@@ -27,12 +28,12 @@ class Partition(WorkItemsCase):
             self.spaces[name] = NetworkNamespace(name, f"10.9.0.{number}", "switch")
             self.stack.callback(self.spaces[name].close)
 
-    def boot(self, name, *options, host=None, port=7747):
+    def boot(self, name, *options, host=None, port=7747, wrapper=()):
         host = host or name
         words = "--name", name, "--bind", f"10.9.0.{NAMES.index(host) + 1}:{port}", "--join", "10.9.0.1,10.9.0.2"
         folders = "--runtime-dir", self.root / name, "--data-dir", self.root / f"{name}.data"
         inside = self.spaces[host].inside
-        node = self.add_node(name, [*inside, self.memberd, *words, *folders, *options, "--insecure"])
+        node = self.add_node(name, [*inside, *wrapper, self.memberd, *words, *folders, *options, "--insecure"])
         outside = node.ctl_command
         node.ctl_command = lambda *words: [*inside, *outside(*words)]
         return node
@@ -91,6 +92,25 @@ class Partition(WorkItemsCase):
         )
         self.share(nodes[0])
         wait_until(lambda: self.items_of("ash") == sorted(self.items), "ash runs all items", 60)
+
+    def share_with_a_clock(self):
+        clock = FakeClock(self.root)
+        wrapper = "env", *(f"{name}={value}" for name, value in clock.env.items())
+        nodes = [self.boot(name, wrapper=wrapper) for name in NAMES]
+        self.await_cluster(nodes)
+        for node in nodes:
+            self.share(node)
+        self.await_shared(*NAMES)
+        return nodes, clock
+
+    def test_deaths_that_are_days_apart_stop_no_item(self):
+        (ash, birch, cedar), clock = self.share_with_a_clock()
+        cedar.agent.kill()
+        self.await_shared("ash", "birch")
+        clock.jump(4 * 86400)
+        self.await_cluster([ash, birch])
+        birch.agent.kill()
+        wait_until(lambda: self.items_of("ash") == sorted(self.items), "one of two machines runs all items")
 
     def test_the_last_machine_runs_all_items_once_a_lost_one_is_forgotten(self):
         (ash, _, _), _ = self.share_among(NAMES)
