@@ -35,8 +35,8 @@ class LocalStream;
 struct ServeOptions {
     double weight = 1.0;  // its share of keys and requests, relative to other instances
     std::map<std::string, std::string> tags = {};
-    // How long the instance keeps its keys after its end. If it restarts within this time, no key
-    // moves.
+    // How long the instance keeps its keys after its end, or after its check has failed. If it is
+    // back within this time, no key moves.
     std::chrono::milliseconds hold{0};
     // Called if the agent refuses to register the instance again, or is down for long. The text is
     // a sentence. Runs on the library's thread, so it must be quick. By default, the sentence goes
