@@ -207,6 +207,22 @@ class Kept(unittest.TestCase):
             self.assertRaisesRegex(ValueError, r"drop_fields=\['Item.colour'\]", after_hold, kind, row, block)
         self.assertEqual(after_hold(kind, row, count_up), {"1": A | {"count": 2}, "2": B | {"count": 3}})
 
+    @unittest.skipIf(IS_VERSION_1, "pydantic 1 can't read the Json fields that it writes")
+    def test_an_object_in_a_string_of_json_keeps_them(self):
+        class Parcel(pydantic.BaseModel):
+            first: pydantic.Json[Item]
+            rest: list[pydantic.Json[Item]]
+            label: str
+
+        def change(parcel):
+            parcel.first.count += 1
+            parcel.rest.reverse()
+
+        row = {"first": json.dumps(A), "rest": [json.dumps(B), json.dumps(C)], "label": json.dumps(A)}
+        saved = after_hold(Parcel, row, change, holds=3)
+        self.assertEqual([json.loads(one) for one in (saved["first"], *saved["rest"])], [A | {"count": 4}, C, B])
+        self.assertEqual(saved["label"], row["label"])
+
 
 class Dropped(unittest.TestCase):
     def test_a_field_is_dropped_on_purpose(self):

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
+import functools
+import json
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, get_args, get_origin
 
@@ -10,6 +13,8 @@ from .round_trip import is_root_model, is_typed_dict
 from .value_parts import MISSING, SCALARS, SEQUENCES, SETS, fields_of, hints_of
 
 Path = tuple[Any, ...]
+
+compact = functools.partial(json.dumps, separators=(",", ":"))
 
 
 @dataclasses.dataclass(eq=False)
@@ -19,6 +24,7 @@ class Node:
     value: Any  # MISSING if a serializer hides which object this is
     written: Any
     stored_at: Path
+    is_text: bool = False  # Its parent has it as a string, as for pydantic.Json.
     owner: str = ""  # the name of its model, dataclass or TypedDict
     unknown: dict[str, Any] = dataclasses.field(default_factory=dict)  # stored fields that its model doesn't declare
     unset: set[str] = dataclasses.field(default_factory=set)  # fields that aren't stored, and have their defaults
@@ -52,14 +58,15 @@ class Node:
             result.setdefault(name, one)
         for name in self.unset if self.unknown else ():
             del result[name]
-        return result
+        return compact(result) if self.is_text else result
 
 
 def tree_of(value: Any, annotation: Any, written: Any, stored: Any = None, stored_at: Path = ()) -> Node:
     while is_root_model(value):
         [(name, field)] = (fields_of(value.__class__) or {}).items()
         value, annotation = getattr(value, name), field.annotation
-    node = Node(value, written, stored_at)
+    node = Node(value, opened(written), stored_at, is_text=isinstance(written, str))
+    written, stored = node.written, opened(stored)
     parts: dict[Any, Any] = {}
     stored = stored if type(stored) is type(written) else type(written)()
     sources: dict[Any, Any] = {}
@@ -73,10 +80,10 @@ def tree_of(value: Any, annotation: Any, written: Any, stored: Any = None, store
     elif isinstance(written, list):
         items = list(value) if isinstance(value, SEQUENCES + SETS) and len(value) == len(written) else []
         parts = {index: (item, annotation) for index, item in enumerate(items) if agrees(item, written[index])}
-        sources = sources_of_items(written, stored)
+        sources = sources_of_items(list(map(opened, written)), list(map(opened, stored)))
     for step, child in steps_of(written):
-        if is_container(child):
-            part, kind = parts.get(step, (MISSING, annotation))
+        part, kind = parts.get(step, (MISSING, annotation))
+        if is_container(child) or (has_parts(part) and is_container(opened(child))):
             source = sources.get(step)
             node.children[step] = tree_of(
                 part, kind, child, None if source is None else stored[source], (*stored_at, source)
@@ -110,7 +117,7 @@ def describe(value: Any, annotation: Any, written: dict[str, Any]) -> tuple[str,
 def typed_dicts_in(annotation: Any, aliases: tuple[Any, ...] = ()) -> Iterator[Any]:
     """Takes a list too: a field's annotation, then the outer ones, which have the arguments of a generic class."""
     origin = get_origin(annotation) or annotation
-    parts = annotation if isinstance(annotation, list) else get_args(annotation)
+    parts = annotation if isinstance(annotation, list) else list(get_args(annotation))
     if is_typed_dict(origin):
         yield origin
     elif hasattr(origin, "__supertype__"):  # of NewType
@@ -184,14 +191,29 @@ def most_alike(written: dict[Any, Any], stored: dict[Any, Any]) -> dict[Any, Any
 
 def has_all_keys(written: Any, stored: Any) -> bool:
     """Whether each stored key is written in its place. This takes linear time, unlike lining up changed items."""
-    if not is_container(stored):
+    if written == stored or not is_container(stored := opened(stored)):
         return True
+    written = opened(written)
     if type(written) is not type(stored) or len(written) < len(stored):
         return False
     return all(
         (isinstance(stored, list) or step in written) and has_all_keys(written[step], child)
         for step, child in steps_of(stored)
     )
+
+
+def has_parts(value: Any) -> bool:
+    return type(value) not in SCALARS and (
+        isinstance(value, (Mapping, *SEQUENCES, *SETS)) or fields_of(value.__class__) is not None
+    )
+
+
+def opened(document: Any) -> Any:
+    """The object or array that a string has as JSON. Anything else stays as it is."""
+    if isinstance(document, str) and document.lstrip().startswith(("{", "[")):
+        with contextlib.suppress(ValueError, RecursionError):
+            return json.loads(document)
+    return document
 
 
 def is_container(document: Any) -> bool:

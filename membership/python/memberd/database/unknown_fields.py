@@ -14,20 +14,15 @@ nothing of its own in common with its replacement, but with another new object.
 from __future__ import annotations
 
 import collections
-import copy
-import functools
 import json
-import operator
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, NamedTuple
 
-from .json_tree import Node, has_all_keys, is_container, leaves_of, tree_of
+from .json_tree import Node, Path, compact, has_all_keys, is_container, leaves_of, opened, tree_of
 from .round_trip import Lost
 from .value_parts import MISSING, fields_of
 
 REPEATS = 20  # A random default with few values often comes out the same twice.
-
-compact = functools.partial(json.dumps, separators=(",", ":"))
 
 
 class Extended(NamedTuple):
@@ -127,19 +122,29 @@ def extended(value: Any, tree: Node) -> Extended:
 
 def variants_of(stored: Any, node: Node, name: str) -> Iterator[str]:
     """The row without this field, and with another value in it: the stored one may equal a default."""
-    row = copy.deepcopy(stored)
-    parent = functools.reduce(operator.getitem, node.stored_at, row)
-    present = parent.pop(name)
-    yield compact(row)
+    present = node.unknown[name]
+    yield compact(with_field(stored, node.stored_at, name, MISSING))
     if isinstance(present, bool):
-        parent[name] = not present
+        other: Any = not present
     elif isinstance(present, (int, float)):
-        parent[name] = present + 1
+        other = present + 1
     elif is_container(present):
-        parent[name] = type(present)() if present else ["x"] if isinstance(present, list) else {"x": "x"}
+        other = type(present)() if present else ["x"] if isinstance(present, list) else {"x": "x"}
     else:
-        parent[name] = f"x{present or ''}"
-    yield compact(row)
+        other = f"x{present or ''}"
+    yield compact(with_field(stored, node.stored_at, name, other))
+
+
+def with_field(document: Any, path: Path, name: str, value: Any) -> Any:
+    """A copy in which the object at this path has another value in a field, or lacks the field for MISSING."""
+    result = opened(document).copy()
+    if path:
+        result[path[0]] = with_field(result[path[0]], path[1:], name, value)
+    elif value is MISSING:
+        del result[name]
+    else:
+        result[name] = value
+    return compact(result) if isinstance(document, str) else result
 
 
 class Transfer:
