@@ -93,13 +93,30 @@ void watch_disks_and_stops(const Options& options,
     const std::string permission = units::permission_of(service_file_name(options));
     units::forget_clearance(permission);
     std::shared_ptr<units::DiskClaims> claims;
+    std::shared_ptr<units::LeftClaims> left;
+    const failover::LeaseMachineOptions& lease = executor.supervisor.lease;
+    const std::string member = failover::name_in_store(lease.member);
+    // The claims have a name of their own, so that their writes never disturb the holder's.
+    const std::string name = options.run.lease_name + ":disks";
     if (waiting->runs_in_parallel()) {
-        // The claims have a name of their own, so that their writes never disturb the holder's.
         claims = std::make_shared<units::DiskClaims>(
-            permission, failover::name_in_store(executor.supervisor.lease.member),
-            failover::open_store(store, options.run.lease_name + ":disks"),
-            executor.supervisor.lease.store);
+            permission, member, failover::open_store(store, name), lease.store);
+    } else if (!options.run.policy.units.empty()) {
+        left = std::make_shared<units::LeftClaims>(member, failover::open_store(store, name),
+                                                   lease.store);
     }
+    executor.find_obstacle = [waiting, claims, left, is_hot = executor.supervisor.is_hot,
+                              next = executor.find_obstacle](const failover::Supervisor& self) {
+        failover::Health health = next(self);
+        const failover::Entries& entries = self.lease().entries();
+        if (claims && is_hot) {
+            claims->note_holders(self.lease().has_read() ? &entries : nullptr);
+        } else if (left && health.takeover_obstacle.empty()) {
+            health.takeover_obstacle =
+                left->find_obstacle(os_now(), waiting->unit_state(), entries);
+        }
+        return health;
+    };
     // A driver's program is fenced by its address, and its ExecStop= is memberd's own.
     executor.add_units = [waiting, claims, has_driver = executor.supervisor.has_driver,
                           ids = units::ids_of_disks()](failover::Health& health) {

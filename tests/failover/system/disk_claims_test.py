@@ -18,6 +18,7 @@ FILES = {
     "pulled": (["pulled"], "active = 1\n"),
     "two": (["srv-two.mount", "two"], 'active = 2\nfence = "none"\n'),
     "hot": (["srv-hot.mount", "hot"], HOT),
+    "slow": (["srv-slow.mount", "slow"], HOT),
     "own": (["srv-own.mount", "own"], HOT),
 }
 WRITE = "ExecStartPre=touch /srv/%N/written\n"
@@ -43,6 +44,7 @@ class DiskClaims(unit_pair.UnitPair):
     @classmethod
     def prepare(cls, machine):
         units = {name: unit_pair.UNIT + WRITE for name in ("late", "two", "hot", "own")}
+        units["slow"] = unit_pair.UNIT + "ExecStop=sleep 4\n"
         units["pulled"] = unit_pair.UNIT + "[Unit]\nRequiresMountsFor=/srv/pulled\n"
         units["unlock"] = "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=ln -f /dev/locked /dev/unlocked\n"
         for name, text in units.items():
@@ -94,6 +96,26 @@ class DiskClaims(unit_pair.UnitPair):
 
         self.assertEqual((is_mounted(self.ash, "late"), is_mounted(self.elm, "late")), (False, True))
         self.assertNotIn("users are killed", self.ash.log("memberd-unit@late"))
+
+    def change(self, machine, name, lines):
+        text = f'service = "{name}"\nunit = {json.dumps(FILES[name][0])}\n{lines}'
+        (machine.root / f"etc/memberd/services/{name}.toml").write_text(text)
+        machine.must("systemctl", "reload", "memberd")
+
+    def step_a_new_hot_standby_mounts_nothing_beside_a_cold_holder(self):
+        self.change(self.ash, "late", HOT)
+
+        self.expect_status("late", "elm still runs it with cold standbys")
+        self.assertFalse(is_mounted(self.ash, "late"))
+
+    def step_a_new_cold_standby_waits_for_the_unmount_of_a_hot_holder(self):
+        self.change(self.elm, "slow", 'active = 1\nfence = "none"\n')
+        self.elm.must("systemctl", "restart", "memberd-unit@slow")
+        self.expect_standby(self.elm, "slow")
+        self.ash.must("systemctl", "stop", "--no-block", "memberd-unit@slow")
+
+        self.expect("slow", "elm mounts it", lambda: is_mounted(self.elm, "slow"))
+        self.assertFalse(is_mounted(self.ash, "slow"))
 
     def step_a_supervisor_that_has_unmounted_the_disk_leaves_it_to_another_machine(self):
         for name in "two", "hot":

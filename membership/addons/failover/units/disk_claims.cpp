@@ -15,7 +15,9 @@
 #include "membership/addons/failover/units/disks.hpp"
 #include "membership/addons/failover/units/runner.hpp"
 #include "membership/addons/failover/units/start_order.hpp"
+#include "membership/addons/failover/units/unmounts.hpp"
 #include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/addons/leases/rules/standbys.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/text_lines.hpp"
 
@@ -153,6 +155,25 @@ void DiskClaims::work(Instant now, std::optional<std::vector<WritableDisk>> disk
     decide();
 }
 
+// Only a hot holder reports `active`, or records an in-sync set.
+void DiskClaims::note_holders(const failover::Entries* entries) {
+    if (entries == nullptr) {
+        cold_holder_.reset();
+        return;
+    }
+    cold_holder_ = "";
+    for (const auto& [key, entry] : *entries) {
+        const failover::LeaseRecord record = failover::parse_record(entry.value);
+        const bool is_held = record.state == failover::RecordState::Held ||
+                             record.state == failover::RecordState::Stuck;
+        if (failover::is_lease_key(key) && is_held && record.member != member_ &&
+            !failover::in_sync_set(*entries, key) &&
+            failover::fitness_in(*entries, record.member) != failover::Fitness::Active) {
+            cold_holder_ = failover::name_from_store(record.member);
+        }
+    }
+}
+
 DiskClaims::Probe DiskClaims::probe(const std::string& source) {
     if (!source_opens(source)) {
         return {};
@@ -245,6 +266,13 @@ void DiskClaims::decide() {
                 failover::name_from_store(owner->second), disk.unit);
         } else if (disk.is_in_use) {
             continue;
+        } else if (!cold_holder_) {
+            doubt = "the lease store has not told whether the holder has " + disk.unit;
+        } else if (!cold_holder_->empty()) {
+            refusal = fmt::format(
+                "{} still runs it with cold standbys, and may have the disk of {}: change the "
+                "service file there too, and restart its supervisor",
+                *cold_holder_, disk.unit);
         } else if (!probe.opens) {
             unread += disk.unit + '\n';
         } else if (!probe.uuid) {
@@ -270,6 +298,53 @@ void DiskClaims::decide() {
     } else if (refusal.empty()) {
         obstacle_ = done.error().text;
     }
+}
+
+LeftClaims::LeftClaims(std::string member,
+                       std::shared_ptr<failover::StoreClient> store,
+                       const failover::StoreProperties& properties)
+    : member_(std::move(member)),
+      store_(std::move(store)),
+      interval_(properties.read_interval) {}
+
+std::string LeftClaims::find_obstacle(Instant now,
+                                      const UnitState& unit_state,
+                                      const failover::Entries& entries) {
+    std::vector<const Unit*> disks = unit_state.all_own();
+    std::erase_if(disks, [](const Unit* unit) { return !is_disk_unit(unit->id); });
+    if (const auto answer = reading_.next(); answer && *answer) {
+        owners_ = *answer;
+    }
+    if (disks.empty() || (owners_ && owners_->empty())) {
+        return "";
+    }
+    if (now >= read_at_) {
+        read_at_ = now + (owners_ ? interval_ : kProbeSoon);
+        const bool may_give_up =
+            owners_ && owners_->contains(member_) && std::ranges::all_of(disks, &Unit::has_ended);
+        reading_.start([store = store_, member = member_, may_give_up] {
+            if (may_give_up) {
+                claim_disks(*store, member, {}, OtherClaims::GiveUp);
+            }
+            const failover::StoreReply reply = store->run({});
+            Members owners;
+            for (const auto& [key, entry] : reply.entries) {
+                owners.insert(entry.value);
+            }
+            // A login that may not read the claims has made none.
+            return reply.is_answered || reply.is_refused ? std::optional(owners) : std::nullopt;
+        });
+    }
+    for (const auto& [key, entry] : entries) {
+        const failover::LeaseRecord record = failover::parse_record(entry.value);
+        if (failover::is_lease_key(key) && record.state == failover::RecordState::Free &&
+            record.member != member_ && (!owners_ || owners_->contains(record.member))) {
+            return failover::name_from_store(record.member) +
+                   " has not confirmed its unmount: change the service file there too, and restart "
+                   "its supervisor";
+        }
+    }
+    return "";
 }
 
 }  // namespace memberd::units

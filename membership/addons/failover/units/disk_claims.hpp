@@ -9,6 +9,9 @@
 // The supervisor makes the claims, and tells the watchdog's Runner by a file what may start.
 // systemd also starts a hot standby by itself, as at boot. So a machine that was refused, or has
 // given up its claims, leaves another file, at which the units' drop-ins bar every start.
+//
+// A holder applies a changed service file only after its term, so hot and cold machines may meet.
+// Then a hot standby mounts nothing beside a cold holder, and LeftClaims holds back a cold standby.
 #pragma once
 
 #include <cstdint>
@@ -61,6 +64,9 @@ class DiskClaims {
     // Call this at least once a second, in any role, with the result of list_writable_disks().
     void work(Instant now, std::optional<std::vector<WritableDisk>> disks);
 
+    // A hot standby calls this before work(), with the service's records. Null: they are unknown.
+    void note_holders(const failover::Entries* entries);
+
     // Health::obstacle.
     [[nodiscard]] const std::string& obstacle() const { return obstacle_; }
 
@@ -93,9 +99,36 @@ class DiskClaims {
     failover::AsyncTask<std::optional<DiskOwners>> claiming_;
     DiskOwners owners_;
     Instant claim_at_;
+    std::optional<std::string> cold_holder_ = "";  // Empty: none. Nothing: unknown.
     std::string obstacle_;
     std::string conflict_;
     std::string written_;
+};
+
+// The claims that are left after a change to `active = 1` with cold standbys. A hot holder releases
+// its lease with the disk still mounted, so only the end of its claim confirms the unmount.
+// No call blocks.
+class LeftClaims {
+  public:
+    LeftClaims(std::string member,
+               std::shared_ptr<failover::StoreClient> store,
+               const failover::StoreProperties& properties);
+
+    // Health::takeover_obstacle. Call this while waiting, with the service's records. Also gives up
+    // this machine's own claims, once its disks are unmounted.
+    std::string find_obstacle(Instant now,
+                              const UnitState& unit_state,
+                              const failover::Entries& entries);
+
+  private:
+    using Members = std::set<std::string>;
+
+    std::string member_;
+    std::shared_ptr<failover::StoreClient> store_;
+    Duration interval_;
+    failover::AsyncTask<std::optional<Members>> reading_;
+    std::optional<Members> owners_;  // Once there are none, the store isn't asked again.
+    Instant read_at_;
 };
 
 }  // namespace memberd::units
