@@ -7,6 +7,7 @@ import copy
 import dataclasses
 import json
 import random
+import time
 import typing
 import unittest
 import uuid
@@ -222,6 +223,21 @@ class Kept(unittest.TestCase):
         saved = after_hold(Parcel, row, change, holds=3)
         self.assertEqual([json.loads(one) for one in (saved["first"], *saved["rest"])], [A | {"count": 4}, C, B])
         self.assertEqual(saved["label"], row["label"])
+
+    def test_thousands_of_items_that_a_validator_changes_keep_them_within_seconds(self):
+        class Line(pydantic.BaseModel):
+            sku: str
+            count: int
+            shelf: int
+
+            @before_validator
+            def lower(cls, data):  # noqa: N805
+                return data | {"sku": data["sku"].lower()}
+
+        row = [item(f"A{number}", number, shelf=number % 2, colour=number) for number in range(3000)]
+        began_at = time.process_time()
+        self.assertEqual(after_hold(list[Line], row), [one | {"sku": one["sku"].lower()} for one in row])
+        self.assertLess(time.process_time() - began_at, 10)
 
 
 class Dropped(unittest.TestCase):

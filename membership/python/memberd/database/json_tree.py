@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import dataclasses
 import functools
+import heapq
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, get_args, get_origin
 
 from .round_trip import is_root_model, is_typed_dict
@@ -153,44 +155,77 @@ def sources_of_keys(written: dict[str, Any], stored: dict[str, Any]) -> dict[str
     """The stored key of each written one. An alias or a validator may have renamed it."""
     sources = {key: key for key in written if key in stored}
     added = {key: one for key, one in written.items() if key not in stored and is_container(one)}
-    return sources | most_alike(added, {key: one for key, one in stored.items() if key not in written})
+    missing = {key: one for key, one in stored.items() if key not in written}
+    return sources | Unpaired(missing).take_most_alike(added) if added and missing else sources
+
+
+class Unpaired:
+    """The stored parts that have no written one yet, with an index of their values."""
+
+    def __init__(self, stored: dict[Any, Any]) -> None:
+        self.leaves = {source: dict(leaves_of(one)) for source, one in stored.items()}
+        self._paths = collections.Counter(path for leaves in self.leaves.values() for path in leaves)
+        self._holders: dict[Any, dict[Any, None]] = collections.defaultdict(dict)  # by leaf, in the stored order
+        for source, leaves in self.leaves.items():
+            for leaf in leaves.items():
+                self._holders[leaf][source] = None
+
+    def remove(self, source: Any) -> None:
+        for leaf in self.leaves.pop(source).items():
+            self._paths[leaf[0]] -= 1
+            del self._holders[leaf][source]
+
+    def matches(self, written: Any) -> Iterator[Any]:
+        """The parts that contradict none of its values."""
+        leaves = list(leaves_of(written))
+        holders = [self._holders[leaf] for leaf in leaves if self._paths[leaf[0]] == len(self.leaves)]
+        return (source for source in min([self.leaves, *holders], key=len) if self.is_match(source, leaves))
+
+    def is_match(self, source: Any, leaves: Iterable[tuple[Path, Any]]) -> bool:
+        return source in self.leaves and all(self.leaves[source].get(path, one) == one for path, one in leaves)
+
+    def closest(self, written: Any) -> tuple[int, Any]:
+        """The most values that a part has in common with it, and that part. The search begins with the rarest value."""
+        holders = sorted((self._holders[leaf] for leaf in leaves_of(written)), key=len)
+        best: tuple[int, Any] = 0, None
+        for passed, sources in enumerate(holders):
+            for source in sources:
+                if best[0] >= len(holders) - passed:
+                    return best
+                if (score := sum(source in one for one in holders)) > best[0]:
+                    best = score, source
+        return best
+
+    def take_most_alike(self, written: dict[Any, Any]) -> dict[Any, Any]:
+        """Pairs parts that have a value in common, those with the most first."""
+        queue = sorted((-self.closest(one)[0], order, step) for order, (step, one) in enumerate(written.items()))
+        pairs = {}
+        while queue:
+            rank, order, step = heapq.heappop(queue)
+            score, source = self.closest(written[step])
+            if score and score == -rank:
+                pairs[step] = source
+                self.remove(source)
+            elif score:  # Another part has taken its first choice.
+                heapq.heappush(queue, (-score, order, step))
+        return pairs
 
 
 def sources_of_items(written: list[Any], stored: list[Any]) -> dict[int, int]:
     """The stored index of each written item. A validator may have sorted, filtered or changed the items."""
-    left = {index: dict(leaves_of(one)) for index, one in enumerate(stored) if is_container(one)}
-    sources, changed = {}, {}
-    for index, item in enumerate(written if left else ()):
-        if is_container(item):
-            leaves = list(leaves_of(item))
-            same = (at for at, other in left.items() if all(other.get(path, one) == one for path, one in leaves))
-            if (source := next(same, None)) is None:
-                changed[index] = item
-            else:
-                sources[index] = source
-                del left[source]
-    sources |= most_alike(changed, {index: stored[index] for index in left})
-    taken = set(sources.values())
-    rest = [index for index in changed if index not in sources]
-    return sources | dict(zip(rest, [index for index in left if index not in taken]))
-
-
-def most_alike(written: dict[Any, Any], stored: dict[Any, Any]) -> dict[Any, Any]:
-    """Pairs parts that have a value in common, those with the most first."""
-    if not (written and stored):
-        return {}
-    theirs = {source: set(leaves_of(one)) for source, one in stored.items()}
-    ours = {step: set(leaves_of(one)) for step, one in written.items()}
-    scores = [(len(ours[step] & theirs[source]), step, source) for step in ours for source in theirs]
-    pairs: dict[Any, Any] = {}
-    for score, step, source in sorted(scores, key=lambda one: -one[0]):
-        if score and step not in pairs and theirs.pop(source, None) is not None:
-            pairs[step] = source
-    return pairs
+    left = Unpaired({index: one for index, one in enumerate(stored) if is_container(one)})
+    items = {index: one for index, one in enumerate(written) if left.leaves and is_container(one)}
+    sources = {}
+    for index, item in items.items():
+        if (source := next(left.matches(item), None)) is not None:
+            sources[index] = source
+            left.remove(source)
+    sources |= left.take_most_alike({index: item for index, item in items.items() if index not in sources})
+    return sources | dict(zip([index for index in items if index not in sources], left.leaves))
 
 
 def has_all_keys(written: Any, stored: Any) -> bool:
-    """Whether each stored key is written in its place. This takes linear time, unlike lining up changed items."""
+    """Whether each stored key is written in its place. This is much faster than lining up changed items."""
     if written == stored or not is_container(stored := opened(stored)):
         return True
     written = opened(written)
