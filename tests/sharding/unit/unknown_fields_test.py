@@ -239,6 +239,27 @@ class Kept(unittest.TestCase):
         self.assertEqual(after_hold(list[Line], row), [one | {"sku": one["sku"].lower()} for one in row])
         self.assertLess(time.process_time() - began_at, 10)
 
+    def test_items_that_differ_only_in_them_never_take_those_of_another(self):
+        class Latest(pydantic.BaseModel):
+            items: list[Item]
+
+            @(pydantic.validator if IS_VERSION_1 else pydantic.field_validator)("items")
+            def cap(cls, items):  # noqa: N805
+                return items[-2:]
+
+        def add(latest):
+            latest.items.append(Item("a", 1))
+
+        twins, refusal = [A, A | {"colour": "pink"}], r"drop_fields=\['Item.colour'\]"
+        self.assertEqual(after_hold(Latest, {"items": [A, B]}, add)["items"], [B, item("a")])
+        self.assertRaisesRegex(ValueError, refusal, after_hold, Latest, {"items": twins}, add)
+        self.assertRaisesRegex(ValueError, refusal, after_hold, list[Item], twins, lambda old: copy.deepcopy(old)[1:])
+        self.assertEqual(after_hold(list[Item], twins, lambda old: old[1:]), twins[1:])
+        carts = [{"price": price, "items": [one]} for price, one in enumerate(twins)]
+        self.assertEqual(
+            after_hold(list[Cart], carts, lambda old: copy.deepcopy(old)[1:]), after_hold(list[Cart], carts[1:])
+        )
+
 
 class Dropped(unittest.TestCase):
     def test_a_field_is_dropped_on_purpose(self):

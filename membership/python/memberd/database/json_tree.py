@@ -30,6 +30,7 @@ class Node:
     owner: str = ""  # the name of its model, dataclass or TypedDict
     unknown: dict[str, Any] = dataclasses.field(default_factory=dict)  # stored fields that its model doesn't declare
     unset: set[str] = dataclasses.field(default_factory=set)  # fields that aren't stored, and have their defaults
+    rivals: list[int] = dataclasses.field(default_factory=list)  # stored items, of which it is unclear which remain
     children: dict[Any, Node] = dataclasses.field(default_factory=dict)  # by key or index of `written`
 
     def walk(self) -> Iterator[Node]:
@@ -82,7 +83,7 @@ def tree_of(value: Any, annotation: Any, written: Any, stored: Any = None, store
     elif isinstance(written, list):
         items = list(value) if isinstance(value, SEQUENCES + SETS) and len(value) == len(written) else []
         parts = {index: (item, annotation) for index, item in enumerate(items) if agrees(item, written[index])}
-        sources = sources_of_items(list(map(opened, written)), list(map(opened, stored)))
+        sources, node.rivals = sources_of_items(list(map(opened, written)), list(map(opened, stored)))
     for step, child in steps_of(written):
         part, kind = parts.get(step, (MISSING, annotation))
         if is_container(child) or (has_parts(part) and is_container(opened(child))):
@@ -211,17 +212,31 @@ class Unpaired:
         return pairs
 
 
-def sources_of_items(written: list[Any], stored: list[Any]) -> dict[int, int]:
-    """The stored index of each written item. A validator may have sorted, filtered or changed the items."""
+def sources_of_items(written: list[Any], stored: list[Any]) -> tuple[dict[int, int], list[int]]:
+    """The stored index of each written item, and the rivals. A validator may have sorted, cut or changed the items."""
     left = Unpaired({index: one for index, one in enumerate(stored) if is_container(one)})
     items = {index: one for index, one in enumerate(written) if left.leaves and is_container(one)}
+    cuts = [
+        {index: start + index for index in items}
+        for start in ((0, len(stored) - len(written)) if len(written) < len(stored) else ())
+        if all(left.is_match(start + index, leaves_of(item)) for index, item in items.items())
+    ]
+    if len(cuts) == 1:
+        return cuts[0], []
     sources = {}
     for index, item in items.items():
         if (source := next(left.matches(item), None)) is not None:
             sources[index] = source
             left.remove(source)
-    sources |= left.take_most_alike({index: item for index, item in items.items() if index not in sources})
-    return sources | dict(zip([index for index in items if index not in sources], left.leaves))
+    changed = {index: item for index, item in items.items() if index not in sources}
+    sources |= left.take_most_alike(changed)
+    sources |= dict(zip([index for index in items if index not in sources], left.leaves))
+    removed = left.leaves.keys() - sources.values()
+    for index, source in sources.items() if removed else ():
+        for rival in left.matches(items[index]) if index not in changed else ():
+            if rival in removed and stored[rival] != stored[source]:
+                return sources, [source, rival]
+    return sources, []
 
 
 def has_all_keys(written: Any, stored: Any) -> bool:

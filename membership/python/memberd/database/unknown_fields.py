@@ -74,9 +74,12 @@ class UnknownFields:
 
     def carry_over(self, began_with: Tracked, left: Any, validated: Any) -> Any:
         """What to cache and save, if the block has left this value. Raises Lost."""
-        tree = self._tree_of(left, None, ())
-        Transfer(began_with.tree, tree).run()
-        tree = self._tree_of(validated, tree.merged(), began_with.cached.names)
+        held = self._tree_of(left, None, ())
+        Transfer(began_with.tree, held).run()
+        tree = self._tree_of(validated, held.merged(), began_with.cached.names)
+        for node in tree.walk():
+            if labels := [label for index in node.rivals for label in labels_at(held, (*node.stored_at, index))]:
+                raise refusal(labels, "a validator has removed one of several items that differ only in it")
         if not (labels := tree.keep_only(lambda node, name: True)):
             return validated
         for _ in range(2):
@@ -118,6 +121,13 @@ class UnknownFields:
 
 def extended(value: Any, tree: Node) -> Extended:
     return Extended(value, compact(tree.merged()), frozenset(name for node in tree.walk() for name in node.unknown))
+
+
+def labels_at(node: Node, path: Path) -> list[str]:
+    """Of the unknown fields in a part of the tree."""
+    if path:
+        return labels_at(node.children[path[0]], path[1:]) if path[0] in node.children else []
+    return [one.label(name) for one in node.walk() for name in one.unknown]
 
 
 def variants_of(stored: Any, node: Node, name: str) -> Iterator[str]:
@@ -165,14 +175,7 @@ class Transfer:
             if old.owner and id(new.value) not in self._by_identity and new.written != old.written
         }
         copied = self._follow_copies_of(changed.values())
-        gone = collections.defaultdict(list)
-        for old in self._old.walk():
-            if old not in self._taken:
-                gone[old.owner, compact(old.written)].append(old)
-        for new in self._new.walk() if gone else ():
-            if new not in self._origins:
-                equals = gone[new.owner, compact(new.written)]
-                self._follow(new, next((old for old in equals if old not in self._taken), None))
+        self._follow_equal_copies()
         self._taken |= copied
         self._refuse_changed_copies(list(self._old.walk()), list(self._new.walk()), changed)
         for new, old in self._origins.items():
@@ -190,8 +193,26 @@ class Transfer:
         if old:
             self._origins[new] = old
             self._taken.add(old)
+        has_same_steps = old and (isinstance(new.written, dict) or new.written == old.written)
         for step, child in new.children.items():
-            self._follow(child, old.children.get(step) if old and isinstance(new.written, dict) else None)
+            self._follow(child, old.children.get(step) if old and has_same_steps else None)
+
+    def _follow_equal_copies(self) -> None:
+        gone, chosen = collections.defaultdict(list), {}
+        for old in self._old.walk():
+            if old not in self._taken:
+                gone[old.owner, compact(old.written)].append(old)
+        for new in self._new.walk() if gone else ():
+            if new not in self._origins:
+                key = new.owner, compact(new.written)
+                if original := next((old for old in gone[key] if old not in self._taken), None):
+                    chosen[key] = original
+                self._follow(new, original)
+        for key, original in chosen.items():
+            for old in gone[key]:
+                if old not in self._taken and old.owner and old.merged() != original.merged():
+                    labels = labels_at(old, ()) + labels_at(original, ())
+                    raise refusal(labels, "the hold has left a copy of one of several objects that differ only in it")
 
     def _follow_copies_of(self, replaced: Collection[Node]) -> set[Node]:
         """For a block that archives a copy of an object, and replaces the object. Returns the old nodes with a copy."""
