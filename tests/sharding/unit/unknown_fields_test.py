@@ -267,6 +267,17 @@ class Dropped(unittest.TestCase):
         kept = after_hold(Cart, row, dropped={"Item.colour", "note"})
         self.assertEqual((kept["gift"], kept["colour"], "note" in kept), (item("a"), "x", False))
 
+    def test_so_it_is_by_a_model_that_forbids_unknown_fields(self):
+        class Strict(pydantic.BaseModel, extra="forbid"):
+            sku: str
+            count: int
+
+        kind, row = dict[str, list[typing.Union[int, Strict]]], {"x": [A, 1, B]}
+        for dropped in "Strict.colour", "colour":
+            self.assertEqual(after_hold(kind, row, dropped={dropped}), {"x": [item("a"), 1, item("b")]})
+        for dropped in (), {"Item.colour"}:
+            self.assertRaisesRegex(ValueError, "colour", after_hold, kind, row, dropped=dropped)
+
     def test_the_input_of_a_validator_is_not_kept_even_if_it_equals_the_default(self):
         class Lot(pydantic.BaseModel):
             price: int = 0

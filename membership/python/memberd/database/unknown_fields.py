@@ -18,7 +18,7 @@ import json
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, NamedTuple
 
-from .json_tree import Node, Path, compact, has_all_keys, is_container, leaves_of, opened, tree_of
+from .json_tree import Node, Path, compact, has_all_keys, is_container, leaves_of, opened, steps_of, tree_of
 from .round_trip import Lost
 from .value_parts import MISSING, fields_of
 
@@ -50,7 +50,12 @@ class UnknownFields:
 
     def load(self, text: str) -> Any:
         """The value of a row, or an Extended."""
-        value = self._decode(text)
+        try:
+            value = self._decode(text)
+        except ValueError as error:
+            if (accepted := self._without_forbidden(text, error)) is None:
+                raise
+            text, value = accepted, self._decode(accepted)
         try:
             written = self._encode(value)
         except (TypeError, ValueError):  # The row's requests report that.
@@ -60,9 +65,9 @@ class UnknownFields:
         stored, is_read = json.loads(text), dict[str, bool]()
 
         def is_kept(node: Node, name: str) -> bool:
-            if name in self._dropped or (label := node.label(name)) in self._dropped:
+            if self._is_dropped(node, name):
                 return False
-            if label not in is_read:
+            if (label := node.label(name)) not in is_read:
                 is_read[label] = self._changes_value(text, variants_of(stored, node, name))
             return not is_read[label]
 
@@ -89,6 +94,24 @@ class UnknownFields:
             for node in tree.walk():  # A validator may tell a missing field from its default.
                 node.unset = set()
         raise refusal(labels, "the model would read the new value differently beside it")
+
+    def _is_dropped(self, node: Node, name: str) -> bool:
+        return name in self._dropped or node.label(name) in self._dropped
+
+    def _without_forbidden(self, text: str, error: Any) -> str | None:
+        """The row without the dropped fields that a model with extra="forbid" has refused, if it is valid then."""
+        names = {label.rpartition(".")[2] for label in self._dropped}
+        try:
+            stored = row = json.loads(text)
+            places = {path_in(stored, one["loc"]) for one in error.errors() if names.intersection(one["loc"][-1:])}
+            for place in sorted(places, key=len, reverse=True):
+                row = with_field(row, place[:-1], place[-1], MISSING)
+            value = self._decode(compact(row))
+            nodes = tree_of(value, self._kind, json.loads(self._encode(value)), stored).walk()
+        except (AttributeError, LookupError, TypeError, ValueError):  # The first error stands.
+            return None
+        dropped = {(*node.stored_at, name) for node in nodes for name in node.unknown if self._is_dropped(node, name)}
+        return compact(row) if places <= dropped else None
 
     def _tree_of(self, value: Any, stored: Any, names: Collection[str]) -> Node:
         tree = tree_of(value, self._kind, json.loads(self._encode(value)), stored)
@@ -143,6 +166,16 @@ def variants_of(stored: Any, node: Node, name: str) -> Iterator[str]:
     else:
         other = f"x{present or ''}"
     yield compact(with_field(stored, node.stored_at, name, other))
+
+
+def path_in(document: Any, location: Path) -> Path:
+    """The location of pydantic's error also has steps that JSON lacks, such as the member of a union."""
+    path = []
+    for step in location:
+        if step in (parts := dict(steps_of(opened(document)))):
+            path.append(step)
+            document = parts[step]
+    return tuple(path)
 
 
 def with_field(document: Any, path: Path, name: str, value: Any) -> Any:
