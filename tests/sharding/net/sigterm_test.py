@@ -43,6 +43,10 @@ class Sigterm(unittest.TestCase):
     def test_a_main_thread_that_waits_for_ever_does_not_outlive_sigterm(self):
         self.check("event", SIGNAL + "threading.Event().wait()", ["handoff"], -signal.SIGTERM)
 
+    def test_nor_does_a_program_that_handles_sigurg(self):
+        handler = "signal.signal(signal.SIGURG, lambda *_: None)\n"
+        self.check("urgent", handler + SIGNAL + "threading.Event().wait()", ["handoff"], -signal.SIGTERM)
+
     def test_an_idle_event_loop_does_not_outlive_sigterm(self):
         self.check("loop", SIGNAL + "asyncio.run(asyncio.Event().wait())", ["handoff"], -signal.SIGTERM)
 

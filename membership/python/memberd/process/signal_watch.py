@@ -21,7 +21,7 @@ from typing import Any
 
 from ..base.threads import start_own_thread
 
-WAKE_SIGNAL = signal.SIGURG  # Its default action is to ignore it.
+WAKE_SIGNAL = signal.SIGRTMAX - 7  # Programs hardly use it. Libraries written in Go need their handler of SIGURG.
 WAKE_AGAIN_S = 0.1  # The main thread misses a signal that comes just before it begins to wait.
 
 pipe: list[int] = []
@@ -34,7 +34,8 @@ def watch_signal(number: int, handler: Callable[..., None]) -> None:
     An event loop that has the wakeup descriptor, now or later, keeps it: that loop wakes the main thread. So does
     gevent's.
     """
-    if "gevent.monkey" in sys.modules or signal.getsignal(WAKE_SIGNAL) not in (signal.SIG_DFL, on_wake):
+    is_patched = getattr(sys.modules.get("gevent.monkey"), "saved", None)  # An import alone patches nothing.
+    if is_patched or signal.getsignal(WAKE_SIGNAL) not in (signal.SIG_DFL, on_wake):
         return
     signal.signal(WAKE_SIGNAL, on_wake)
     with contextlib.suppress(OSError):  # The process has no descriptor left.
