@@ -179,7 +179,9 @@ class Unpaired:
     def matches(self, written: Any) -> Iterator[Any]:
         """The parts that contradict none of its values."""
         leaves = list(leaves_of(written))
-        holders = [self._holders[leaf] for leaf in leaves if self._paths[leaf[0]] == len(self.leaves)]
+        holders: list[dict[Any, Any]] = [
+            self._holders[leaf] for leaf in leaves if self._paths[leaf[0]] == len(self.leaves)
+        ]
         return (source for source in min([self.leaves, *holders], key=len) if self.is_match(source, leaves))
 
     def is_match(self, source: Any, leaves: Iterable[tuple[Path, Any]]) -> bool:
