@@ -21,6 +21,16 @@ std::uint64_t version_after(const Declaration* before, WallTime now) {
     return before == nullptr ? now_ms : std::max(before->version + 1, now_ms);
 }
 
+// False if the member's tags may have no room for its declaration. Its `cause` says so only while
+// it is alive, and has no other trouble.
+bool announces_all(const MemberInfo& member) {
+    const auto is_crowded = [](const MemberFinding& found) {
+        return found.kind == finding::kCrowded;
+    };
+    return member.state == MemberState::Alive && member.cause.empty() &&
+           std::ranges::none_of(findings_in_tags(member.tags), is_crowded);
+}
+
 }  // namespace
 
 std::optional<DeclarationLedger::Saved> DeclarationLedger::Saved::parse(std::string_view text) {
@@ -199,7 +209,7 @@ void DeclarationLedger::read(const MemberInfo& member) {
         set(member.name, declaration_in(announced));
     } else if (!announced.is_null()) {
         adopt(member.name, declaration_in(announced));
-    } else if (member.is_on_ring() && known != nullptr && !known->is_empty()) {
+    } else if (known != nullptr && !known->is_empty() && announces_all(member)) {
         // A live member that no longer declares its services was rebuilt, so a tombstone replaces
         // its declaration. Versions are times in ms, generations in seconds.
         set(member.name, {std::max(known->version + 1, member.generation * 1000)});

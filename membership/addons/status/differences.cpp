@@ -153,7 +153,11 @@ std::vector<std::string> left_undeclared(const StatusSources& sources) {
     };
     std::vector<std::string> names;
     for (const auto& [name, member] : sources.members) {
-        if (member.state == MemberState::Left && !sources.expectations().declared->contains(name) &&
+        if (member.state != MemberState::Left) {
+            continue;
+        }
+        const Declaration* const known = sources.expectations().declared->get(name);
+        if ((known == nullptr || known->is_empty()) &&
             (member.cause == kTroubleStatusOmitted ||
              std::ranges::any_of(findings_in_tags(member.tags), is_crowded))) {
             names.push_back(name);

@@ -327,6 +327,11 @@ class Boot(unittest.TestCase):
         birch.ctl("tags", "reset")
         wait_until(lambda: "No member serves db" in faults() and "no room" not in faults(), "the outage is named")
 
+        birch.ctl("tags", "set", *(f"t{number}=x" for number in range(64)))
+        wait_until(lambda: "birch has no room in its tags" in faults(), "the tags displace the declaration")
+        birch.stop_agent(signal.SIGTERM)
+        wait_until(lambda: "birch is absent: it declares db" in faults(), "the peer has kept the declaration")
+
     def test_a_setting_that_an_option_overrides_is_named(self):
         ash = Machine(self.root, "ash")
         ash.command += ["--data-dir", self.root / "other", "--name", "ash", "--zone", "east"]
