@@ -1,6 +1,7 @@
 #include "membership/member/diagnosis/silence_watch.hpp"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "membership/local_api/items_tag.hpp"
@@ -25,7 +26,7 @@ bool is_in_handoff(const ServiceInstance& instance) {
 std::set<std::string> services_without_owner(const MemberInfo& self, const SharedMembers& members) {
     std::set<std::string> services;
     for (const ServiceInstance& instance : self.services) {
-        if (!has_work_items(instance)) {
+        if (has_handoff_state(instance) && !has_work_items(instance)) {
             services.insert(instance.service);
         }
     }
@@ -39,16 +40,21 @@ std::set<std::string> services_without_owner(const MemberInfo& self, const Share
     return services;
 }
 
-std::set<std::string> without_work_items(std::set<std::string> services,
-                                         const SharedMembers& members) {
-    for (const auto& [name, member] : members) {
-        for (const ServiceInstance& instance : member.services) {
-            if (has_work_items(instance)) {
-                services.erase(instance.service);
-            }
-        }
-    }
-    return services;
+// Whether the live members are at least half of the machines that share these work items.
+bool runs_work_items(const std::string& service,
+                     const SharedMembers& members,
+                     const std::map<std::string, StatefulPeer>& peers) {
+    const auto shares = [&service](const ServiceInstance& instance) {
+        return instance.service == service && has_handoff_state(instance) &&
+               has_work_items(instance);
+    };
+    const auto live = std::count_if(members.begin(), members.end(), [&](const auto& entry) {
+        return entry.second.is_on_ring() && std::ranges::any_of(entry.second.services, shares);
+    });
+    const auto silent = std::ranges::count_if(peers, [&service](const auto& entry) {
+        return entry.second.is_silent && entry.second.services.contains(service);
+    });
+    return live > 0 && live >= silent;
 }
 
 std::set<std::string> forgotten_by(const MemberInfo* member) {
@@ -110,6 +116,7 @@ void SilenceWatch::on_change(const Change& change) {
         return;
     }
     read_view();
+    review_peers_at_leave();
     must_review_seeds_ = true;
     const std::string name(core_.pool[change.metadata].name());
     const auto known = core_.saved.stateful_peers.find(name);
@@ -124,12 +131,16 @@ void SilenceWatch::on_change(const Change& change) {
     returned_at_.erase(name);
     unheard_.erase(name);
     if (change.claim.state != MemberState::Left) {
-        // A death expires only on the larger side of a partition. If it still counted for work
-        // items, single deaths would add up over months, and stop the items on all machines.
-        const std::set<std::string>& had = known->second.services;
-        const bool has_expired = change.kind == ChangeKind::Forgotten;
-        set_peer(name,
-                 {known->second.address, has_expired ? without_work_items(had, seen_) : had, true});
+        // If an expired death still counted for work items, single deaths would add up over months,
+        // and stop the items on all machines. But the larger side of the cluster, where deaths
+        // expire, may be the smaller side of a service.
+        StatefulPeer peer{known->second.address, known->second.services, true};
+        if (change.kind == ChangeKind::Forgotten) {
+            std::erase_if(peer.services, [this](const std::string& service) {
+                return runs_work_items(service, seen_, core_.saved.stateful_peers);
+            });
+        }
+        set_peer(name, std::move(peer));
     } else if (was_dead && ephemeral_time(*member)) {
         expired_.insert(name);
     } else {
@@ -139,14 +150,17 @@ void SilenceWatch::on_change(const Change& change) {
 
 // A peer that leaves together with this agent may have found no new owner for its keys.
 void SilenceWatch::on_left(const std::string& name) {
-    if (!core_.gives_up_keys) {
+    if (core_.gives_up_keys) {
+        left_meanwhile_.insert(name);
+    } else {
         set_peer(name, {});
     }
 }
 
 // If all agents of a service leave at once, no key moves, and the programs may run on. So the next
-// run must wait for these peers, even if a member tells it that they have left.
-void SilenceWatch::silence_peers_without_successor() {
+// run must wait for these peers, even if a member tells it that they have left. Any other service
+// of a peer that has left has ended.
+void SilenceWatch::review_peers_at_leave() {
     if (!core_.gives_up_keys) {
         return;
     }
@@ -154,12 +168,15 @@ void SilenceWatch::silence_peers_without_successor() {
     if (const MemberInfo* const self = members.get(core_.config.name);
         self != nullptr && self->is_on_ring()) {
         unowned_ = services_without_owner(*self, members);
+        return;
     }
     const auto is_unowned = [&](const std::string& service) { return unowned_.contains(service); };
-    for (const auto& [name, peer] : std::map(core_.saved.stateful_peers)) {
-        if (std::ranges::any_of(peer.services, is_unowned)) {
-            set_peer(name, {peer.address, peer.services, true});
+    for (auto [name, peer] : std::map(core_.saved.stateful_peers)) {
+        if (left_meanwhile_.contains(name)) {
+            std::erase_if(peer.services, std::not_fn(is_unowned));
         }
+        peer.is_silent = peer.is_silent || std::ranges::any_of(peer.services, is_unowned);
+        set_peer(name, std::move(peer));
     }
 }
 
@@ -338,7 +355,7 @@ void SilenceWatch::publish_seeds() {
 
 void SilenceWatch::advance() {
     read_view();
-    silence_peers_without_successor();
+    review_peers_at_leave();
     if (must_review_seeds_ || core_.recorder.view().silence().seeks_cluster) {
         publish_seeds();
     }

@@ -3,7 +3,8 @@
 //
 // Invariant: if a peer's instance with a handoff state is missing from the view, then either
 // Silence::members has that peer, or the peer's own agent has ended the instance, or the peer has
-// left or was forgotten. Neither an expired record nor a restart of this agent changes that.
+// left or was forgotten. Neither an expired record nor a restart of this agent changes that,
+// except that an expired record no longer counts for work items that run on this side.
 //
 // Assumptions: the agent keeps its file `silence`, and learns the instances of a peer that has
 // returned within kListAwaited. It can't know of a peer that fell silent before the two first met.
@@ -45,7 +46,7 @@ class SilenceWatch {
     void read_view();
     void read_member(const MemberInfo* before, const MemberInfo& member);
     void on_left(const std::string& name);
-    void silence_peers_without_successor();
+    void review_peers_at_leave();
     void set_peer(const std::string& name, StatefulPeer peer);
     std::vector<std::string> release(const std::string& name);
     void release_expired();
@@ -62,9 +63,10 @@ class SilenceWatch {
     bool has_begun_ = false;
     std::map<std::string, Instant> returned_at_;  // of silent peers that are live again
     std::set<std::string> expired_;               // ephemeral peers that the cluster has forgotten
-    std::set<std::string> unheard_;     // were live in the last run, and unlisted in this one
-    std::set<std::string> unowned_;     // services that had no owner when this agent left
-    std::vector<Endpoint> last_peers_;  // of the last run
+    std::set<std::string> unheard_;         // were live in the last run, and unlisted in this one
+    std::set<std::string> unowned_;         // services that had no owner when this agent left
+    std::set<std::string> left_meanwhile_;  // while this agent was leaving
+    std::vector<Endpoint> last_peers_;      // of the last run
     std::map<std::string, Instant> forgotten_;  // the words of kForgottenTag, and since when
 };
 

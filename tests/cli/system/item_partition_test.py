@@ -93,11 +93,12 @@ class Partition(WorkItemsCase):
         self.share(nodes[0])
         wait_until(lambda: self.items_of("ash") == sorted(self.items), "ash runs all items", 60)
 
-    def share_with_a_clock(self):
+    def share_with_a_clock(self, idle_ports=()):
         clock = FakeClock(self.root)
         wrapper = "env", *(f"{name}={value}" for name, value in clock.env.items())
         nodes = [self.boot(name, wrapper=wrapper) for name in NAMES]
-        self.await_cluster(nodes)
+        idle = [self.boot(f"oak{port}", host="cedar", port=port, wrapper=wrapper) for port in idle_ports]
+        self.await_cluster(nodes + idle)
         for node in nodes:
             self.share(node)
         self.await_shared(*NAMES)
@@ -111,6 +112,30 @@ class Partition(WorkItemsCase):
         self.await_cluster([ash, birch])
         birch.agent.kill()
         wait_until(lambda: self.items_of("ash") == sorted(self.items), "one of two machines runs all items")
+
+    def test_the_smaller_side_of_a_service_waits_although_the_deaths_expire(self):
+        (_, _, cedar), clock = self.share_with_a_clock(idle_ports=(8001, 8002))
+        self.cut("cedar")
+        self.await_shared("ash", "birch")
+        wait_until(lambda: all(cedar.member(name)["state"] == "dead" for name in NAMES[:2]), "cedar finds the deaths")
+        clock.jump(4 * 86400)
+        wait_until(lambda: len(cedar.ask("members")) == 3, "the deaths expire")
+        time.sleep(8)
+        self.assertEqual(self.items_of("cedar"), [])
+
+    def test_machines_that_leave_while_an_agent_waits_for_its_items_lower_the_total(self):
+        (ash, *others), _ = self.share_among(NAMES)
+        slow = self.items_of("ash")[0]
+        hold = self.hold(slow)
+        ash.agent.terminate()
+        self.await_shared("birch", "cedar", but=[slow])
+        for node in others:
+            node.agent.terminate()
+            node.agent.wait(60)
+        hold.unlink()
+        ash.agent.wait(30)
+        self.start_again(ash)
+        self.await_shared("ash")
 
     def test_the_last_machine_runs_all_items_once_a_lost_one_is_forgotten(self):
         (ash, _, _), _ = self.share_among(NAMES)
