@@ -52,12 +52,12 @@ void ProgramReports::on_job_ended(Instant now, const Document& job) {
 
 // A report that is late replaces neither a newer failure nor the end of its own.
 void ProgramReports::on_job_result(Instant now, const Document& result) {
-    constexpr std::size_t kTextBytesMax = 200;
-    const std::string name = wire::plain_text(text_at(result, "name"), kTextBytesMax);
+    constexpr std::size_t kFaultTextBytesMax = 200;
+    const std::string name = wire::plain_text(text_at(result, "name"), kFaultTextBytesMax);
     if (name.empty() || (job_results_.size() >= kJobsMax && !job_results_.contains(name))) {
         return;
     }
-    ReportedJob reported{wire::plain_text(text_at(result, "failure"), kTextBytesMax),
+    ReportedJob reported{wire::plain_text(text_at(result, "failure"), kFaultTextBytesMax),
                          count_at(result, "ended_s").value_or(0),
                          now + std::chrono::seconds(uint32_at(result, "lasts_s"))};
     ReportedJob& known = job_results_[name];
