@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "membership/addons/failover/store/store_address.hpp"
+#include "membership/addons/leases/rules/store_age.hpp"
 #include "tests/support/unit/failover_cluster.hpp"
 
 namespace memberd::failover {
@@ -91,6 +92,15 @@ class NewLock : public testing::Test {
     std::optional<bool> grants = true;  // Nothing: the agent is silent.
     LeaseMachineOptions lock{.member = "ash", .run = "run", .is_lock = true};
 };
+
+TEST_F(NewLock, TakesNoStoreForOlderThanItIs) {
+    for (Duration age = 0ms; age < 10s; age += 100ms) {
+        const auto remaining = std::chrono::floor<std::chrono::seconds>(100s - age);
+
+        EXPECT_LE(age_of_countdown(100s, remaining), age);
+        EXPECT_GE(age_of_countdown(100s, remaining), age - 1s);
+    }
+}
 
 TEST_F(NewLock, IsAcquiredAtOnce) {
     EXPECT_TRUE(acquires_within(100ms, lock));
