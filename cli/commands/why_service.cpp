@@ -509,22 +509,10 @@ std::string why_service_text(const ServiceCase& about, WallTime now, const Look&
            timed_lines_text(timeline_of(has_one_lease ? in_causal_order(terms) : terms), now, look);
 }
 
-int run_why_service(Session& session, const std::string& service) {
-    ServiceCase about{service, std::nullopt, Document::array()};
-    auto history = ask_for_history(session);
-    if (!history) {
-        return session.fail(history.error());
-    }
-    about.history = std::move(history->events);
-    const auto members = session.unless_absent(session.listed_overview({{"detail", 0}}));
-    if (!members) {
-        return session.fail(members.error());
-    }
-    if (members->has_value()) {
-        about.overview = (*members)->rest();
-        about.overview["members"] = members_concerned(**members, about.service);
-        warn_of_problem(session, at(about.overview, "info"));
-    }
+namespace {
+
+// Adds the holders that the lease store names. Returns what keeps the service from moving, if any.
+Result<std::string> read_holders(Session& session, ServiceCase& about) {
     std::string stuck;
     const StoreChoice choice = find_store(session);
     const auto& store = choice.address;
@@ -544,7 +532,7 @@ int run_why_service(Session& session, const std::string& service) {
             if (reply.is_answered) {
                 answered_at = os_now();
                 if (const Status polled = holders.poll(answered_at, reply.entries); !polled) {
-                    return session.fail(polled.error());
+                    return polled.error();
                 }
                 stuck = failover::stuck_text(about.service, reply.entries);
             }
@@ -553,6 +541,31 @@ int run_why_service(Session& session, const std::string& service) {
         if (holders.is_sure()) {
             about.holders = holders.list();
         }
+    }
+    return stuck;
+}
+
+}  // namespace
+
+int run_why_service(Session& session, const std::string& service) {
+    ServiceCase about{service, std::nullopt, Document::array()};
+    auto history = ask_for_history(session);
+    if (!history) {
+        return session.fail(history.error());
+    }
+    about.history = std::move(history->events);
+    const auto members = session.unless_absent(session.listed_overview({{"detail", 0}}));
+    if (!members) {
+        return session.fail(members.error());
+    }
+    if (members->has_value()) {
+        about.overview = (*members)->rest();
+        about.overview["members"] = members_concerned(**members, about.service);
+        warn_of_problem(session, at(about.overview, "info"));
+    }
+    const Result<std::string> stuck = read_holders(session, about);
+    if (!stuck) {
+        return session.fail(stuck.error());
     }
     const Result<Document> failing = ask_for_failing_items(session, about.service);
     if (!failing) {
@@ -569,7 +582,7 @@ int run_why_service(Session& session, const std::string& service) {
             failing_items_text(*failing, session.console().look()) +
             check_output_text(session, about.service, text_at(at(about.overview, "info"), "name"),
                               instances_of(array_at(about.overview, "members"), about.service)) +
-            (stuck.empty() ? "" : '\n' + printable(stuck) + ".\n") +
+            (stuck->empty() ? "" : '\n' + printable(*stuck) + ".\n") +
             (reason.empty() ? "" : "\nOn this machine: " + reason + ".\n"));
 }
 

@@ -63,6 +63,29 @@ Problem problem_of_reach(const Situation& situation) {
     return {};
 }
 
+Problem problem_of_majority(const Situation& situation) {
+    const std::string& name = situation.name;
+    const QuorumCount& majority = situation.majority;
+    if (majority.state == Majority::Minority) {
+        return {
+            ProblemKind::Minority,
+            fmt::format("{} sees a minority: {} of {} members. The others may go on without it.",
+                        name, majority.alive, majority.expected)};
+    }
+    if (majority.state == Majority::Unknown) {
+        return {ProblemKind::Doubt,
+                fmt::format("{} can't tell at present whether it sees the majority of the members.",
+                            name)};
+    }
+    if (majority.state == Majority::NotSet && situation.loss) {
+        return {ProblemKind::Minority,
+                fmt::format("{} of {} members were lost within a minute. They may only be "
+                            "partitioned, and go on without {}.",
+                            situation.loss->lost, situation.loss->before, name)};
+    }
+    return problem_of_reach(situation);
+}
+
 }  // namespace
 
 std::string text_of_silence(const std::string& seed) {
@@ -119,24 +142,7 @@ Problem find_problem(const Situation& situation, const SharedMembers& members) {
                             "removed it, and own its keys.",
                             name)};
     }
-    if (majority.state == Majority::Minority) {
-        return {
-            ProblemKind::Minority,
-            fmt::format("{} sees a minority: {} of {} members. The others may go on without it.",
-                        name, majority.alive, majority.expected)};
-    }
-    if (majority.state == Majority::Unknown) {
-        return {ProblemKind::Doubt,
-                fmt::format("{} can't tell at present whether it sees the majority of the members.",
-                            name)};
-    }
-    if (majority.state == Majority::NotSet && situation.loss) {
-        return {ProblemKind::Minority,
-                fmt::format("{} of {} members were lost within a minute. They may only be "
-                            "partitioned, and go on without {}.",
-                            situation.loss->lost, situation.loss->before, name)};
-    }
-    return problem_of_reach(situation);
+    return problem_of_majority(situation);
 }
 
 }  // namespace memberd
