@@ -1,10 +1,11 @@
 # memberd: static libraries for the folders, two programs and a simulator on top, tests beside them.
 # The order of the folders is a law: detector < gossip < membership < cli (tests/layers.py checks every include).
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 3.25...4.4)  # Debian 12 has 3.25.
 set(release_flags_before_project "${CMAKE_CXX_FLAGS_RELEASE}")  # for defaults.cmake
 project(memberd VERSION 0.14.0 LANGUAGES CXX DESCRIPTION "Cluster membership, failure detection and a consistent-hash ring")
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)  # There are none, and a source that is scanned is left out of the unity build.
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)

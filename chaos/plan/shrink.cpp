@@ -204,9 +204,9 @@ Plan renumbered(const Plan& plan) {
     result.without.clear();
     result.operations.clear();
     for (Operation of : plan.operations) {
-        const bool has_other = shape_of(of.kind).fields.find("other") != std::string_view::npos;
-        const bool has_member = of.kind != OperationKind::Partition &&
-                                shape_of(of.kind).fields.find("member") != std::string_view::npos;
+        const bool has_other = shape_of(of.kind).fields.contains("other");
+        const bool has_member =
+            of.kind != OperationKind::Partition && shape_of(of.kind).fields.contains("member");
         if ((has_member && numbers.count(of.member) == 0) ||
             (has_other && numbers.count(of.other) == 0)) {
             continue;

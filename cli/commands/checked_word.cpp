@@ -53,9 +53,8 @@ bool is_word_character(unsigned char c) {
 std::size_t separator_length(std::string_view text) {
     const std::size_t backslashes = std::min(text.find_first_not_of('\\'), text.size());
     const std::string_view separators = backslashes == 0 ? " \t\r\n\v\f" : " \t\r\nnrt";
-    return backslashes < text.size() && separators.find(text[backslashes]) != std::string_view::npos
-               ? backslashes + 1
-               : 0;
+    return backslashes < text.size() && separators.contains(text[backslashes]) ? backslashes + 1
+                                                                               : 0;
 }
 
 // Decodes the word at the start of `text`. A line break inside the word looks like the gap between

@@ -162,7 +162,7 @@ std::string to_text(const Invitation& invitation) {
 }
 
 std::optional<Result<Invitation>> find_invitation(std::string_view text) {
-    if (text.find(kBegin) == std::string_view::npos) {
+    if (!text.contains(kBegin)) {
         return std::nullopt;
     }
     const std::vector<std::string> words = checked_words_in(text, kBegin);

@@ -86,14 +86,14 @@ std::optional<Result<JoinSecret>> secret_in_argument(const std::string& argument
     if (argument == "-") {
         return secret_in_standard_input();
     }
-    if (argument.find(kExportBegin) != std::string::npos && argument.size() > NAME_MAX) {
+    if (argument.contains(kExportBegin) && argument.size() > NAME_MAX) {
         return Result<JoinSecret>(
             Error{ErrorCode::BadInput,
                   "other users of this machine can see command lines, so an export must come "
                   "from a file, or from standard input: --join FILE, or --join -"});
     }
     // A file may have the name of a seed, so without a slash it counts only if it has a secret.
-    const bool is_path = argument.find('/') != std::string::npos;
+    const bool is_path = argument.contains('/');
     std::error_code ignored;
     if (is_path || std::filesystem::is_regular_file(argument, ignored)) {
         const Result<std::string> text = read_file(argument, kSecretBytesMax);
@@ -141,7 +141,7 @@ std::map<std::string, std::string*> files_of(failover::StoreAddress& address) {
 
 Result<JoinSecret> secret_in_text(std::string text) {
     std::erase(text, '\0');  // PowerShell redirects output as UTF-16.
-    if (text.find(kExportBegin) != std::string::npos) {
+    if (text.contains(kExportBegin)) {
         const auto exported = find_export(text);
         return exported ? Result<JoinSecret>(JoinSecret{std::nullopt, *exported})
                         : exported.error();

@@ -28,7 +28,7 @@ struct LeaseNews {
 
 bool has_role(const Document& member, const char* tag, const std::string& service) {
     const std::string names = '/' + text_at(at(member, "tags"), tag) + '/';
-    return names.find('/' + service + '/') != std::string::npos;
+    return names.contains('/' + service + '/');
 }
 
 std::string maintenance_suffix(const Document& member) {

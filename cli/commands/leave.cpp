@@ -21,8 +21,8 @@ Status switch_service_off() {
     run_to_end({"systemctl", "disable", "--now", "memberd"}, kServiceStops);
     const Ran seen = run_to_end(
         {"systemctl", "show", "--property=ActiveState,UnitFileState", "memberd"}, kServiceStops);
-    const bool is_off = seen.output.find("UnitFileState=disabled") != std::string::npos &&
-                        seen.output.find("ActiveState=active") == std::string::npos;
+    const bool is_off = seen.output.contains("UnitFileState=disabled") &&
+                        !seen.output.contains("ActiveState=active");
     return is_off ? Status() : Error{ErrorCode::System, "systemd says: " + seen.output};
 }
 

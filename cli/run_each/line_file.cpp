@@ -42,7 +42,7 @@ Result<std::string> read_item_file(const std::string& path) {
 }  // namespace
 
 Result<Lines> parse_lines(std::string_view text) {
-    if (text.find('\0') != std::string_view::npos) {
+    if (text.contains('\0')) {
         return Error{ErrorCode::BadInput, "it has zero bytes: save it as UTF-8"};
     }
     Lines lines;

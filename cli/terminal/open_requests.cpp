@@ -65,7 +65,7 @@ std::string client_text(const nlmsghdr& header) {
     std::array<char, INET6_ADDRSTRLEN> text{};
     inet_ntop(socket->idiag_family, socket->id.idiag_dst, text.data(), text.size());
     std::string address = text.data();
-    if (address.find('.') != std::string::npos) {
+    if (address.contains('.')) {
         address.erase(0, address.rfind(':') + 1);  // An IPv6 socket writes IPv4 as ::ffff:a.b.c.d.
     }
     return address + " to port " + std::to_string(ntohs(socket->id.idiag_sport));

@@ -476,9 +476,7 @@ class Parser {
                 "the program itself after '--'",
                 command.front()));
         }
-        const auto has_place = [](const std::string& word) {
-            return word.find("{}") != std::string::npos;
-        };
+        const auto has_place = [](const std::string& word) { return word.contains("{}"); };
         if (!run->each.empty() && std::none_of(command.begin(), command.end(), has_place)) {
             return wrong_usage("--each needs {} in the command, where the line goes");
         }

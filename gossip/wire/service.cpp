@@ -325,7 +325,7 @@ void read_common(Reader& reader, ServiceInstance* instance) {
         reader.unsigned_integer(static_cast<std::uint8_t>(ServiceState::Ended));
     const std::uint64_t hold = reader.unsigned_integer(kHoldMsMax);
     const std::string_view reason = reader.text(kServiceInstanceBytesMax);
-    if (service.empty() || number == 0 || service.find('/') != std::string_view::npos) {
+    if (service.empty() || number == 0 || service.contains('/')) {
         reader.fail();
     }
     if (instance != nullptr && reader.ok()) {

@@ -67,7 +67,7 @@ Result<Endpoint> address_of(const std::string& setting,
     } else if (host == "localhost") {
         host = "127.0.0.1";
     }
-    const bool is_v6 = host.find(':') != std::string::npos;
+    const bool is_v6 = host.contains(':');
     // The real port is set below. It may be 0 (any free port), which parse_endpoint() refuses.
     auto endpoint = parse_endpoint((is_v6 ? "[" + host + "]" : host) + ":1");
     if (!endpoint) {

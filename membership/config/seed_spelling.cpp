@@ -27,8 +27,7 @@ bool is_host_name(std::string_view text) {
     // A mere number is a port that lacks its host. With dots, it is a mistyped IPv4 address, and
     // the resolver would read 10.0.7 as 10.0.0.7.
     return text.find_first_not_of("0123456789.") != std::string_view::npos &&
-           !text.starts_with('-') && !text.starts_with('.') &&
-           text.find("..") == std::string_view::npos;
+           !text.starts_with('-') && !text.starts_with('.') && !text.contains("..");
 }
 
 }  // namespace
@@ -36,7 +35,7 @@ bool is_host_name(std::string_view text) {
 std::vector<std::string> split_seeds(const std::vector<std::string>& texts) {
     std::vector<std::string> seeds;
     for (std::string_view rest : texts) {
-        while (rest.find(',') != std::string_view::npos) {
+        while (rest.contains(',')) {
             const std::string_view seed = rest.substr(0, rest.find(','));
             seeds.emplace_back(seed.substr(0, seed.find_last_not_of(kBlanksInSeeds) + 1));
             rest.remove_prefix(

@@ -22,10 +22,10 @@ Error encoding_error(const std::string& where, std::string_view encoding) {
 Status check_encoding(std::string_view toml, const std::string& file) {
     using namespace std::string_view_literals;
     if (toml.starts_with("\xff\xfe"sv) || toml.starts_with("\xfe\xff"sv) ||
-        toml.substr(0, 2).find('\0') != std::string_view::npos) {
+        toml.substr(0, 2).contains('\0')) {
         return encoding_error(file, "UTF-16");
     }
-    if (toml.find('\r') != std::string_view::npos && toml.find('\n') == std::string_view::npos) {
+    if (toml.contains('\r') && !toml.contains('\n')) {
         return Error{ErrorCode::BadInput,
                      file + ": its lines end with CR alone: save the file with LF or CRLF"};
     }

@@ -69,7 +69,7 @@ void check_member_tags(const std::map<std::string, std::string>& tags) {
         throw ClusterError(status.error().text);
     }
     for (const auto& [name, value] : tags) {
-        if (name.find('=') != std::string::npos) {  // Command lines write a tag as NAME=VALUE.
+        if (name.contains('=')) {  // Command lines write a tag as NAME=VALUE.
             throw ClusterError("the name of the tag \"" + name + R"(" can't contain "=")");
         }
     }

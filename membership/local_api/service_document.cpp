@@ -40,7 +40,7 @@ std::string service_address(std::string_view member_address, const ServiceInstan
     if (instance.host.empty()) {
         return service_address(member_address, instance.port);
     }
-    const bool is_ipv6 = instance.host.find(':') != std::string::npos;
+    const bool is_ipv6 = instance.host.contains(':');
     return service_address((is_ipv6 ? '[' + instance.host + ']' : instance.host) + ':',
                            instance.port);
 }

@@ -32,7 +32,7 @@ Endpoint endpoint_of(const addrinfo& info, std::uint16_t port) {
 }
 
 std::optional<Endpoint> numeric(const HostPort& name) {
-    const bool is_v6 = name.host.find(':') != std::string::npos;
+    const bool is_v6 = name.host.contains(':');
     const std::string host = is_v6 ? "[" + name.host + "]" : name.host;
     return parse_endpoint(host + ":" + std::to_string(name.port));
 }

@@ -57,13 +57,13 @@ bool is_in_frozen_group(pid_t pid) {
             return false;
         }
         const std::string path = fmt::format("{}{}/{}", freezer.mount_point, group, freezer.file);
-        return text_of_file(path).find(freezer.frozen_text) != std::string::npos;
+        return text_of_file(path).contains(freezer.frozen_text);
     });
 }
 
 bool is_dumping_core(pid_t pid) {
     const std::string status = text_of_file(fmt::format("/proc/{}/status", pid));
-    return status.find("\nCoreDumping:\t1") != std::string::npos;
+    return status.contains("\nCoreDumping:\t1");
 }
 
 }  // namespace

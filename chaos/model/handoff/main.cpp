@@ -390,9 +390,8 @@ void print_traces() {
     for (const char* const text : kQuickSearches) {
         const Setup setup = setup_of(words_of(text)).value();
         Findings search(setup);
-        const bool has_pins = std::string_view(text).find("slow") != std::string_view::npos;
-        const bool hangs =
-            setup.running > 1 && std::string_view(text).find("hang") != std::string_view::npos;
+        const bool has_pins = std::string_view(text).contains("slow");
+        const bool hangs = setup.running > 1 && std::string_view(text).contains("hang");
         const bool is_small = setup.program == Program::Guarded && setup.events == 1;
         has_pins || hangs || is_small ? search.visit_all()
                                       : search.sample(setup.program == Program::Guarded ? 40 : 12);

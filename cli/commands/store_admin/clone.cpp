@@ -33,7 +33,7 @@ std::string etcd_setting(const std::string& settings, const std::string& name) {
 std::vector<std::string> hosts_in_urls(std::string_view urls) {
     constexpr std::string_view kBeforeHost = "://";
     std::vector<std::string> hosts;
-    while (urls.find(kBeforeHost) != std::string_view::npos) {
+    while (urls.contains(kBeforeHost)) {
         urls.remove_prefix(urls.find(kBeforeHost) + kBeforeHost.size());
         const std::string_view endpoint = urls.substr(0, urls.find(','));
         hosts.emplace_back(endpoint.substr(0, endpoint.rfind(':')));

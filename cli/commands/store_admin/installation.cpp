@@ -292,7 +292,7 @@ DiscoveredStore own_store(const std::string& member, const std::string& host) {
 }
 
 bool has_tls() {
-    return text_of_file(kSettingsFile).find("trusted-ca-file") != std::string::npos;
+    return text_of_file(kSettingsFile).contains("trusted-ca-file");
 }
 
 std::uint64_t quota() {
@@ -465,8 +465,7 @@ std::string latest_error() {
     std::istringstream lines(log.output);
     std::string result;
     for (std::string line; std::getline(lines, line);) {
-        if (line.find("fatal") != std::string::npos || line.find("panic") != std::string::npos ||
-            line.find("no space left") != std::string::npos) {
+        if (line.contains("fatal") || line.contains("panic") || line.contains("no space left")) {
             result = line;
         }
     }

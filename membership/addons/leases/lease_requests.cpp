@@ -41,7 +41,7 @@ std::string listed_name(const SharedView& view, const std::string& wanted) {
     const auto is_same = [](char listed, char given) {
         return listed == given || (given == '_' && (listed == ' ' || listed == ','));
     };
-    if (view.find(wanted) == nullptr && wanted.find('_') != std::string::npos) {
+    if (view.find(wanted) == nullptr && wanted.contains('_')) {
         for (const auto& [name, member] : view.members()) {
             if (std::equal(name.begin(), name.end(), wanted.begin(), wanted.end(), is_same)) {
                 return name;

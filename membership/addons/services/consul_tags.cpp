@@ -159,7 +159,7 @@ Result<std::vector<std::pair<std::string, std::string>>> tags_of(const Document&
     }
     std::set<std::string> meta;
     for (const auto& [key, value] : registration["Meta"].items()) {
-        if (key.empty() || is_ours(key) || key.find(',') != std::string::npos) {
+        if (key.empty() || is_ours(key) || key.contains(',')) {
             return Error{ErrorCode::BadInput, fmt::format("memberd can't use \"{}\" in Meta", key)};
         }
         tags[key] = value.get<std::string>();

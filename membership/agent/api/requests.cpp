@@ -61,8 +61,8 @@ bool has_harmless_name(const Document& check) {
     const std::size_t space = name.find(' ');
     const std::string kind = name.substr(0, space);
     const std::string target = space == std::string::npos ? "" : name.substr(space + 1);
-    const bool is_address = target.find(' ') == std::string::npos &&
-                            split_host_port(target.substr(0, target.find('/'))).has_value();
+    const bool is_address =
+        !target.contains(' ') && split_host_port(target.substr(0, target.find('/'))).has_value();
     return check.contains("reported") ||
            ((kind == "tcp" || kind == "grpc") && (target.empty() || is_address));
 }

@@ -1,5 +1,5 @@
 # Needs memberd-dev and libevent-dev:  cmake -B build && cmake --build build
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 3.25...4.4)
 project(http_cache LANGUAGES CXX)
 find_package(memberd 0.12 REQUIRED)
 find_package(PkgConfig REQUIRED)

@@ -9,7 +9,7 @@ namespace {
 Seed make_seed(const HostPort& configured) {
     Seed seed;
     seed.configured = configured;
-    const bool is_v6 = configured.host.find(':') != std::string::npos;
+    const bool is_v6 = configured.host.contains(':');
     const std::string host = is_v6 ? "[" + configured.host + "]" : configured.host;
     if (const auto numeric = parse_endpoint(host + ":" + std::to_string(configured.port))) {
         seed.addresses.push_back(*numeric);

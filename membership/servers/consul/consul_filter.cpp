@@ -28,8 +28,7 @@ bool contains(const Document& value, const std::string& wanted) {
         return std::any_of(value.begin(), value.end(),
                            [&wanted](const Document& one) { return plain_value(one) == wanted; });
     }
-    return value.is_object() ? value.contains(wanted)
-                             : plain_value(value).find(wanted) != std::string::npos;
+    return value.is_object() ? value.contains(wanted) : plain_value(value).contains(wanted);
 }
 
 // True if `is_right` accepts the value of the field. In a list of objects, one of them is enough.

@@ -58,7 +58,7 @@ std::map<std::string, Document> Folder::registrations() const {
         files_->load(registration_file(path_, name), [&](std::string_view text) {
             Document registration = registration_in(text);
             if (registration.is_null()) {
-                return name.find('=') == std::string::npos;  // Such a file is not the agent's.
+                return !name.contains('=');  // Such a file is not the agent's.
             }
             found[name] = std::move(registration);
             return true;

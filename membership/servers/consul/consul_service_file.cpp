@@ -187,7 +187,7 @@ Result<std::string> service_file_of(const Document& registration) {
     if (checks->empty()) {
         toml::table check{{"tcp", port}};
         if (!address.empty()) {
-            const bool is_v6 = address.find(':') != std::string::npos;
+            const bool is_v6 = address.contains(':');
             const std::string host = is_v6 ? "[" + address + "]" : address;
             check.insert_or_assign("tcp", fmt::format("{}:{}", host, port));
         }

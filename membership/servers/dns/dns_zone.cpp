@@ -265,7 +265,7 @@ MemberRecords records_of(const MemberInfo& member, std::string_view wanted = {})
             added.reach = eligibility_of(member, instance);
             for (const std::string& tag : consul::tags_for_clients(instance)) {
                 const auto label = dns_name(tag);
-                if (label && label->size() == 1 && tag.find('=') == std::string::npos) {
+                if (label && label->size() == 1 && !tag.contains('=')) {
                     DnsOffer& tagged = records.services[key + '/' + label->front()];
                     tagged.name = instance.service;
                     tagged.all.push_back(added);

@@ -162,7 +162,7 @@ Result<ControlGroup> ControlGroup::create() {
 bool ControlGroup::is_empty() const {
     const GroupFile events = read_group_file(folder_.get(), "cgroup.events");
     if (events.error == 0) {
-        return events.text.find("populated 0") != std::string::npos;
+        return events.text.contains("populated 0");
     }
     // A group that was removed has no cgroup.events. Neither has the root group, but that has
     // cgroup.procs.

@@ -86,7 +86,7 @@ std::optional<Survivor> survivor_with(pid_t pid) {
 
 std::string reason_of(const Survivor& survivor) {
     // A process in a frozen v1 cgroup, as after `docker pause`, can't die until it is thawed.
-    const bool is_frozen = survivor.wait_channel.find("refrigerator") != std::string::npos;
+    const bool is_frozen = survivor.wait_channel.contains("refrigerator");
     const std::string reason = is_frozen             ? "it is frozen"
                                : survivor.is_blocked ? "it waits for a disk"
                                                      : "the kernel is still ending it";

@@ -117,15 +117,14 @@ std::string error_in(int status, const std::string& text) {
         const std::string message = text_at(document, "message");
         return message.empty() ? text_at(document, "error") : message;
     }
-    const bool is_page = status == 200 || text.find('<') != std::string::npos;
+    const bool is_page = status == 200 || text.contains('<');
     return is_page ? kPage : text.substr(0, kWordsMax);
 }
 
 const EtcdAnswer& row_for(int status, const std::string& error) {
     const auto* const row =
         std::find_if(kEtcdAnswers.begin(), kEtcdAnswers.end(), [&](const EtcdAnswer& each) {
-            return (each.status == 0 || each.status == status) &&
-                   error.find(each.error) != std::string::npos;
+            return (each.status == 0 || each.status == status) && error.contains(each.error);
         });
     return row == kEtcdAnswers.end() ? kUnknownToTable : *row;
 }

@@ -98,7 +98,7 @@ std::string endpoint_of(const std::string& region) {
 
 // An IPv6 address may have brackets. Returns nothing for a name.
 std::optional<Endpoint> ip_address(const std::string& text) {
-    const bool lacks_brackets = text.find(':') != std::string::npos && !text.starts_with('[');
+    const bool lacks_brackets = text.contains(':') && !text.starts_with('[');
     return parse_endpoint((lacks_brackets ? '[' + text + ']' : text) + ":1");
 }
 
@@ -190,7 +190,7 @@ Result<S3Access> find_access(const S3Address& address) {
     while (result.endpoint.ends_with('/')) {
         result.endpoint.pop_back();
     }
-    if (result.endpoint.find("://") == std::string::npos) {
+    if (!result.endpoint.contains("://")) {
         result.endpoint = "https://" + result.endpoint;
     }
     result.proxy = find_proxy(result.endpoint, std::move(in_file));

@@ -68,8 +68,7 @@ std::string encoded(const std::string& path) {
     std::string result;
     for (const char c : path) {
         const auto byte = static_cast<unsigned char>(c);
-        const bool is_plain =
-            std::isalnum(byte) != 0 || std::string_view("-_.~/").find(c) != std::string_view::npos;
+        const bool is_plain = std::isalnum(byte) != 0 || std::string_view("-_.~/").contains(c);
         result += is_plain ? std::string(1, c) : fmt::format("%{:02X}", byte);
     }
     return result;

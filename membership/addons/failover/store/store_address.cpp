@@ -106,7 +106,7 @@ Result<StoreAddress> parse_store_address(const std::string& text) {
     if (const std::size_t at = rest.rfind('@'); at != std::string::npos) {
         result.user = rest.substr(0, at);
         rest.erase(0, at + 1);
-        if (result.user.find(':') != std::string::npos) {
+        if (result.user.contains(':')) {
             return wrong(
                 ", without a password, because other users can see it: put it in a file, and use "
                 "etcd://USER@HOST:PORT?password=FILE");

@@ -81,7 +81,7 @@ std::string find_kept_watch(const DiskRecord& record) {
 
 // The line has the device number and the file handle of the root, so it fits no other file system.
 bool lists_watch(const std::string& fdinfo, const DiskRecord& record) {
-    return !record.watch.empty() && text_of_file(fdinfo).find(record.watch) != std::string::npos;
+    return !record.watch.empty() && text_of_file(fdinfo).contains(record.watch);
 }
 
 std::string ids_of_disks() {

@@ -157,7 +157,7 @@ std::vector<std::string> ids_of(const UnitState& unit_state, const std::string& 
 // Whether the drop-in at `path` has a setting that `text` lacks.
 bool would_weaken(const std::string& path, const std::string& text) {
     return std::ranges::any_of(text_lines_of_file(path), [&text](const TextLine& line) {
-        return !line.text.starts_with('#') && text.find(line.text + '\n') == std::string::npos;
+        return !line.text.starts_with('#') && !text.contains(line.text + '\n');
     });
 }
 

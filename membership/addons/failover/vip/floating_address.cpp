@@ -121,7 +121,7 @@ Result<FloatingAddress> FloatingAddress::open(const std::string& text) {
         return wrong;
     }
     result.text_ = text.substr(0, slash);
-    const bool is_v6 = result.text_.find(':') != std::string::npos;
+    const bool is_v6 = result.text_.contains(':');
     result.bytes_.resize(is_v6 ? 16 : 4);
     result.bits_ = parse_number<std::uint8_t>(text.substr(slash + 1, at - slash - 1)).value_or(0);
     if (::inet_pton(is_v6 ? AF_INET6 : AF_INET, result.text_.c_str(), result.bytes_.data()) != 1 ||

@@ -204,7 +204,7 @@ struct NetworkChecks::Transfer {
         if (check.kind == Check::Kind::Grpc) {
             return read_grpc_answer(body, grpc_status);
         }
-        if (body.find(check.text) == std::string::npos) {
+        if (!body.contains(check.text)) {
             return {false, fmt::format("the answer doesn't contain the text: \"{}\"", check.text)};
         }
         return {true, ""};

@@ -18,7 +18,7 @@ constexpr Duration kDriverFailsFor = std::chrono::seconds(10);
 // Ignores PATH, so that the agent, the supervisor and an operator's shell find the same driver.
 Result<std::string> find_driver(const std::string& driver) {
     const bool is_path = driver.starts_with('/');
-    if (!is_path && driver.find('/') != std::string::npos) {
+    if (!is_path && driver.contains('/')) {
         return Error{ErrorCode::BadInput,
                      "a driver is a name such as redis, or a whole path, which begins with /"};
     }

@@ -15,8 +15,7 @@ namespace {
 // Unit names end up in file names and in commands that root runs, so only safe characters pass.
 bool is_unit_name(const std::string& name) {
     return std::all_of(name.begin(), name.end(), [](unsigned char c) {
-        return std::isalnum(c) != 0 ||
-               std::string_view(":-_.@\\").find(static_cast<char>(c)) != std::string_view::npos;
+        return std::isalnum(c) != 0 || std::string_view(":-_.@\\").contains(static_cast<char>(c));
     });
 }
 

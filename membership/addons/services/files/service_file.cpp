@@ -120,8 +120,7 @@ class ServiceFileReader {
             offer.port = port(key, value);
         } else if (name == "address") {
             const std::string text = toml_.text(key, value);
-            file_.address = parse_endpoint(
-                text.find(':') == std::string::npos ? text + ":1" : "[" + text + "]:1");
+            file_.address = parse_endpoint(!text.contains(':') ? text + ":1" : "[" + text + "]:1");
             if (!file_.address || file_.address->is_wildcard()) {
                 toml_.fail(value.source(),
                            "address must be an IP address without a port, such as \"192.0.2.7\"");

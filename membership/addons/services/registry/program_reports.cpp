@@ -15,7 +15,7 @@ namespace memberd {
 
 std::string problem_of_report(const Document& report) {
     const std::string service = text_at(report, "service");
-    if (service.size() > kServiceBytesMax || service.find('/') != std::string::npos ||
+    if (service.size() > kServiceBytesMax || service.contains('/') ||
         !wire::is_plain_text(service)) {
         return fmt::format("the name of a service has 1 to {} bytes without /", kServiceBytesMax);
     }

@@ -137,7 +137,7 @@ std::vector<Endpoint> addresses_in(const Document& request) {
     const Document* list = value_of(request, "addresses");
     for (const Document& entry : list != nullptr && list->is_array() ? *list : Document::array()) {
         const std::string ip = entry.is_string() ? entry.get<std::string>() : "";
-        const bool is_ipv6 = ip.find(':') != std::string::npos;
+        const bool is_ipv6 = ip.contains(':');
         const auto address = parse_endpoint((is_ipv6 ? "[" + ip + "]" : ip) + ":1");
         if (address && addresses.size() < kProgramAddressesMax) {
             addresses.push_back({address->ip, 0});

@@ -36,7 +36,7 @@ std::string own_host_towards(const Address& peer) {
 }  // namespace
 
 bool is_ipv6(const Address& address) {
-    return address.host.find(':') != std::string::npos;
+    return address.host.contains(':');
 }
 
 Status publish_member(Connection& redis, const std::string& member) {

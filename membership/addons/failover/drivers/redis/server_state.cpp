@@ -18,7 +18,7 @@ std::string part_of(const std::string& list, const std::string& name) {
 // Redis must bind to a wildcard address: clients use the virtual IP, which a standby lacks when
 // Redis starts, and the drivers use loopback and each machine's own address.
 bool has_wildcard_for(const std::string& bind, const std::string& host) {
-    const bool is_ipv6 = host.find(':') != std::string::npos;
+    const bool is_ipv6 = host.contains(':');
     std::istringstream words(bind);
     for (std::string word; words >> word;) {
         word.erase(0, word.starts_with('-') ? 1 : 0);  // It marks an optional address.
