@@ -17,5 +17,5 @@
 // never changes, so ask again for the present state. All callers share these values: don't modify
 // them, or their maps and slices.
 //
-// The package needs Go 1.23 or later, and no cgo. The guide is docs/GO.md in memberd's source tree.
+// The package needs Go 1.27 or later, and no cgo. The guide is docs/GO.md in memberd's source tree.
 package memberd

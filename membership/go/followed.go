@@ -9,6 +9,7 @@ package memberd
 import (
 	"cmp"
 	"maps"
+	"weak"
 )
 
 const emptyServicesMax = 100
@@ -28,9 +29,7 @@ func (v *view) follow(service *Service, loops int) *Service {
 	if known, ok := v.services.Load(service.name); ok {
 		service = known.(*Service)
 	} else {
-		if dropped := v.dropped[service.name]; dropped != nil {
-			service = cmp.Or(dropped.value(), service)
-		}
+		service = cmp.Or(v.dropped[service.name].Value(), service)
 		if v.servicesAdded++; v.servicesAdded%emptyServicesMax == 0 {
 			v.dropEmptyServices()
 		}
@@ -63,14 +62,12 @@ func (v *view) dropEmptyServices() {
 	if len(empty) <= emptyServicesMax {
 		return
 	}
-	maps.DeleteFunc(v.dropped, func(_ string, w *weakService) bool { return w.isGone() })
+	maps.DeleteFunc(v.dropped, func(_ string, w weak.Pointer[Service]) bool { return w.Value() == nil })
 	if v.dropped == nil {
-		v.dropped = map[string]*weakService{}
+		v.dropped = map[string]weak.Pointer[Service]{}
 	}
 	for _, service := range empty {
-		if v.dropped[service.name] == nil {
-			v.dropped[service.name] = newWeakService(service)
-		}
+		v.dropped[service.name] = weak.Make(service)
 		service.isDropped.Store(true)
 		v.services.Delete(service.name)
 	}

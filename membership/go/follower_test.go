@@ -166,8 +166,7 @@ func TestMembersStayUntilARestartedAgentHasHeardOfThem(t *testing.T) {
 		return s
 	}
 	at := func(seconds time.Duration) time.Time { return longAgo.Add(seconds * time.Second) }
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
+	ctx := t.Context()
 	v.replace(at(0), snapshot(1, "ash", "birch", "cedar"))
 	changes := collect((&Cluster{view: v}).MemberChanges(ctx))
 	expectChanges(t, changes, "ash joined", "birch joined", "cedar joined")
@@ -224,8 +223,7 @@ func TestAReleasedServiceGoesOnWorking(t *testing.T) {
 		runtime.GC()
 		cluster.view.mutex.Lock()
 		defer cluster.view.mutex.Unlock()
-		dropped := cluster.view.dropped["preview-0"]
-		return web.isDropped.Load() && (dropped == nil || dropped.isGone())
+		return web.isDropped.Load() && cluster.view.dropped["preview-0"].Value() == nil
 	})
 	expectEqual(t, "one with a reference keeps its identity", cluster.Service("db") == db, true)
 

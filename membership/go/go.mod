@@ -1,11 +1,11 @@
 module memberd.example/memberd
 
-go 1.23.0
+go 1.27
 
 require (
 	github.com/vmihailenco/msgpack/v5 v5.4.1
 	github.com/zeebo/xxh3 v1.2.1
-	golang.org/x/sys v0.30.0
+	golang.org/x/sys v0.51.0
 )
 
 require github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect

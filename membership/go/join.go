@@ -196,7 +196,7 @@ func (o *JoinOptions) completePorts() (reserved *os.File, err error) {
 func splitSeeds(texts []string) (seeds []string) {
 	for _, text := range texts {
 		before := len(seeds)
-		for _, seed := range strings.Split(text, ",") {
+		for seed := range strings.SplitSeq(text, ",") {
 			if seed = strings.TrimSpace(seed); seed != "" {
 				seeds = append(seeds, seed)
 			}

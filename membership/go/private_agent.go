@@ -124,8 +124,8 @@ func (a *privateAgent) run(ctx context.Context) (failure, exit string) {
 
 // explainStart corrects the kernel, which reports a missing dynamic loader as a missing program.
 func (a *privateAgent) explainStart(err error) string {
-	var failed *fs.PathError
-	if errors.Is(err, fs.ErrNotExist) && errors.As(err, &failed) && isSameFile(failed.Path, a.program) {
+	failed, hasPath := errors.AsType[*fs.PathError](err)
+	if errors.Is(err, fs.ErrNotExist) && hasPath && isSameFile(failed.Path, a.program) {
 		return a.program + " exists, but its dynamic loader doesn't: " + imageAdvice
 	}
 	return "the agent can't be started: " + err.Error()

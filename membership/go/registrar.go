@@ -65,8 +65,7 @@ func (r *Registration) keepRegistered(first *firstContact, predecessors []*Regis
 	defer r.giveUp()
 	defer r.finishStop(nil)
 	defer first.report(ErrClosed)
-	r.cluster.goroutines.Add(1)
-	go r.limitStop()
+	r.cluster.goroutines.Go(r.limitStop)
 	for _, predecessor := range predecessors {
 		select {
 		case <-predecessor.running.Done():
@@ -103,7 +102,6 @@ func (r *Registration) keepRegistered(first *firstContact, predecessors []*Regis
 
 // limitStop keeps an agent that hangs from blocking Stop and Close.
 func (r *Registration) limitStop() {
-	defer r.cluster.goroutines.Done()
 	<-r.stopping.Done()
 	if sleep(r.running, confirmationTimeout) {
 		r.finishStop(noAgent(r.cluster.config.RuntimeDir, os.ErrDeadlineExceeded))

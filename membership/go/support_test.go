@@ -51,7 +51,7 @@ func packageGoroutines() (left string) {
 	for range 100 { // A goroutine needs a moment between its last statement and its end.
 		buffer := make([]byte, 1<<20)
 		left = ""
-		for _, stack := range strings.Split(string(buffer[:runtime.Stack(buffer, true)]), "\n\n") {
+		for stack := range strings.SplitSeq(string(buffer[:runtime.Stack(buffer, true)]), "\n\n") {
 			if _, creator, _ := strings.Cut(stack, "created by memberd.example/memberd."); creator != "" && !strings.Contains(creator, "_test.go") {
 				left += stack + "\n\n"
 			}

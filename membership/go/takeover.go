@@ -167,16 +167,14 @@ func acceptingAmong(ctx context.Context, addresses map[string]bool) map[string]b
 	accepting := map[string]bool{}
 	dialer := net.Dialer{Timeout: probeTimeout, Control: stayUnseen}
 	for address := range addresses {
-		attempts.Add(1)
-		go func() {
-			defer attempts.Done()
+		attempts.Go(func() {
 			if connection, err := dialer.DialContext(ctx, "tcp", address); err == nil {
 				connection.Close()
 				mutex.Lock()
 				defer mutex.Unlock()
 				accepting[address] = true
 			}
-		}()
+		})
 	}
 	attempts.Wait()
 	return accepting

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"weak"
 )
 
 // A registration waits this long for the view to show its own change.
@@ -23,9 +24,9 @@ type view struct {
 	problem  atomic.Pointer[Problem]
 	services sync.Map // *Service by name
 
-	mutex         sync.Mutex              // keeps a new service from missing a change
-	changed       chan struct{}           // closed and replaced after each change
-	dropped       map[string]*weakService // see followed.go
+	mutex         sync.Mutex                       // keeps a new service from missing a change
+	changed       chan struct{}                    // closed and replaced after each change
+	dropped       map[string]weak.Pointer[Service] // see followed.go
 	servicesAdded int
 	contact       agentContact
 

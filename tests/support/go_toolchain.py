@@ -1,4 +1,4 @@
-"""The oldest Go that the module supports, for the system tests. All clones share it, and its cache.
+"""The Go that the module requires, for the system tests. All clones share it, and its cache.
 
 Any `go` can download it from the Go module proxy, also Debian 12's Go 1.19. Call install() before a test leaves this
 machine's network.
@@ -19,8 +19,8 @@ from tests.support.commands import must
 
 MODULE = SOURCES / "membership/go"
 SHARED = CACHE / "go"
-VERSION = "1.23.12"
-STATICCHECK = "honnef.co/go/tools/cmd/staticcheck@v0.6.1"  # the last that Go 1.23 can build
+VERSION = "1.27.5"
+STATICCHECK = "honnef.co/go/tools/cmd/staticcheck@v0.8.2"
 
 
 class Go:
@@ -51,8 +51,8 @@ class Go:
 
     def install(self) -> None:
         """Gets the toolchain and the module's dependencies, and builds the module's programs."""
-        oldest = re.findall(r"(?m)^go (\d+\.\d+)", (MODULE / "go.mod").read_text())[0]
-        assert VERSION.startswith(f"{oldest}."), f"go.mod says that Go {oldest} is the oldest"
+        required = re.findall(r"(?m)^go (\d+\.\d+)", (MODULE / "go.mod").read_text())[0]
+        assert VERSION.startswith(f"{required}."), f"go.mod requires Go {required}"
         with self.locked():
             if not self.root.exists():
                 self.download()

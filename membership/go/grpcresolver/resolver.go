@@ -28,17 +28,12 @@ func (b builder) Build(target resolver.Target, conn resolver.ClientConn, _ resol
 	service := b.cluster.Service(target.Endpoint())
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &watcher{cancel: cancel, wake: make(chan struct{}, 1)}
-	w.goroutines.Add(2)
-	go func() {
-		defer w.goroutines.Done()
+	w.goroutines.Go(func() {
 		for range service.InstanceChanges(ctx) {
 			w.ResolveNow(resolver.ResolveNowOptions{})
 		}
-	}()
-	go func() {
-		defer w.goroutines.Done()
-		w.publish(ctx, service, conn)
-	}()
+	})
+	w.goroutines.Go(func() { w.publish(ctx, service, conn) })
 	return w, nil
 }
 

@@ -1,4 +1,4 @@
-"""The Go module, with the oldest Go that it supports: its own tests, the linters, and the guide's recipe.
+"""The Go module, with the Go that it requires: its own tests, the linters, and the guide's recipe.
 
     go_test.py PROGRAMS GO_FOLDER [unittest options]
 
@@ -49,6 +49,7 @@ class Module(unittest.TestCase):
         self.assertEqual(go.run("gofmt", "-l", "."), "")
         go.run("go", "mod", "tidy", "-diff")
         go.run("go", "vet", "./...")
+        self.assertEqual(go.run("go", "fix", "-diff", "./..."), "")
         go.run("go", "install", STATICCHECK)
         go.run("staticcheck", "./...")
 

@@ -19,7 +19,7 @@ func main() {
 	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		var line strings.Builder
-		for _, key := range strings.Fields(lines.Text()) {
+		for key := range strings.FieldsSeq(lines.Text()) {
 			describe(&line, cluster.Ring(), key)
 			describe(&line, cluster.Service(os.Args[1]).Ring(), key)
 		}
