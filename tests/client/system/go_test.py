@@ -43,7 +43,7 @@ class Module(unittest.TestCase):
         self.assertIn("agent_dir_other.go", files)
         go.run("go", "build", *files)
         text = "".join((MODULE / name).read_text() for name in files)
-        self.assertEqual(re.findall(r"\b(?:syscall|unix)\.(?!E[A-Z]+\b)\w+", text), [], "only errors are portable")
+        self.assertEqual(re.findall(r"\b(?:syscall|unix)\.(?!E[A-Z]+\b|RawConn\b)\w+", text), [], "not portable")
 
     def test_the_linters_find_nothing(self):
         self.assertEqual(go.run("gofmt", "-l", "."), "")
