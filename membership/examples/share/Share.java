@@ -1,18 +1,14 @@
 // Registers an instance of a service, computes the service's ring, and prints each key's owner whenever it changes.
 //
-//     mvn -q dependency:copy-dependencies && java -cp 'target/dependency/*' Share.java kv 7000 user:4711 user:4712
+//     mvn -q validate dependency:copy-dependencies && java --sun-misc-unsafe-memory-access=allow -cp 'target/dependency/*' Share.java kv 7000 user:4711
 //
-// It needs Java 17, and only the agent's Unix sockets. The sections are those of LOCAL_API.md; RING.md specifies the ring.
+// It needs Java 25, Maven 3.10, and only the agent's Unix sockets. Without the option, Java warns that msgpack uses Unsafe.
+// The sections are those of LOCAL_API.md; RING.md specifies the ring.
+import module java.base;
+
 import com.dynatrace.hash4j.hashing.*;
 import com.fasterxml.jackson.databind.*;
 import com.sun.net.httpserver.HttpServer;
-import java.io.*;
-import java.net.*;
-import java.nio.ByteBuffer;
-import java.nio.channels.*;
-import java.nio.file.*;
-import java.util.*;
-import java.util.concurrent.*;
 import org.msgpack.jackson.dataformat.MessagePackFactory;
 
 import static java.nio.charset.StandardCharsets.*;
@@ -27,7 +23,7 @@ class Share {
     static volatile Connection registration;
     static volatile boolean isStopping;
 
-    public static void main(String[] arguments) throws Exception {
+    static void main(String[] arguments) throws Exception {
         if (arguments.length < 3) fail("usage: Share SERVICE PORT KEY...");
         service = arguments[0];
         keys = List.of(arguments).subList(2, arguments.length);
@@ -67,9 +63,12 @@ class Share {
             try {
                 session.run(dir = runtimeDir(), printedReasons::clear);
             } catch (IOException error) {
-                String reason = error instanceof BindException ? "permission denied: this user needs the agent's group"
-                              : error instanceof ClosedChannelException ? "the agent has been silent for 5 s"
-                              : error instanceof EOFException ? "the agent has stopped" : error.getMessage();
+                String reason = switch (error) {
+                    case BindException _ -> "permission denied: this user needs the agent's group";
+                    case ClosedChannelException _ -> "the agent has been silent for 5 s";
+                    case EOFException _ -> "the agent has stopped";
+                    default -> error.getMessage();
+                };
                 if (printedReasons.add(reason)) System.err.println("can't " + task + " at " + dir + ": " + reason);
             }
         }
@@ -110,7 +109,7 @@ class Share {
         // A Unix socket has no timeout in Java, so a timer closes it.
         <T> T within5s(Read<T> read) throws IOException {
             var timer = new CompletableFuture<>().orTimeout(5, TimeUnit.SECONDS);
-            timer.exceptionally(timeout -> { close(); return null; });
+            timer.exceptionally(_ -> { close(); return null; });
             try {
                 return read.run();
             } finally {
@@ -129,7 +128,7 @@ class Share {
         public void close() {
             try {
                 channel.close();
-            } catch (IOException error) {
+            } catch (IOException _) {
                 // The connection is of no use either way.
             }
         }
@@ -227,7 +226,7 @@ class Share {
             String line = one == null ? "nobody has " + key
                         : one.get("name").equals(me.get("name")) ? "I have " + key
                         : one.get("name").asText() + " has " + key + " at " + one.get("address").asText();
-            if (!line.equals(printed.put(key, line))) System.out.println(line);
+            if (!line.equals(printed.put(key, line))) IO.println(line);
         }
     }
 
@@ -255,7 +254,7 @@ class Share {
         if (me.isMissingNode()) return;
         try {
             registration.sendLine(Map.of("op", "stop", "service", service, "number", me.get("number")));
-        } catch (IOException error) {
+        } catch (IOException _) {
             System.err.println("can't stop in order: the agent has stopped");
         }
         sleep(1000);

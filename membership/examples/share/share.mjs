@@ -2,7 +2,7 @@
 //
 //     npm install && node share.mjs kv 7000 user:4711 user:4712
 //
-// It needs only the agent's Unix sockets. The sections are those of LOCAL_API.md; RING.md specifies the ring.
+// It needs Node.js 26, and only the agent's Unix sockets. The sections are those of LOCAL_API.md; RING.md specifies the ring.
 import fs from 'node:fs';
 import http from 'node:http';
 import net from 'node:net';
@@ -83,7 +83,7 @@ async function follow(connect, recovered) {
       recovered();
     }
     // All listed instances count, whatever their state: one within its hold time has ended, but owns keys.
-    updateRing([...members.values()].flatMap(member => member.services).filter(one => one.service === service));
+    updateRing(members.values().flatMap(member => member.services).filter(one => one.service === service).toArray());
     report();
   }
 }
@@ -97,7 +97,7 @@ let instances = new Map(), points = []; // The points are sorted by hash, then b
 function updateRing(list) {
   const before = instances;
   instances = new Map(list.map(one => [one.name, one]));
-  const changed = new Set([...before.keys(), ...instances.keys()].filter(name => before.get(name)?.weight !== instances.get(name)?.weight));
+  const changed = new Set(Iterator.concat(before.keys(), instances.keys()).filter(name => before.get(name)?.weight !== instances.get(name)?.weight));
   if (!changed.size) return;
   points = points.filter(point => !changed.has(point.name));
   for (const {name, weight} of list.filter(one => changed.has(one.name) && one.weight > 0)) {

@@ -1,16 +1,16 @@
 // Registers an instance of a service, and prints each key's owner whenever it changes.
 //
-//     rustc --edition 2021 share.rs && ./share kv 7000 user:4711 user:4712
+//     rustc --edition 2024 share.rs && ./share kv 7000 user:4711 user:4712
 //
-// It needs no crate, and only the agent's Unix sockets. It asks the agent for the owners after each event; to look up any key
-// from memory, compute the ring as share.mjs does. The sections are those of LOCAL_API.md.
+// It needs Rust 1.100, no crate, and only the agent's Unix sockets. It asks the agent for the owners after each event; to look up
+// any key from memory, compute the ring as share.mjs does. The sections are those of LOCAL_API.md.
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::{env, net::TcpListener, os::unix::net::UnixStream, path::Path, process, sync::Mutex, thread, time::Duration};
 
-extern "C" {
-    fn geteuid() -> u32;
+unsafe extern "C" {
+    safe fn geteuid() -> u32;
     fn signal(number: i32, handler: extern "C" fn(i32)) -> usize;
 }
 
@@ -20,7 +20,7 @@ static REGISTRATION: Mutex<Option<UnixStream>> = Mutex::new(None);
 
 // Section 1: the agent of this user if there is one, otherwise that of the machine.
 fn runtime_dir() -> String {
-    let (variable, user) = (|name| env::var(name).ok().filter(|value| !value.is_empty()), unsafe { geteuid() });
+    let (variable, user) = (|name| env::var(name).ok().filter(|value| !value.is_empty()), geteuid());
     let own = variable("XDG_RUNTIME_DIR").map_or(format!("/tmp/memberd-{user}"), |dir| dir + "/memberd");
     let has_own = user != 0 && Path::new(&own).join("control.sock").exists();
     variable("MEMBERD_RUNTIME_DIR").unwrap_or(if has_own { own } else { "/run/memberd".into() })
@@ -134,7 +134,7 @@ impl Zmtp {
             match reply[2].text.as_str() {
                 "more" => continue,
                 "ok" => return Ok(pages),
-                _ => return Err(Error::new(ErrorKind::Other, pages[0].get("message").text.clone())),
+                _ => return Err(Error::other(pages[0].get("message").text.clone())),
             }
         }
     }

@@ -3,7 +3,8 @@
     examples_test.py MEMBERD MEMBERCTL
 
 So does a ring built from the HTTP stream that the reference recommends. The examples are built as their first lines
-say, with libraries from npm and Maven Central. Needs root: the trial has a /run and a network of its own.
+say, with libraries from npm and Maven Central. Needs root: the trial has a /run and a network of its own. Needs
+micromamba too, unless PATH has the Node.js, Java and Rust that the examples require.
 """
 
 import bisect
@@ -27,13 +28,13 @@ import xxhash
 
 from tests.support import SOURCES
 from tests.support.agents import Node
+from tests.support.example_toolchains import provide_toolchains
 from tests.support.instances import owners, serve, start
 from tests.support.machines import enter_own_world, is_in_own_world
 from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = sys.argv.pop(1), sys.argv.pop(1)
 SOURCE_FILES = "share.mjs", "Share.java", "share.rs"
-DEBIAN_PACKAGES = {"npm": "npm", "javac": "default-jdk-headless", "mvn": "maven", "rustc": "rustc"}
 SERVICE = 'k "v" &c'
 KEYS = [*(f"user:{number}" for number in range(1000)), "schlüssel", 'a "key" &c', "k" * 300]
 LIMIT_S = 120
@@ -48,16 +49,13 @@ def commands(source_file):
 
 
 def build_and_run():
-    # A tool may come from elsewhere, such as rustup, and Debian's package may conflict with it.
-    missing = [package for tool, package in DEBIAN_PACKAGES.items() if not shutil.which(tool)]
-    install = ["bash", "-c", 'source "$0" && install_packages "$@"', SOURCES / "cli/packaging/packages.sh"]
-    subprocess.run([*install, *missing], check=True)
     os.environ["JAVA_TOOL_OPTIONS"] = (
         "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData"  # These save CPU time.
     )
     os.environ["LC_ALL"] = "C.UTF-8"
     with tempfile.TemporaryDirectory(prefix="memberd-examples-", dir="/tmp") as folder:
         os.umask(0o022)
+        provide_toolchains(pathlib.Path(folder, "toolchains"))
         shutil.copytree(SOURCES / "membership/examples/share", folder, dirs_exist_ok=True)
         for program in MEMBERD, MEMBERCTL:
             shutil.copy(program, folder)  # The build folder may be closed to other users.
