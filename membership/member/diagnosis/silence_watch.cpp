@@ -214,6 +214,7 @@ void SilenceWatch::read_member(const MemberInfo* before, const MemberInfo& membe
     if (!member.is_on_ring()) {
         return;
     }
+    left_meanwhile_.erase(member.name);  // It may have returned while this agent waits to leave.
     const std::set<std::string> earlier = forgotten_by(before);
     for (const std::string& word : forgotten_by(&member)) {
         if (!earlier.contains(word)) {

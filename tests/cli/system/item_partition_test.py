@@ -137,6 +137,22 @@ class Partition(WorkItemsCase):
         self.start_again(ash)
         self.await_shared("ash")
 
+    def test_a_machine_that_returns_while_an_agent_waits_for_its_items_still_counts(self):
+        (ash, birch, _), _ = self.share_among(NAMES)
+        slow = self.items_of("ash")[0]
+        hold = self.hold(slow)
+        ash.agent.terminate()
+        self.await_shared("birch", "cedar", but=[slow])
+        birch.agent.terminate()
+        birch.agent.wait(60)
+        self.start_again(birch)
+        self.await_shared("birch", "cedar", but=[slow])
+        hold.unlink()
+        ash.agent.wait(30)
+        self.cut("ash")
+        self.start_again(ash)
+        self.await_fault(ash, "it reaches 1 of 3 machines")
+
     def test_the_last_machine_runs_all_items_once_a_lost_one_is_forgotten(self):
         (ash, _, _), _ = self.share_among(NAMES)
         self.cut("birch")
