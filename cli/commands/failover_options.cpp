@@ -96,12 +96,12 @@ void watch_disks_and_stops(const Options& options,
     std::shared_ptr<units::LeftClaims> left;
     const failover::LeaseMachineOptions& lease = executor.supervisor.lease;
     const std::string member = failover::name_in_store(lease.member);
-    // The claims have a name of their own, so that their writes never disturb the holder's.
-    const std::string name = options.run.lease_name + ":disks";
+    const std::string name = units::name_of_claims(options.run.lease_name);
     if (waiting->runs_in_parallel()) {
         claims = std::make_shared<units::DiskClaims>(
             permission, member, failover::open_store(store, name), lease.store);
     } else if (!options.run.policy.units.empty()) {
+        ::unlink(units::cleared_file(permission).c_str());  // of an earlier, hot supervisor
         left = std::make_shared<units::LeftClaims>(member, failover::open_store(store, name),
                                                    lease.store);
     }
@@ -111,9 +111,9 @@ void watch_disks_and_stops(const Options& options,
         const failover::Entries& entries = self.lease().entries();
         if (claims && is_hot) {
             claims->note_holders(self.lease().has_read() ? &entries : nullptr);
-        } else if (left && health.takeover_obstacle.empty()) {
-            health.takeover_obstacle =
-                left->find_obstacle(os_now(), waiting->unit_state(), entries);
+        } else if (left && self.lease().has_read()) {
+            const std::string claim = left->find_obstacle(os_now(), waiting->unit_state(), entries);
+            health.obstacle = health.obstacle.empty() ? claim : health.obstacle;
         }
         return health;
     };

@@ -19,6 +19,7 @@
 #include "membership/addons/failover/lease_client/lost_holder.hpp"
 #include "membership/addons/failover/lease_client/switchover.hpp"
 #include "membership/addons/failover/store/store_client.hpp"
+#include "membership/addons/failover/units/disk_claims.hpp"
 #include "membership/addons/leases/rules/lease_machine.hpp"
 #include "membership/addons/services/systemd/lease_wait.hpp"
 #include "membership/local_api/reason_codes.hpp"
@@ -324,6 +325,32 @@ int carry_out(Session& session,
         fmt::format("{} moved from {} to {} in {:.1f} s.\n", name, from, to, took));
 }
 
+// Removes the claims of those that --lost names, unless they are alive or may still hold a lease.
+// `expired` is a holder whose lease is known to be over. True if there were any.
+bool remove_lost_claims(Session& session,
+                        const failover::StoreAddress& address,
+                        const std::string& lease_name,
+                        const failover::Entries& entries,
+                        const std::string& expired) {
+    bool has_removed = false;
+    for (const std::string& name : session.options().run.lost) {
+        const std::string member = failover::name_in_store(name);
+        const auto holds = [&member](const auto& entry) {
+            const failover::LeaseRecord record = failover::parse_record(entry.second.value);
+            return failover::is_lease_key(entry.first) && record.member == member &&
+                   (record.state == failover::RecordState::Held ||
+                    record.state == failover::RecordState::Stuck);
+        };
+        const auto witnessed = witnessed_leases_of(session, lease_name)();
+        if (witnessed && !witnessed->alive.contains(member) &&
+            (member == expired || std::ranges::none_of(entries, holds))) {
+            const auto claims = open_store(session, address, units::name_of_claims(lease_name));
+            has_removed = units::remove_claims(*claims, member) || has_removed;
+        }
+    }
+    return has_removed;
+}
+
 }  // namespace
 
 int run_move(Session& session) {
@@ -355,6 +382,12 @@ int run_move(Session& session) {
     }
     const Result<failover::LeaseMove> move = find_move(
         session, *store, failover::properties_of(*address), lease_name, *entries, holders, follows);
+    // The target of a lost hot holder may wait for those claims, so they go before the request.
+    if (remove_lost_claims(session, *address, lease_name, *entries, move ? move->from : "") &&
+        !move && holders.list().empty()) {
+        return session.print({{"claims_removed", true}},
+                             "The lost machine's disks are free, so a standby can take over.\n");
+    }
     if (!move) {
         return session.fail(move.error());
     }

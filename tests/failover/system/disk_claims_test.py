@@ -20,6 +20,7 @@ FILES = {
     "hot": (["srv-hot.mount", "hot"], HOT),
     "slow": (["srv-slow.mount", "slow"], HOT),
     "own": (["srv-own.mount", "own"], HOT),
+    "lost": (["srv-lost.mount", "lost"], HOT),
 }
 WRITE = "ExecStartPre=touch /srv/%N/written\n"
 REFUSAL = "and a clone a new UUID (tune2fs -U): ash has the file system of srv-{}.mount"
@@ -43,7 +44,7 @@ class DiskClaims(unit_pair.UnitPair):
 
     @classmethod
     def prepare(cls, machine):
-        units = {name: unit_pair.UNIT + WRITE for name in ("late", "two", "hot", "own")}
+        units = {name: unit_pair.UNIT + WRITE for name in ("late", "two", "hot", "own", "lost")}
         units["slow"] = unit_pair.UNIT + "ExecStop=sleep 4\n"
         units["pulled"] = unit_pair.UNIT + "[Unit]\nRequiresMountsFor=/srv/pulled\n"
         units["unlock"] = "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=ln -f /dev/locked /dev/unlocked\n"
@@ -124,6 +125,24 @@ class DiskClaims(unit_pair.UnitPair):
             self.expect(name, "elm mounts it", lambda name=name: is_mounted(self.elm, name))
             self.ash.must("systemctl", "start", f"srv-{name}.mount")  # as a boot would
             self.assertFalse(is_mounted(self.ash, name))
+
+    def step_a_lost_hot_holder_mounts_nothing_at_its_boot(self):
+        self.change(self.elm, "lost", 'active = 1\nfence = "false"\n')
+        self.elm.must("systemctl", "restart", "memberd-unit@lost")
+        self.expect_standby(self.elm, "lost")
+        self.ash.must("systemctl", "mask", "memberd-unit@lost")  # as if systemd were quicker than the supervisor
+        self.ash.power_off()
+
+        move = "memberctl", "move", "lost", "--to", "elm", "--lost", "ash"
+        self.expect("lost", "it moves", lambda: self.elm.run(*move)[0] == 0)
+        self.expect("lost", "elm mounts it", lambda: is_mounted(self.elm, "lost"))
+
+        self.ash.boot()
+        self.ash.wait_for_boot()
+        self.ash.must("ln", "-s", "/dev", "/run/disks")
+        attach(type(self), self.ash, "lost", "lost")
+        self.ash.must("systemctl", "start", "srv-lost.mount")
+        self.assertFalse(is_mounted(self.ash, "lost"))
 
 
 if __name__ == "__main__":

@@ -162,6 +162,28 @@ TEST_F(TwoUnits, StartInTheirOrderAndStopInTheOther) {
     EXPECT_TRUE(units_of_term(permission_)) << "processes may be left";
 }
 
+TEST_F(TwoUnits, ADeviceThatAppearsLateIsMountedOnlyAfterItsClaim) {
+    std::filesystem::create_directories(group_.root() + "/here");
+    std::ofstream(permission_ + "~disks") << kDisk << "\n\n";
+    Unit disk = unit_in(kDisk, "inactive");
+    disk.needs = {"unlock.service", "systemd-fsck@dev-sdb.service"};
+    disk.pulls = {"dev-sdb.device", "unlock.service", "systemd-fsck@dev-sdb.service"};
+    const auto orders_of_10_s = [&] {
+        for (int i = 0; i < 100; ++i) {
+            systemd_->says({disk, db("inactive")});
+            EXPECT_FALSE(work());
+        }
+        return systemd_->take_orders();
+    };
+    runner_.start(now_);
+
+    EXPECT_THAT(orders_of_10_s(), ElementsAre("start dev-sdb.device", "start unlock.service"));
+    std::ofstream(permission_ + "~disks") << "\n";
+    systemd_->says({disk, db("inactive")});
+    EXPECT_FALSE(work());
+    EXPECT_THAT(systemd_->take_orders(), ElementsAre("start srv-data.mount"));
+}
+
 TEST_F(TwoUnits, AMountIsNotBusyWhileItsFirstStopAwaitsOtherUnits) {
     const auto ends_within_10_s = [this](std::uint32_t job) {
         Unit disk = unit_in(kDisk, "active");

@@ -29,6 +29,8 @@ constexpr Duration kProbeSoon = std::chrono::seconds(1);
 // A settled result is repeated too: the UUID may change, and the store may be made anew.
 constexpr Duration kProbeAgain = std::chrono::seconds(10);
 constexpr std::chrono::seconds kBlkidLimit{10};
+// The last regular read before a release counts, so that a move needn't wait for another.
+constexpr Duration kReadLate = std::chrono::seconds(2);
 // Below the WatchdogSec= of memberd-unit@.
 constexpr std::chrono::milliseconds kUnclaimLimit{1500};
 
@@ -46,6 +48,21 @@ bool is_still_used(const WritableDisk& disk) {
     return path.empty() ? disk.is_in_use
                         : std::ranges::count(failover::read_mount_table("/proc/1/mountinfo"), path,
                                              &failover::Mount::path) > 0;
+}
+
+// The newest revision of the leases' records. Nothing: a lease has a holder.
+std::optional<std::uint64_t> find_vacancy(const failover::Entries& entries) {
+    std::uint64_t revision = 0;
+    for (const auto& [key, entry] : entries) {
+        if (failover::is_lease_key(key)) {
+            const failover::RecordState state = failover::parse_record(entry.value).state;
+            if (state == failover::RecordState::Held || state == failover::RecordState::Stuck) {
+                return std::nullopt;
+            }
+            revision = std::max(revision, entry.revision);
+        }
+    }
+    return revision;
 }
 
 enum class OtherClaims : std::uint8_t {
@@ -106,9 +123,18 @@ void forget_clearance(const std::string& permission) {
     ::unlink(clearance_file(permission).c_str());
 }
 
-// systemd may start a mount before /var is there.
-std::string unclaimed_file(const std::string& permission) {
-    return "/etc/memberd/unclaimed/" + std::filesystem::path(permission).filename().string();
+std::string cleared_file(const std::string& permission) {
+    return permission + "~cleared";
+}
+
+std::string unclaimed_file(const std::string& permission, const std::string& disk) {
+    return permission + "~unclaimed/" + disk;
+}
+
+bool remove_claims(failover::StoreClient& store, const std::string& member) {
+    const auto is_its = [&member](const auto& entry) { return entry.second.value == member; };
+    return std::ranges::any_of(store.run({}).entries, is_its) &&
+           claim_disks(store, member, {}, OtherClaims::GiveUp);
 }
 
 struct DiskClaims::Store {
@@ -126,13 +152,13 @@ DiskClaims::DiskClaims(std::string permission,
       properties_(properties) {
     store_->client = std::move(store);
     std::error_code ignored;
-    std::filesystem::create_directories(std::filesystem::path(permission_).parent_path(), ignored);
+    std::filesystem::create_directories(unclaimed_file(permission_, ""), ignored);
     decide();
 }
 
 DiskClaims::~DiskClaims() {
     if (owners_.empty() || units_of_term(permission_) ||
-        std::ranges::any_of(*disks_, is_still_used) || !bar_starts()) {
+        std::ranges::any_of(*disks_, is_still_used) || !tell_systemd({}, true)) {
         return;
     }
     Worker worker(1);
@@ -242,11 +268,24 @@ void DiskClaims::claim(Instant now) {
     });
 }
 
-Status DiskClaims::bar_starts() const {
-    const std::filesystem::path file = unclaimed_file(permission_);
-    std::error_code ignored;
-    std::filesystem::create_directories(file.parent_path(), ignored);
-    return replace_file(file, "");
+// Bars come first, so that systemd never sees more cleared than before or afterwards.
+Status DiskClaims::tell_systemd(const std::set<std::string>& unclaimed, bool is_refused) const {
+    std::error_code error;
+    if (is_refused) {
+        std::filesystem::remove(cleared_file(permission_), error);
+        return error ? Error{ErrorCode::System, error.message()} : Status();
+    }
+    for (const std::string& disk : unclaimed) {
+        if (Status barred = replace_file(unclaimed_file(permission_, disk), ""); !barred) {
+            return barred;
+        }
+    }
+    for (const std::filesystem::path& file : files_in(unclaimed_file(permission_, ""))) {
+        if (disks_ && !unclaimed.contains(file.filename())) {
+            std::filesystem::remove(file, error);
+        }
+    }
+    return obstacle_.empty() ? replace_file(cleared_file(permission_), "") : Status();
 }
 
 // A disk that is in use already needs no clearance, so that no claim stops a running service.
@@ -254,6 +293,7 @@ void DiskClaims::decide() {
     std::string refusal;
     std::string doubt = disks_ ? "" : "systemd doesn't tell about its disks";
     std::string unread;
+    std::set<std::string> unclaimed;
     conflict_.clear();
     for (const WritableDisk& disk : disks_.value_or(std::vector<WritableDisk>())) {
         const auto found = probes_.find(disk.unit);
@@ -273,28 +313,30 @@ void DiskClaims::decide() {
                 "{} still runs it with cold standbys, and may have the disk of {}: change the "
                 "service file there too, and restart its supervisor",
                 *cold_holder_, disk.unit);
-        } else if (!probe.opens) {
+        } else if (!probe.opens && !disk.may_never_open) {
             unread += disk.unit + '\n';
-        } else if (!probe.uuid) {
+        } else if (probe.opens && !probe.uuid) {
             doubt = "blkid has not read the UUID of " + disk.unit;
-        } else if (!probe.uuid->empty() && owner == owners_.end()) {
+        } else if (probe.opens && !probe.uuid->empty() && owner == owners_.end()) {
             doubt = "the lease store has not confirmed that no other machine has " + disk.unit;
+        } else {
+            continue;
+        }
+        if (!disk.is_in_use) {
+            unclaimed.insert(disk.unit);
         }
     }
     obstacle_ = refusal.empty() ? doubt : refusal;
     const std::string text = !refusal.empty() ? fmt::format("{}{}\n", kRefusalMark, refusal)
                              : !doubt.empty() ? fmt::format("{}\n", kUndecidedLine)
                                               : unread + '\n';
-    if (text == written_) {
+    if (text == written_.first && unclaimed == written_.second) {
         return;
     }
-    if (obstacle_.empty()) {
-        ::unlink(unclaimed_file(permission_).c_str());
-    }
-    const Status saved = replace_file(clearance_file(permission_), text);
-    const Status done = saved && !refusal.empty() ? bar_starts() : saved;
+    const Status told = tell_systemd(unclaimed, !refusal.empty());
+    const Status done = told ? replace_file(clearance_file(permission_), text) : told;
     if (done) {
-        written_ = text;
+        written_ = {text, unclaimed};
     } else if (refusal.empty()) {
         obstacle_ = done.error().text;
     }
@@ -305,46 +347,51 @@ LeftClaims::LeftClaims(std::string member,
                        const failover::StoreProperties& properties)
     : member_(std::move(member)),
       store_(std::move(store)),
-      interval_(properties.read_interval) {}
+      properties_(properties) {}
+
+void LeftClaims::read(Instant now, bool may_give_up) {
+    asked_at_ = now;
+    reading_.start([store = store_, member = member_, may_give_up, now] {
+        const failover::StoreReply reply = store->run({});
+        Answer answer{now};
+        for (const auto& [key, entry] : reply.entries) {
+            answer.others.insert(entry.value);
+        }
+        if (answer.others.erase(member) > 0 && may_give_up) {
+            claim_disks(*store, member, {}, OtherClaims::GiveUp);
+        }
+        // A login that may not read the claims has made none.
+        return reply.is_answered || reply.is_refused ? std::optional(answer) : std::nullopt;
+    });
+}
 
 std::string LeftClaims::find_obstacle(Instant now,
                                       const UnitState& unit_state,
                                       const failover::Entries& entries) {
     std::vector<const Unit*> disks = unit_state.all_own();
     std::erase_if(disks, [](const Unit* unit) { return !is_disk_unit(unit->id); });
-    if (const auto answer = reading_.next(); answer && *answer) {
-        owners_ = *answer;
-    }
-    if (disks.empty() || (owners_ && owners_->empty())) {
+    if (disks.empty()) {
         return "";
     }
-    if (now >= read_at_) {
-        read_at_ = now + (owners_ ? interval_ : kProbeSoon);
-        const bool may_give_up =
-            owners_ && owners_->contains(member_) && std::ranges::all_of(disks, &Unit::has_ended);
-        reading_.start([store = store_, member = member_, may_give_up] {
-            if (may_give_up) {
-                claim_disks(*store, member, {}, OtherClaims::GiveUp);
-            }
-            const failover::StoreReply reply = store->run({});
-            Members owners;
-            for (const auto& [key, entry] : reply.entries) {
-                owners.insert(entry.value);
-            }
-            // A login that may not read the claims has made none.
-            return reply.is_answered || reply.is_refused ? std::optional(owners) : std::nullopt;
-        });
+    if (const auto answer = reading_.next(); answer && *answer) {
+        answer_ = *answer;
     }
-    for (const auto& [key, entry] : entries) {
-        const failover::LeaseRecord record = failover::parse_record(entry.value);
-        if (failover::is_lease_key(key) && record.state == failover::RecordState::Free &&
-            record.member != member_ && (!owners_ || owners_->contains(record.member))) {
-            return failover::name_from_store(record.member) +
-                   " has not confirmed its unmount: change the service file there too, and restart "
-                   "its supervisor";
-        }
+    if (const auto vacancy = find_vacancy(entries); std::exchange(vacancy_, vacancy) != vacancy) {
+        vacant_since_ = now;
     }
-    return "";
+    const Duration interval = properties_.read_interval;
+    const bool is_known =
+        answer_ && (!vacancy_ || answer_->asked_at + interval + kReadLate >= vacant_since_);
+    if (now >= asked_at_ + (is_known ? interval : kProbeSoon)) {
+        read(now, std::ranges::all_of(disks, &Unit::has_ended));
+    }
+    if (!vacancy_ || (is_known && answer_->others.empty())) {
+        return "";
+    }
+    return !is_known ? "the lease store has not told whether another machine has its disk"
+                     : failover::name_from_store(*answer_->others.begin()) +
+                           " has not confirmed its unmount: change the service file there too, "
+                           "and restart its supervisor. If it is off, use `move --lost`";
 }
 
 }  // namespace memberd::units

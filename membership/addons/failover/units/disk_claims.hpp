@@ -7,8 +7,8 @@
 // it exits with the disk unmounted.
 //
 // The supervisor makes the claims, and tells the watchdog's Runner by a file what may start.
-// systemd also starts a hot standby by itself, as at boot. So a machine that was refused, or has
-// given up its claims, leaves another file, at which the units' drop-ins bar every start.
+// systemd also starts a hot standby by itself, as at boot. So the units' drop-ins bar every start
+// until the supervisor has made a file in /run, and that of a single disk while it has another.
 //
 // A holder applies a changed service file only after its term, so hot and cold machines may meet.
 // Then a hot standby mounts nothing beside a cold holder, and LeftClaims holds back a cold standby.
@@ -20,6 +20,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "detector/base/time.hpp"
@@ -45,10 +46,23 @@ Clearance read_clearance(const std::string& permission, const std::string& unit)
 // Removes what the DiskClaims of an earlier supervisor has said.
 void forget_clearance(const std::string& permission);
 
-// The file that bars the start of a hot standby's units. It outlasts a reboot.
-std::string unclaimed_file(const std::string& permission);
+// A hot standby's units start only while this file exists. It doesn't outlast a reboot, because
+// another machine may have taken the disk meanwhile.
+std::string cleared_file(const std::string& permission);
+// While this file exists, neither that disk starts nor a unit that pulls it in. The other units
+// do, because they may bring its source.
+std::string unclaimed_file(const std::string& permission, const std::string& disk);
 
 using DiskOwners = std::map<std::string, std::string>;  // members, by UUID
+
+// The name in the store of a service's claims. Their writes never disturb the holder's.
+inline std::string name_of_claims(const std::string& lease_name) {
+    return lease_name + ":disks";
+}
+
+// Removes the claims of a member that an operator has declared lost. False: it has none, or the
+// store doesn't answer. Blocks.
+bool remove_claims(failover::StoreClient& store, const std::string& member);
 
 // No call blocks, except the destructor.
 class DiskClaims {
@@ -86,7 +100,8 @@ class DiskClaims {
     void probe_disks(Instant now);
     void claim(Instant now);
     void decide();
-    [[nodiscard]] Status bar_starts() const;
+    [[nodiscard]] Status tell_systemd(const std::set<std::string>& unclaimed,
+                                      bool is_refused) const;
 
     std::string permission_;
     std::string member_;
@@ -102,33 +117,39 @@ class DiskClaims {
     std::optional<std::string> cold_holder_ = "";  // Empty: none. Nothing: unknown.
     std::string obstacle_;
     std::string conflict_;
-    std::string written_;
+    std::pair<std::string, std::set<std::string>> written_;  // the clearance, and unclaimed disks
 };
 
-// The claims that are left after a change to `active = 1` with cold standbys. A hot holder releases
-// its lease with the disk still mounted, so only the end of its claim confirms the unmount.
-// No call blocks.
+// Holds back a cold standby from a vacant lease while another machine has a claim: that machine has
+// hot standbys in its file, and mounts its disk whenever no cold holder runs. No call blocks.
 class LeftClaims {
   public:
     LeftClaims(std::string member,
                std::shared_ptr<failover::StoreClient> store,
                const failover::StoreProperties& properties);
 
-    // Health::takeover_obstacle. Call this while waiting, with the service's records. Also gives up
-    // this machine's own claims, once its disks are unmounted.
+    // Health::obstacle. Call this while waiting, with the service's records. Also gives up this
+    // machine's own claims, once its disks are unmounted.
     std::string find_obstacle(Instant now,
                               const UnitState& unit_state,
                               const failover::Entries& entries);
 
   private:
-    using Members = std::set<std::string>;
+    struct Answer {
+        Instant asked_at;
+        std::set<std::string> others = {};  // the members that have a claim
+    };
+
+    void read(Instant now, bool may_give_up);
 
     std::string member_;
     std::shared_ptr<failover::StoreClient> store_;
-    Duration interval_;
-    failover::AsyncTask<std::optional<Members>> reading_;
-    std::optional<Members> owners_;  // Once there are none, the store isn't asked again.
-    Instant read_at_;
+    failover::StoreProperties properties_;
+    failover::AsyncTask<std::optional<Answer>> reading_;
+    std::optional<Answer> answer_;
+    Instant asked_at_;
+    std::optional<std::uint64_t> vacancy_;  // the revision of the vacant lease's record
+    Instant vacant_since_;
 };
 
 }  // namespace memberd::units

@@ -58,10 +58,24 @@ std::string restart_guard(const std::string& name,
 }
 
 // Keeps systemd from starting a hot standby whose disk another machine may have. See DiskClaims.
-std::string claim_guard(const std::string& name, const std::vector<std::string>& ids) {
-    return std::ranges::any_of(ids, is_disk_unit)
-               ? fmt::format("ConditionPathExists=!{}\n", unclaimed_file(permission_of(name)))
-               : "";
+std::string claim_guard(const std::string& name,
+                        const UnitState& unit_state,
+                        const std::vector<std::string>& ids,
+                        const std::string& id) {
+    if (std::ranges::none_of(ids, is_disk_unit)) {
+        return "";
+    }
+    std::string result = fmt::format("ConditionPathExists={}\n", cleared_file(permission_of(name)));
+    for (const std::string& disk : ids) {
+        const auto pulls_disk = [&](const Unit* unit) {
+            return unit->id == id && std::ranges::count(unit->pulls, disk) > 0;
+        };
+        if (is_disk_unit(disk) &&
+            (disk == id || std::ranges::any_of(unit_state.all_own(), pulls_disk))) {
+            result += "ConditionPathExists=!" + unclaimed_file(permission_of(name), disk) + '\n';
+        }
+    }
+    return result;
 }
 
 // In a unit file, $$ is the shell's $.
@@ -176,6 +190,16 @@ bool write_texts(const std::map<std::string, std::string>& texts, Status& result
     return has_changed;
 }
 
+bool write_drop_ins(const DropIns& wanted, Status& result) {
+    for (const std::string& file : find_carried_over(wanted)) {
+        std::error_code ignored;
+        fs::create_directories(fs::path(file).parent_path(), ignored);
+        const Status written = replace_file(file, "");
+        result = result ? written : result;
+    }
+    return write_texts(wanted.texts, result);
+}
+
 // Runs systemctl. After a call without an answer, later ones fail at once: the agent's start and
 // reload wait for them all.
 class Systemctl {
@@ -283,7 +307,7 @@ bool remove_obsolete(const DropIns& wanted,
             return false;
         }
         remove_wait_note(name);
-        ::unlink(unclaimed_file(permission_of(name)).c_str());
+        ::unlink(cleared_file(permission_of(name)).c_str());
     }
     for (const std::string& path : removed) {
         std::error_code ignored;
@@ -361,9 +385,12 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
         for (const std::string& unit : ids) {
             result.texts[drop_in_path(folder, unit)] =
                 text_of(name, unit, file.policy.is_hot) +
-                (file.policy.is_hot ? claim_guard(name, ids)
+                (file.policy.is_hot ? claim_guard(name, unit_state, ids, unit)
                                     : restart_guard(name, unit_state, unit)) +
                 (file.policy.prepare_move.empty() ? "" : term_guards(name, unit));
+            if (file.policy.is_hot && is_disk_unit(unit)) {
+                result.hot_disks[drop_in_path(folder, unit)] = cleared_file(permission_of(name));
+            }
         }
         // Even a service without units gets a drop-in, on its target: apply() finds services by
         // them.
@@ -372,6 +399,18 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
                 "{}{}.toml says `active`.\n[Unit]\nPartOf={}\n", kMark, name, fmt::join(ids, " "));
         }
         result.names.push_back(name);
+    }
+    return result;
+}
+
+std::set<std::string> find_carried_over(const DropIns& wanted) {
+    std::set<std::string> result;
+    for (const auto& [path, cleared] : wanted.hot_disks) {
+        const std::string text = text_of_file(path);
+        if (text.starts_with(kMark) && !text.contains("ConditionPathExists=") &&
+            wanted.texts.contains(path)) {
+            result.insert(cleared);
+        }
     }
     return result;
 }
@@ -404,7 +443,7 @@ Status apply(const std::string& files,
         wanted.unsure.insert(fs::path(name).stem().string());
     }
     bool has_changed = answer && remove_obsolete(wanted, files, folder, say, systemctl, result);
-    has_changed = write_texts(wanted.texts, result) || has_changed;
+    has_changed = write_drop_ins(wanted, result) || has_changed;
     if (has_changed || ::access(kReloadDue, F_OK) == 0) {
         keep(systemctl.reload());
     }
@@ -419,7 +458,7 @@ Status apply_to_new_parts(const services::ServiceFile& file,
                           const UnitState& unit_state,
                           const std::string& folder) {
     Status result;
-    if (write_texts(drop_ins_of({file}, unit_state, folder).texts, result)) {
+    if (write_drop_ins(drop_ins_of({file}, unit_state, folder), result)) {
         const Status reloaded = Systemctl().reload();
         result = result ? reloaded : result;
     }

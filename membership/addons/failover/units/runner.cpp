@@ -30,8 +30,9 @@ constexpr Duration kKillOrderAgain = std::chrono::milliseconds(50);  // systemd 
 // If systemd hasn't begun a unit's stop by then, its paused processes are killed, because they may
 // hold locks that the successor needs.
 constexpr Duration kPauseMax = std::chrono::seconds(5);
-// A source that doesn't open by then may come only with its mount, as one from /etc/crypttab does.
+// A source that doesn't open by then may come only on demand, as one from /etc/crypttab does.
 constexpr Duration kAwaitSource = std::chrono::seconds(5);
+constexpr Duration kSourceLimit = kAwaitSource + std::chrono::seconds(90);  // as for any device
 constexpr Duration kBusyMount = std::chrono::seconds(5);
 constexpr Duration kPollWaits = std::chrono::seconds(1);
 constexpr std::uint32_t kRestartsMax = 6;
@@ -64,6 +65,33 @@ bool revoke_permission(const std::string& permission) {
 
 bool starts_others(const std::string& unit) {
     return unit.ends_with(".socket") || unit.ends_with(".timer") || unit.ends_with(".path");
+}
+
+// A disk of `unit` whose source doesn't open, and that the start of `name` would mount.
+const Unit* find_unread(const UnitState& state,
+                        const std::string& permission,
+                        const std::string& name) {
+    for (const Unit* const unit : state.with_own_parts(name)) {
+        for (const Unit* const disk : state.all_own()) {
+            if ((disk == unit || std::ranges::count(unit->pulls, disk->id) > 0) &&
+                read_clearance(permission, disk->id).kind == Clearance::Kind::Unread) {
+                return disk;
+            }
+        }
+    }
+    return nullptr;
+}
+
+// The units that may bring the source of a disk. systemd's fsck and mkfs would write to it.
+std::vector<std::string> providers_of(const Unit& disk) {
+    std::vector<std::string> result = disk.pulls;
+    std::erase_if(result, [&disk](const std::string& name) {
+        const bool is_helper =
+            name.starts_with("systemd-") && !name.starts_with("systemd-cryptsetup@");
+        return !name.ends_with(".device") &&
+               (is_helper || std::ranges::count(disk.needs, name) == 0);
+    });
+    return result;
 }
 
 // Whether to repeat a stop. Not while it is queued: systemd runs jobs only when no request waits,
@@ -189,14 +217,29 @@ void Runner::begin_start(Instant now, std::vector<std::string> early_mounts) {
 void Runner::start_if_clear(Instant now, Starting& starting) {
     const std::string& name = order_[starting.unit];
     const Clearance clearance = read_clearance(names_.permission, name);
-    if (clearance.kind == Clearance::Kind::Clear ||
-        (clearance.kind == Clearance::Kind::Unread && now >= starting.waits_since + kAwaitSource)) {
+    if (const Unit* const unread = find_unread(systemd_->unit_state(), names_.permission, name)) {
+        await_source(now, starting, *unread);
+    } else if (clearance.kind == Clearance::Kind::Clear) {
+        starting.has_asked_for_source = false;
         starting.waits_since = kNever;
         systemd_->start(name);
     } else if (clearance.kind == Clearance::Kind::Refused &&
                names_.fencing == failover::Fencing::Kill) {
         say(fmt::format("{} doesn't start: {}", name, clearance.reason));
         begin_stop(now, kFailedStatus);
+    }
+}
+
+// Never starts the disk itself: systemd would mount it as soon as it appears, before any claim.
+void Runner::await_source(Instant now, Starting& starting, const Unit& disk) {
+    if (now >= starting.waits_since + kSourceLimit) {
+        say(fmt::format("{} doesn't start: {} has not appeared", disk.id, disk.what));
+        begin_stop(now, kFailedStatus);
+    } else if (now >= starting.waits_since + kAwaitSource &&
+               !std::exchange(starting.has_asked_for_source, true)) {
+        for (const std::string& provider : providers_of(disk)) {
+            systemd_->start(provider);
+        }
     }
 }
 

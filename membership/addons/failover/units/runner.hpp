@@ -86,6 +86,7 @@ class Runner final : public failover::OutsideCommand {
         std::size_t unit = 0;  // Past the last one: all have started, and systemd may restart them.
         Instant waits_since =
             kNever;  // for that unit's Clearance; kNever once its start is ordered
+        bool has_asked_for_source = false;
     };
 
     struct Stopping {
@@ -112,6 +113,7 @@ class Runner final : public failover::OutsideCommand {
     void prepare(Instant now, Preparing& preparing);
     void begin_start(Instant now, std::vector<std::string> early_mounts);
     void start_if_clear(Instant now, Starting& starting);
+    void await_source(Instant now, Starting& starting, const Unit& disk);
     std::optional<int> follow(Instant now, Starting& starting);
     std::optional<int> follow_end(Instant now, Stopping& stopping);
     void begin_stop(Instant now, int status);

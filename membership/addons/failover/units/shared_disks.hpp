@@ -25,6 +25,7 @@ struct WritableDisk {
     std::string unit;
     std::string source;  // a path
     bool is_in_use = false;
+    bool may_never_open = false;  // A FUSE program may take a pattern, such as /mnt/disk*.
 
     bool operator==(const WritableDisk&) const = default;
 };
