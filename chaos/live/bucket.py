@@ -10,7 +10,7 @@ import sys
 import threading
 import time
 import types
-from typing import Any, Optional, Tuple
+from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
 
@@ -19,7 +19,7 @@ from tests.support.storage import Storage  # noqa: E402
 
 CLONE_NEWNET = 0x40000000
 PORT = 9000
-Answer = Tuple[int, str, bytes]
+Answer = tuple[int, str, bytes]
 
 
 def enter(namespace: str) -> None:
@@ -36,7 +36,7 @@ class BadStorage(Storage):
         self.is_bad = self.is_silent = False
         super().__init__(PORT, address=address)
 
-    def carry_out(self, request: Any, text: bytes) -> Optional[Answer]:
+    def carry_out(self, request: Any, text: bytes) -> Answer | None:
         if self.is_silent:
             time.sleep(20)
             return None
@@ -64,7 +64,7 @@ class Bucket:
 
     def __init__(self, network: Network, name: str) -> None:
         self.addresses = {name: network.addresses[name]}
-        self.storage: Optional[BadStorage] = None
+        self.storage: BadStorage | None = None
         starter = threading.Thread(target=self.start, args=(name,))
         starter.start()
         starter.join()

@@ -4,7 +4,7 @@ namespace."""
 import pathlib
 import signal
 import sys
-from typing import Any, Dict
+from typing import Any
 
 from cluster import ROOT
 from machines import SERVER, TAKEOVER, VIP, Machine
@@ -43,7 +43,7 @@ class Journal:
 
 
 class UnitMachine(Machine):
-    def __init__(self, name: str, memberctl: str, store: str, writes_to: str, addresses: Dict[str, str]) -> None:
+    def __init__(self, name: str, memberctl: str, store: str, writes_to: str, addresses: dict[str, str]) -> None:
         super().__init__(name, [], "memberctl", "it runs on")
         lock = pathlib.Path("/run/server-lock")
         lock.touch()

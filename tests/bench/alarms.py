@@ -18,7 +18,7 @@ import sys
 import tempfile
 import time
 import unittest.mock
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from tests.support import LIBRARY
 from tests.support.agents import free_ports, start_agent
@@ -99,7 +99,7 @@ class Bench:
         with self.shard("main") as shard:
             for number in range(200):
                 with shard.hold(f"held-{number}") as entry:
-                    entry.alarm = datetime.now(timezone.utc) + timedelta(seconds=random.uniform(0.1, 4))
+                    entry.alarm = datetime.now(UTC) + timedelta(seconds=random.uniform(0.1, 4))
                 due[entry.key] = entry.alarm.timestamp()
             wait(lambda: len(self.fired_at) == len(due))
         print("  from an alarm's time to its handler:", summary(self.fired_at[key] - at for key, at in due.items()))

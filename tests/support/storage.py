@@ -77,7 +77,7 @@ class Storage:
             part.strip().split("=", 1) for part in request.headers["Authorization"].partition(" ")[2].split(",")
         )
         date = request.headers["x-amz-date"]
-        sent_at = datetime.datetime.strptime(date, "%Y%m%dT%H%M%SZ").replace(tzinfo=datetime.timezone.utc).timestamp()
+        sent_at = datetime.datetime.strptime(date, "%Y%m%dT%H%M%SZ").replace(tzinfo=datetime.UTC).timestamp()
         if abs(time.time() + self.clock_error_s - sent_at) > 900:
             return "RequestTimeTooSkewed"
         if not fields["Credential"].startswith(f"{KEY}/"):

@@ -51,7 +51,7 @@ class UpgradedNode(Node):
         self.starts = []
 
     def start(self, programs):
-        self.starts.append(datetime.datetime.now(datetime.timezone.utc))
+        self.starts.append(datetime.datetime.now(datetime.UTC))
         self.command[0] = programs / "memberd"
         self.start_agent()
 
@@ -128,7 +128,7 @@ class Upgrade:
             agent.start(old)
         time.sleep(1)
         self.agree(f"six agents of {RELEASE}")
-        formed = datetime.datetime.now(datetime.timezone.utc)
+        formed = datetime.datetime.now(datetime.UTC)
         self.show(new, "u0")
         for name in NAMES:
             self.replace(name, new, "today's version")

@@ -26,7 +26,7 @@ DAY = 86400
 
 
 def stamp(age_s):
-    return datetime.datetime.fromtimestamp(START - age_s, datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
+    return datetime.datetime.fromtimestamp(START - age_s, datetime.UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
 def member(name, zone="", services=(), state="alive", age_s=23 * DAY, tags=None):

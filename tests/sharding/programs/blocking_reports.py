@@ -12,7 +12,7 @@ import pathlib
 import sys
 import threading
 import time
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import uvicorn
 
@@ -49,7 +49,7 @@ async def app(scope, receive, send):
         if action == "report":
             await send_report()
         elif action == "alarm":
-            job.alarm = datetime.fromtimestamp(time.time() + 1, timezone.utc)
+            job.alarm = datetime.fromtimestamp(time.time() + 1, UTC)
         elif action == "watch":
             jobs.on_leave(key, note_leave)
         job.value.append(action)

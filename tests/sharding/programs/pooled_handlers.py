@@ -8,7 +8,7 @@ The last word adds a shard with 16 plain handlers.
 import asyncio
 import json
 import sys
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import django.conf
 import django.db
@@ -45,7 +45,7 @@ async def main():
         games = await cluster.shard(service, 0, on_alarm=ring, max_handlers=count, **options)
         for number in range(count):
             async with games.hold(str(number), wait=60) as game:
-                game.alarm = datetime.now(timezone.utc)
+                game.alarm = datetime.now(UTC)
         await together.wait()
         async with ThreadSensitiveContext():  # A web request gets a connection while all handlers run.
             await query("SELECT 1")

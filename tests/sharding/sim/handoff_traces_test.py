@@ -23,7 +23,7 @@ TICK_S = 2
 covered = collections.Counter()
 
 
-@functools.lru_cache(maxsize=None)
+@functools.cache
 def ring_of(weights):
     return Ring(
         Instance(name, name.split("/")[0], "kv", 1, "", "", 0, "", milli / 1000, {}, "ready", "")

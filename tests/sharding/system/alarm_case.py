@@ -8,7 +8,7 @@ import sqlite3
 import subprocess
 import sys
 import unittest.mock
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 from tests.sharding.system import database_test
 from tests.sharding.system.database_case import ROOT, Asyncio, Threads
@@ -32,7 +32,7 @@ rooms.stop()
 
 
 def after(seconds):
-    return datetime.now(timezone.utc) + timedelta(seconds=seconds)
+    return datetime.now(UTC) + timedelta(seconds=seconds)
 
 
 def ring(key, room):

@@ -17,7 +17,7 @@ import time
 import typing
 import unittest
 import unittest.mock
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 
 import pydantic
 
@@ -73,7 +73,7 @@ class AnyDatabase(OwnTable):
         for key, second in ("cancelled", None), ("later", later), ("far", far):
             set_twice(key, second)
         self.assertRaises(KeyError, self.hold, rooms, "raised", set_and_raise)
-        self.set(rooms, "past", datetime(1900, 1, 1, tzinfo=timezone.utc))
+        self.set(rooms, "past", datetime(1900, 1, 1, tzinfo=UTC))
         self.set(rooms, "sooner", far)
         self.set(rooms, "sooner", after(0.1))
         self.set(rooms, "last", later + timedelta(seconds=0.2))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import sys
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
@@ -53,7 +52,7 @@ class Interruptible:
 
     def __enter__(self) -> None:
         self._task = asyncio.current_task()
-        self._cancellations = self._task.cancelling() if sys.version_info >= (3, 11) else 0
+        self._cancellations = self._task.cancelling()
 
     def interrupt(self) -> None:
         """For a callback or another task. Outside the block, it does nothing."""
@@ -65,7 +64,7 @@ class Interruptible:
         task, self._task = self._task, None
         if not self._is_interrupted:
             return False
-        is_also_cancelled = sys.version_info >= (3, 11) and task.uncancel() > self._cancellations
+        is_also_cancelled = task.uncancel() > self._cancellations
         return kind is asyncio.CancelledError and not is_also_cancelled
 
 

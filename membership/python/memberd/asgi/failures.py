@@ -61,5 +61,5 @@ async def speaks_tls(host: str, port: int) -> bool:
 
     try:
         return await asyncio.wait_for(first_bytes(), PROBE_S) in (b"\x16\x03", b"\x15\x03")
-    except (OSError, asyncio.TimeoutError):  # The caller logs the failure of the request itself.
+    except OSError:  # The caller logs the failure of the request itself.
         return False

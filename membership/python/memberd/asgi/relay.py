@@ -171,7 +171,7 @@ class Relay:
         try:
             with self._work:
                 last = await (self._relay_websocket() if exchange.is_websocket else self._relay_request(start))
-        except (aiohttp.ClientError, OSError, asyncio.TimeoutError) as error:
+        except (aiohttp.ClientError, OSError) as error:
             # The only timeout is that of connecting.
             if isinstance(error, (aiohttp.ClientConnectorError, aiohttp.ServerTimeoutError)):
                 raise NotRun(repr(error)) from error

@@ -11,7 +11,7 @@ from __future__ import annotations
 import hashlib
 import os
 from collections.abc import Callable, Generator
-from typing import Any, NamedTuple, Protocol, TypeVar, Union
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 T = TypeVar("T")
 TABLE = "memberd_shards"
@@ -23,7 +23,7 @@ INDEX_ALARM = f"CREATE INDEX IF NOT EXISTS {ALARM_INDEX} ON {TABLE} (service, al
 SELECT_ALARMS = f"""SELECT alarm, key, version FROM {TABLE}
                     WHERE service = $1 AND (alarm, key) > ($2, $3) AND alarm <= $4
                     ORDER BY alarm, key LIMIT $5"""
-Stored = tuple[str, int, Union[int, None]]  # a row's JSON, row version and alarm
+Stored = tuple[str, int, int | None]  # a row's JSON, row version and alarm
 
 
 class Socket(NamedTuple):
@@ -36,7 +36,7 @@ class Socket(NamedTuple):
 
 # A database operation yields sockets to wait for, and blocking functions. The code that runs the generator calls each
 # function where blocking is allowed, and sends the result, or throws the exception, back into the generator.
-Operation = Generator[Union[Socket, Callable[[], Any]], Any, T]
+Operation = Generator[Socket | Callable[[], Any], Any, T]
 
 
 class Write(NamedTuple):

@@ -11,7 +11,7 @@ import math
 import threading
 import time
 from collections.abc import Callable
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
 from ..base.error import Error
@@ -26,7 +26,7 @@ BACKOFF_MIN_S, BACKOFF_MAX_S = 0.25, 60
 # A failure outside the handler, as of the database, is retried sooner. The first few are usual in a handoff.
 REFUSED_BACKOFF_MAX_S, REFUSALS_TOLERATED = 4, 2
 OVERDUE, STUCK_S = SECOND, 60
-EPOCH, MICROSECOND = datetime(1970, 1, 1, tzinfo=timezone.utc), timedelta(microseconds=1)
+EPOCH, MICROSECOND = datetime(1970, 1, 1, tzinfo=UTC), timedelta(microseconds=1)
 
 
 def now() -> int:
@@ -49,7 +49,7 @@ def as_microseconds(alarm: Any) -> int | None:
             "alarm must be None or a datetime with a time zone, such as "
             f"datetime.now(timezone.utc) + timedelta(seconds=30), not {alarm!r}"
         )
-    return (alarm.astimezone(timezone.utc) - EPOCH) // MICROSECOND  # This raises if as_datetime() would.
+    return (alarm.astimezone(UTC) - EPOCH) // MICROSECOND  # This raises if as_datetime() would.
 
 
 class Attempt(NamedTuple):
