@@ -1,8 +1,6 @@
 """The Python library leaves its program's local variables and exit handlers alone, and the exit stays orderly.
 
-    python_exit_test.py MEMBERD MEMBERCTL [TEST...]
-
-$PROGRAM_PYTHON runs the programs with another version of Python.
+python_exit_test.py MEMBERD MEMBERCTL [TEST...]
 """
 
 import os
@@ -18,6 +16,7 @@ from tests.support.waits import wait_until
 
 MEMBERD, MEMBERCTL = (pathlib.Path(path).resolve() for path in sys.argv[1:3])
 LIMIT_S = 90
+START_METHODS = "fork", "forkserver", "spawn"
 # Without the garbage collector, a cycle of frames shows too.
 HEAD = """
 import atexit, gc, multiprocessing, os, sys, threading
@@ -52,7 +51,7 @@ class Exits(unittest.TestCase):
         path.write_text(HEAD + text)
         variables = {"PYTHONPATH": str(LIBRARY), "MEMBERD_RUNTIME_DIR": self.node.runtime_dir, "TMPDIR": self.root}
         ended = subprocess.run(
-            [os.environ.get("PROGRAM_PYTHON", sys.executable), path, f"s{self.programs}"],
+            [sys.executable, path, f"s{self.programs}"],
             env={**os.environ, **variables, "PATH": f"{MEMBERD.parent}:{os.environ['PATH']}"},
             capture_output=True,
             text=True,
@@ -61,7 +60,7 @@ class Exits(unittest.TestCase):
         self.assertNotRegex(ended.stderr, "Error|Exception ignored")
         return ended.stdout.splitlines()
 
-    def assert_all_were_orderly(self):
+    def assert_all_were_orderly(self, but=()):
         """One more program crashes. Once the agent reports that, it would report the others too."""
 
         def crashed():
@@ -69,7 +68,38 @@ class Exits(unittest.TestCase):
 
         self.run_program("import memberd; memberd.connect().serve(service, 0); sys.exit(1)")
         wait_until(lambda: f"s{self.programs}" in crashed(), limit_s=LIMIT_S)
-        self.assertEqual(crashed(), {f"s{self.programs}"})
+        self.assertEqual(crashed(), {f"s{number}" for number in (*but, self.programs)})
+
+    def test_only_a_main_that_certainly_returns_success_is_orderly(self):
+        program = "import memberd\ndef main():\n    memberd.connect().serve(service, 0)\n    {}\n{}".format
+        for body, end in (
+            ("return 1 if service else 0", "sys.exit(main())"),
+            ("return len(service) or 0", "sys.exit(main())"),
+            ("return 0.0", "sys.exit(main())"),
+            ("return 0", "sys.exit(main() or 1)"),
+            ("return 0", "sys.exit(str(main()))"),
+        ):
+            self.run_program(program(body, end))
+        crashes = range(1, self.programs + 1)
+        for body in "pass", "return None", "return 0", "with open(__file__): return 0":
+            for end in "sys.exit(main())", "if service: raise SystemExit(main())":
+                self.run_program(program(body, end))
+        self.assert_all_were_orderly(but=crashes)
+
+    def test_a_worker_that_returns_or_gets_ctrl_c_is_orderly_with_each_start_method(self):
+        program = """
+import memberd
+def work(): memberd.connect().{}(service, 0); {}
+if __name__ == "__main__": in_worker({!r}, work)
+""".format
+        for method in START_METHODS:
+            self.run_program(program("serve", "raise Exception", method))
+        crashes = range(1, self.programs + 1)
+        for method in START_METHODS:
+            for call in "serve", "keep":
+                for end in "pass", "raise KeyboardInterrupt":
+                    self.run_program(program(call, end, method))
+        self.assert_all_were_orderly(but=crashes)
 
     def test_local_variables_are_freed_when_their_function_returns(self):
         for call in "serve", "keep":
@@ -90,7 +120,7 @@ def work():
     rows = open(sys.argv[0] + ".csv", "w"); memberd.connect().serve(service, 0); rows.write("row")
 if __name__ == "__main__": in_worker({!r}, work)
 """
-        for method in "fork", "spawn":
+        for method in START_METHODS:
             with self.subTest(method):
                 self.run_program(text.format(method))
                 self.assertEqual(pathlib.Path(self.root, "program.py.csv").read_text(), "row")

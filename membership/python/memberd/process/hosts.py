@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import atexit
 import contextlib
-import dis
 import gc
 import os
 import sys
@@ -21,8 +20,14 @@ from collections.abc import Callable
 from types import FrameType
 from typing import NamedTuple
 
+from .bytecode import has_only_exited_since, has_returned, has_returned_success, name_called_for_exit
+
 # Each names functions, by module and name.
-IMPORTERS = {("uvicorn.importer", "import_from_string"), ("hypercorn.utils", "load_application")}
+IMPORTERS = {
+    ("uvicorn.importer", "import_from_string"),
+    ("hypercorn.utils", "load_application"),
+    ("granian._internal", "load_target"),
+}
 # These start and restart the processes that serve, and serve nothing themselves.
 SUPERVISORS = {
     ("uvicorn.supervisors.basereload", "run"),
@@ -47,7 +52,8 @@ LOOP_RUNNERS = {("aiohttp.web", "run_app"), ("uvicorn.server", "run"), ("hyperco
 # These start a worker of multiprocessing. Only that of "spawn" ends with the exit handlers in all versions of Python.
 SPAWNER = "multiprocessing.spawn", "spawn_main"
 FORKERS = {("multiprocessing.popen_fork", "_launch"), ("multiprocessing.forkserver", "_serve_one")}
-CALLS = {"PRECALL", "CALL", "CALL_FUNCTION", "CALL_METHOD", "RAISE_VARARGS"}  # the instructions of Python 3.9 to 3.13
+WORKER_BOOTSTRAP = "multiprocessing.process", "_bootstrap"
+SPARE_MONITORING_IDS = 4, 3  # Python reserves the others for debuggers, profilers and the like.
 
 
 class Sighting(NamedTuple):
@@ -60,6 +66,7 @@ class Sighting(NamedTuple):
 
 main_frames: dict[FrameType, Sighting] = {}
 verdicts: dict[int, bool] = {}  # by process, once its frames are released: whether its exit is orderly
+interrupted_workers: set[int] = set()
 
 
 def main_stack() -> list[FrameType]:
@@ -115,7 +122,28 @@ def watch_main_function() -> None:
     for main in frames[:1]:
         if all(seen.process != os.getpid() for seen in list(main_frames.values())):
             call_before_threads_are_joined(settle_exit)
+            watch_for_ctrl_c_in_worker()
         main_frames[main] = Sighting(os.getpid(), main.f_lasti, callee_of_exit(main))
+
+
+def watch_for_ctrl_c_in_worker() -> None:
+    """After Python 3.11, multiprocessing discards a worker's exception before it calls the finalizers.
+
+    But it calls functions to print that exception. No other code is monitored, so none gets slower.
+    """
+    if sys.version_info >= (3, 12):
+
+        def on_call(*_: object) -> None:
+            if isinstance(sys.exception(), KeyboardInterrupt):
+                interrupted_workers.add(os.getpid())
+
+        monitoring = sys.monitoring
+        tools = [tool for tool in SPARE_MONITORING_IDS if monitoring.get_tool(tool) in (None, "memberd")]
+        for tool, bootstrap in zip(tools[:1], running({WORKER_BOOTSTRAP})):
+            with contextlib.suppress(ValueError):  # A forked worker has inherited the tool.
+                monitoring.use_tool_id(tool, "memberd")
+            monitoring.register_callback(tool, monitoring.events.CALL, on_call)
+            monitoring.set_local_events(tool, bootstrap.f_code, monitoring.events.CALL)
 
 
 def call_before_threads_are_joined(function: Callable[[], None]) -> None:
@@ -126,14 +154,8 @@ def call_before_threads_are_joined(function: Callable[[], None]) -> None:
 
 def callee_of_exit(script: FrameType) -> FrameType | None:
     """The frame of main() if the script is inside `sys.exit(main())`, with which the commands that pip installs end."""
-    offset, instructions = script.f_lasti, list(dis.get_instructions(script.f_code))
-    names = [one.argval for one in instructions if one.offset <= offset and one.opname.startswith("LOAD_")][-2:]
-    following = next((one.opname for one in instructions if one.offset > offset), "")
-    if names[:1] not in (["exit"], ["SystemExit"]) or following not in CALLS:
-        return None
-    return next(
-        (frame for frame in main_stack() if frame.f_back is script and [frame.f_code.co_name] == names[1:]), None
-    )
+    name = name_called_for_exit(script)
+    return next((frame for frame in main_stack() if frame.f_back is script and frame.f_code.co_name == name), None)
 
 
 def is_script(frame: FrameType) -> bool:
@@ -142,29 +164,16 @@ def is_script(frame: FrameType) -> bool:
     return all(caller.f_globals.get("__name__") == "runpy" for caller in callers)
 
 
-def has_returned(frame: FrameType) -> bool:
-    return dis.opname[frame.f_code.co_code[frame.f_lasti]] in ("RETURN_VALUE", "RETURN_CONST")
-
-
-def has_returned_success(frame: FrameType) -> bool:
-    """True if the function has ended with a literal None or 0."""
-    *_, before, last = (one for one in dis.get_instructions(frame.f_code) if one.offset <= frame.f_lasti)
-    literal = before if last.opname == "RETURN_VALUE" and not last.is_jump_target else last
-    return has_returned(frame) and literal.opname in ("LOAD_CONST", "RETURN_CONST") and literal.argval in (None, 0)
-
-
 def has_exited_with_success(script: FrameType, seen: Sighting) -> bool:
     """True if the script has ended in its `sys.exit(main())`, with the exit code 0."""
-    since = {one.opname for one in dis.get_instructions(script.f_code) if seen.offset < one.offset <= script.f_lasti}
-    return bool(
-        seen.callee and since and since <= CALLS and has_returned(seen.callee) and has_returned_success(seen.callee)
-    )
+    return bool(seen.callee and has_only_exited_since(script, seen.offset) and has_returned_success(seen.callee))
 
 
 def is_exit_orderly() -> bool:
     """For an exit handler: True if the program certainly ends by Ctrl-C, or with the exit code 0."""
-    # sys.exc_info() is for multiprocessing.
-    if isinstance(sys.exc_info()[1] or getattr(sys, "last_value", None), KeyboardInterrupt):
+    # sys.exception() is for the multiprocessing of Python 3.11, which also has no sys.last_exc.
+    error = sys.exception() or getattr(sys, "last_exc", None) or getattr(sys, "last_value", None)
+    if isinstance(error, KeyboardInterrupt) or os.getpid() in interrupted_workers:
         return True
     if os.getpid() in verdicts:
         return verdicts[os.getpid()]
@@ -180,7 +189,7 @@ def settle_exit() -> None:
 
 def is_end_of_loop_orderly() -> bool:
     """For the clean-up of an event loop. After asyncio.run() has returned, the program may still exit with an error."""
-    if error := sys.exc_info()[1]:
+    if error := sys.exception():
         return isinstance(error, KeyboardInterrupt)
     runners = running(LOOP_RUNNERS) if threading.current_thread() is threading.main_thread() else []
     # uvicorn returns if it can't start.
