@@ -3,6 +3,7 @@
 sigterm_test.py MEMBERD [TEST]...
 """
 
+import importlib.util
 import os
 import signal
 import subprocess
@@ -28,8 +29,8 @@ SIGNAL = "threading.Thread(target=signal_this_thread, daemon=True).start()\n"
 
 
 class Sigterm(unittest.TestCase):
-    def check(self, service, rest, lines, code):
-        command = [sys.executable, "-c", PROGRAM + rest, f"{ROOT}/ash", service]
+    def check(self, service, rest, lines, code, first=""):
+        command = [sys.executable, "-c", first + PROGRAM + rest, f"{ROOT}/ash", service]
         done = subprocess.run(
             command,
             env=os.environ | {"PYTHONPATH": str(LIBRARY)},
@@ -46,6 +47,13 @@ class Sigterm(unittest.TestCase):
     def test_nor_does_a_program_that_handles_sigurg(self):
         handler = "signal.signal(signal.SIGURG, lambda *_: None)\n"
         self.check("urgent", handler + SIGNAL + "threading.Event().wait()", ["handoff"], -signal.SIGTERM)
+
+    @unittest.skipUnless(importlib.util.find_spec("gevent"), "needs gevent")
+    def test_nor_does_a_program_in_which_gevent_has_left_the_threads_alone(self):
+        for number, patch in enumerate(["", "monkey.patch_socket()", "monkey.patch_all(thread=False)"]):
+            with self.subTest(patch):
+                first, rest = f"from gevent import monkey; {patch}", SIGNAL + "threading.Event().wait()"
+                self.check(f"gevent{number}", rest, ["handoff"], -signal.SIGTERM, first)
 
     def test_an_idle_event_loop_does_not_outlive_sigterm(self):
         self.check("loop", SIGNAL + "asyncio.run(asyncio.Event().wait())", ["handoff"], -signal.SIGTERM)

@@ -32,9 +32,9 @@ def watch_signal(number: int, handler: Callable[..., None]) -> None:
     """Call this in the main thread. It wakes that thread only while the signal has this handler.
 
     An event loop that has the wakeup descriptor, now or later, keeps it: that loop wakes the main thread. So does
-    gevent's.
+    gevent's, if it has patched the threads.
     """
-    is_patched = getattr(sys.modules.get("gevent.monkey"), "saved", None)  # An import alone patches nothing.
+    is_patched = "gevent.monkey" in sys.modules and sys.modules["gevent.monkey"].is_module_patched("threading")
     if is_patched or signal.getsignal(WAKE_SIGNAL) not in (signal.SIG_DFL, on_wake):
         return
     signal.signal(WAKE_SIGNAL, on_wake)
