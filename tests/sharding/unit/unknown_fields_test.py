@@ -224,6 +224,26 @@ class Kept(unittest.TestCase):
         self.assertEqual([json.loads(one) for one in (saved["first"], *saved["rest"])], [A | {"count": 4}, C, B])
         self.assertEqual(saved["label"], row["label"])
 
+    @unittest.skipIf(IS_VERSION_1, "pydantic 1 can't read the Json fields that it writes")
+    def test_so_it_does_in_a_renamed_field(self):
+        class Parcel(pydantic.BaseModel):
+            content: pydantic.Json[Item] = pydantic.Field(validation_alias=pydantic.AliasChoices("content", "old"))
+
+        self.assertEqual(json.loads(after_hold(Parcel, {"old": json.dumps(A)})["content"]), A)
+
+    @unittest.skipIf(IS_VERSION_1, "pydantic 1 can't read the Json fields that it writes")
+    def test_so_it_does_in_an_item_of_a_list_that_a_validator_sorts_or_caps(self):
+        class Parcel(pydantic.BaseModel):
+            content: pydantic.Json[Item]
+
+        row = [{"content": json.dumps(one)} for one in (C, A, B)]
+        for validator, expected in (
+            (lambda parcels: sorted(parcels, key=lambda one: one.content.sku), [A, B, C]),
+            (lambda parcels: parcels[-2:], [A, B]),
+        ):
+            saved = after_hold(typing.Annotated[list[Parcel], pydantic.AfterValidator(validator)], row)
+            self.assertEqual([json.loads(one["content"]) for one in saved], expected)
+
     def test_thousands_of_items_that_a_validator_changes_keep_them_within_seconds(self):
         class Line(pydantic.BaseModel):
             sku: str
@@ -266,6 +286,20 @@ class Dropped(unittest.TestCase):
         row = {"gift": A, "colour": "x", "note": "y"}
         kept = after_hold(Cart, row, dropped={"Item.colour", "note"})
         self.assertEqual((kept["gift"], kept["colour"], "note" in kept), (item("a"), "x", False))
+
+    @unittest.skipIf(IS_VERSION_1, "its errors name the class, not the tag")
+    def test_a_forbidden_field_is_dropped_if_the_tag_of_a_union_is_also_a_key(self):
+        class Text(pydantic.BaseModel, extra="forbid"):
+            type: typing.Literal["text"]
+            text: str
+
+        class Image(pydantic.BaseModel, extra="forbid"):
+            type: typing.Literal["image"]
+            image: dict[str, str]
+
+        kind = list[typing.Annotated[Text | Image, pydantic.Field(discriminator="type")]]
+        parts = [{"type": "text", "text": "a"}, {"type": "image", "image": {"url": "b"}}]
+        self.assertEqual(after_hold(kind, [part | {"note": 1} for part in parts], dropped={"note"}), parts)
 
     def test_so_it_is_by_a_model_that_forbids_unknown_fields(self):
         class Strict(pydantic.BaseModel, extra="forbid"):

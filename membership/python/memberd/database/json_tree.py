@@ -83,7 +83,9 @@ def tree_of(value: Any, annotation: Any, written: Any, stored: Any = None, store
     elif isinstance(written, list):
         items = list(value) if isinstance(value, SEQUENCES + SETS) and len(value) == len(written) else []
         parts = {index: (item, annotation) for index, item in enumerate(items) if agrees(item, written[index])}
-        sources, node.rivals = sources_of_items(list(map(opened, written)), list(map(opened, stored)))
+        paths = paths_of_texts(parts, written) if stored else set()
+        lists = ([opened_at(opened(item), paths) for item in one] for one in (written, stored))
+        sources, node.rivals = sources_of_items(*lists)
     for step, child in steps_of(written):
         part, kind = parts.get(step, (MISSING, annotation))
         if is_container(child) or (has_parts(part) and is_container(opened(child))):
@@ -92,6 +94,31 @@ def tree_of(value: Any, annotation: Any, written: Any, stored: Any = None, store
                 part, kind, child, None if source is None else stored[source], (*stored_at, source)
             )
     return node
+
+
+def paths_of_texts(parts: dict[Any, Any], written: list[Any]) -> set[Path]:
+    """Where any item has an object as a string. Such a string differs from the stored one by the unknown fields."""
+
+    def paths_in(node: Node, path: Path) -> Iterator[Path]:
+        if node.is_text:
+            yield path
+        for step, child in node.children.items():
+            yield from paths_in(child, (*path, step))
+
+    return {
+        path
+        for index, (item, annotation) in parts.items()
+        if has_parts(item) and any(is_container(opened(leaf)) for _, leaf in leaves_of(written[index]))
+        for path in paths_in(tree_of(item, annotation, written[index]), ())
+    }
+
+
+def opened_at(document: Any, paths: set[Path], path: Path = ()) -> Any:
+    document = opened(document) if path in paths else document
+    if not (paths and is_container(document)):
+        return document
+    children = {step: opened_at(child, paths, (*path, step)) for step, child in steps_of(document)}
+    return children if isinstance(document, dict) else list(children.values())
 
 
 def describe(value: Any, annotation: Any, written: dict[str, Any]) -> tuple[str, set[str] | None, dict[Any, Any]]:
@@ -155,8 +182,8 @@ def agrees(item: Any, written: Any) -> bool:
 def sources_of_keys(written: dict[str, Any], stored: dict[str, Any]) -> dict[str, str]:
     """The stored key of each written one. An alias or a validator may have renamed it."""
     sources = {key: key for key in written if key in stored}
-    added = {key: one for key, one in written.items() if key not in stored and is_container(one)}
-    missing = {key: one for key, one in stored.items() if key not in written}
+    added = {key: opened(one) for key, one in written.items() if key not in stored and is_container(opened(one))}
+    missing = {key: opened(one) for key, one in stored.items() if key not in written}
     return sources | Unpaired(missing).take_most_alike(added) if added and missing else sources
 
 

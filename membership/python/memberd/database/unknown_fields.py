@@ -169,13 +169,15 @@ def variants_of(stored: Any, node: Node, name: str) -> Iterator[str]:
 
 
 def path_in(document: Any, location: Path) -> Path:
-    """The location of pydantic's error also has steps that JSON lacks, such as the member of a union."""
-    path = []
-    for step in location:
-        if step in (parts := dict(steps_of(opened(document)))):
-            path.append(step)
-            document = parts[step]
-    return tuple(path)
+    """The location of pydantic's error also has steps that JSON lacks, such as the tag of a union.
+
+    A tag may equal a key, so a step counts only if the last one can be reached from there. Otherwise the path is empty.
+    """
+    parts = dict(steps_of(opened(document)))
+    for index, step in enumerate(location, start=1):
+        if step in parts and ((rest := path_in(parts[step], location[index:])) or index == len(location)):
+            return step, *rest
+    return ()
 
 
 def with_field(document: Any, path: Path, name: str, value: Any) -> Any:
