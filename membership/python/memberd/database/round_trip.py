@@ -268,17 +268,24 @@ def check_class(mine: Part, copy: Any) -> None:
         raise other_class(mine, copy)
 
 
-def classes_in(annotation: Any) -> list[Any]:
+def classes_in(annotation: Any, aliases: tuple[Any, ...] = ()) -> list[Any]:
     """All that an annotation mentions, with Any for whatever leaves a type open."""
     origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
     if origin is typing.Literal:
         return [type(one) for one in arguments]
     if origin is typing.Annotated:
-        return classes_in(arguments[0])
+        return classes_in(arguments[0], aliases)
+    if annotation in (parameter for alias in aliases for parameter in alias.__type_params__):
+        return []  # The alias has arguments for it.
+    inner = [kind for one in arguments if one is not ... for kind in classes_in(one, aliases)]
+    if type(alias := origin or annotation).__name__ == "TypeAliasType":  # of a `type` statement. It may be recursive.
+        lacks_arguments = alias.__type_params__ and not arguments
+        named = [] if alias in aliases else classes_in(alias.__value__, (*aliases, alias))
+        return named + ([Any] if lacks_arguments else inner)
     if arguments:
-        return [origin, *(kind for one in arguments if one is not ... for kind in classes_in(one))]
+        return [origin, *inner]
     if hasattr(annotation, "__supertype__"):  # of NewType
-        return classes_in(annotation.__supertype__)
+        return classes_in(annotation.__supertype__, aliases)
     return [annotation] if isinstance(annotation, type) and annotation not in UNTYPED else [Any]
 
 
