@@ -1,5 +1,5 @@
 """The wheel and the tar file in a root that has only what RHEL 9 and Amazon Linux 2023 have: glibc 2.34, the libraries
-of GCC 11, and Python 3.9.
+of GCC 11, and a Python, which has the version of .python-version.
 
     old_glibc_test.py BUILD_DIR
 
@@ -13,6 +13,7 @@ import tempfile
 
 from tests.support import SOURCES
 from tests.support.commands import expect, must, run
+from tests.support.latest_python import VERSION
 from tests.support.machines import enter_own_world
 from tests.support.postgres import Postgres
 
@@ -55,7 +56,7 @@ def make_root(folder):
     root, parts = folder / "root", folder / "parts"
     create = "micromamba", "create", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix"
     must(*create, parts, "sysroot_linux-64=2.34", "libstdcxx-ng=11", "libgcc-ng=11")
-    must(*create, root / "python", "python=3.9", "pip")
+    must(*create, root / "python", f"python={VERSION}", "pip")
     shutil.copytree(parts / "x86_64-conda-linux-gnu/sysroot/lib64", root / "lib64")
     for library in "libstdc++.so.6", "libgcc_s.so.1":
         shutil.copy(parts / "lib" / library, root / "lib64")

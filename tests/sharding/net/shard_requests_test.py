@@ -50,8 +50,10 @@ class Errors(Case):
         self.assertRaisesRegex(memberd.Error, "Unicode", rooms.read, "\ud800")
 
     def test_a_signal_handler_that_raises_anywhere_after_a_save_loses_no_later_change(self):
-        def interrupt(frame, event, _):
-            """Python runs signal handlers when a function begins, and when one in C has returned."""
+        def interrupt(frame, event, function):
+            """Python runs signal handlers when a function begins, and when one in C has returned, except for `with`."""
+            if event == "c_return" and function.__name__ == "__enter__":
+                return
             if event in ("call", "c_return") and frame.f_code.co_filename.endswith(
                 ("/shard/entries.py", "/shard/base.py", "/shard/threaded.py", "/shard/groups.py")
             ):

@@ -3,7 +3,7 @@
 
     asgi_conformance_test.py MEMBERD VENV [TEST...]
 
-It installs the servers of asgi_servers.txt in the folder VENV. With $DEFAULT_TIMEOUTS, the application keeps the
+It installs the servers of latest_python.txt in the folder VENV. With $DEFAULT_TIMEOUTS, the application keeps the
 default `limit` and `wait`, which need a machine that isn't overloaded. Without it, the load also pauses while a new
 process imports its modules, to save CPU time.
 """

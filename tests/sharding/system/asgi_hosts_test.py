@@ -3,7 +3,7 @@ is a crash.
 
     asgi_hosts_test.py MEMBERD MEMBERCTL VENV [TEST...]
 
-It installs the servers of asgi_servers.txt in the folder VENV.
+It installs the servers of latest_python.txt in the folder VENV.
 """
 
 import json
@@ -28,6 +28,7 @@ HEAD = (
 SERVE, KEEP = "memberd.connect().serve(name, 0)", "memberd.connect().keep(name, 0)"
 AIO_KEEP = "global me; me = await (await memberd.aio.connect()).keep(name, 0)"
 SLEEP = "ready(); time.sleep(600)"
+IN_WORKER = "if __name__ == '__main__': worker = multiprocessing.Process(target=work); worker.start(); worker.join()"
 RUN_APP = "web.run_app(app, host='127.0.0.1', port=int(os.environ['PORT']), print=lambda _: {})".format
 AIOHTTP = "from aiohttp import web; app = web.Application()\n"
 ON_STARTUP = f"async def start(_): {AIO_KEEP}\napp.on_startup.append(start)\n"
@@ -47,11 +48,7 @@ ORDERLY = {
     "caught-ctrl-c": (f"{SERVE}\ntry: {SLEEP}\nexcept KeyboardInterrupt: pass", None, INT),
     "loop-ctrl-c": (f"async def main(): {AIO_KEEP}; ready(); await asyncio.sleep(600)\nasyncio.run(main())", None, INT),
     "last-line": (f"{SERVE}; {KEEP}", None, None),
-    "worker-returns": (
-        f"worker = multiprocessing.Process(target=lambda: {SERVE}); worker.start(); worker.join()",
-        None,
-        None,
-    ),
+    "worker-returns": (f"def work(): {SERVE}\n{IN_WORKER}", None, None),
     "aiohttp-before": (f"{AIOHTTP}{SERVE}; {KEEP}; {RUN_APP('ready()')}", None, TERM),
     "aiohttp-command": (f"{AIOHTTP}def main(): {SERVE}; {RUN_APP('ready()')}\nsys.exit(main())", None, TERM),
     "aiohttp-startup": (AIOHTTP + ON_STARTUP + RUN_APP("ready()"), None, TERM),
@@ -71,11 +68,7 @@ CRASHES = {  # An agent announces at most eight.
     "exit-1-after-ctrl-c": (f"{SERVE}\ntry: {SLEEP}\nexcept KeyboardInterrupt: sys.exit(1)", None, INT),
     "exit-1-after-loop": (f"async def main(): {AIO_KEEP}; return 1\nsys.exit(asyncio.run(main()))", None, None),
     "exit-1-after-exec": (f"exec('{SERVE}'); sys.exit(1)", None, None),
-    "worker-raises": (
-        f"worker = multiprocessing.Process(target=lambda: {SERVE} / 0); worker.start(); worker.join()",
-        None,
-        None,
-    ),
+    "worker-raises": (f"def work(): {SERVE} / 0\n{IN_WORKER}", None, None),
     "aiohttp-exit-1": (AIOHTTP + ON_STARTUP + RUN_APP(FAIL_SOON), None, None),
     "uvicorn-fails-import": (SERVE + ASGI("failed", "pass"), "uvicorn", None),
     "uvicorn-fails-lifespan": (ASGI("failed", AIO_KEEP), "uvicorn", None),
@@ -141,7 +134,7 @@ class Starts(unittest.TestCase):
 
         program = Program(LAB, arguments)
         try:
-            LAB.until(lambda: say("first") == 200 or "Traceback" in program.log.read_text())
+            LAB.until(lambda: say("first") == 200 or re.search(r"(?s)Traceback.*\n\S+: ", program.log.read_text()))
             self.assertEqual([say(room) for room in range(10)], [200] * 10, program.log.read_text())
             self.assertEqual(len(LAB.cluster.service("chat").instances()), 1)
             self.assertNotIn("shares port", program.log.read_text())

@@ -2,17 +2,16 @@
 run."""
 
 import contextlib
-import fcntl
 import os
 import pathlib
 import signal
 import subprocess
-import sys
 import tempfile
 import unittest
 
 from tests.support import LIBRARY
 from tests.support.agents import start_agent
+from tests.support.latest_python import install_latest_python
 from tests.support.ports import free_port
 from tests.support.waits import wait_until
 
@@ -30,28 +29,11 @@ COMMANDS = {
 }
 
 
-def install(folder):
-    """Returns the Python of the environment. Several tests share it, and may start at once."""
-    wanted, done, python = HERE / "asgi_servers.txt", folder / "installed.txt", folder / "bin/python"
-    folder.parent.mkdir(parents=True, exist_ok=True)
-    with open(f"{folder}.lock", "w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (done.exists() and done.read_text() == wanted.read_text()):
-            [pip] = pathlib.Path("/usr/share/python-wheels").glob("pip-*.whl")
-            subprocess.run([sys.executable, "-m", "venv", "--clear", "--without-pip", folder], check=True)
-            subprocess.run(
-                [python, pip / "pip", "install", "--quiet", "--no-deps", "--no-compile", "--requirement", wanted],
-                check=True,
-            )
-            done.write_text(wanted.read_text())
-    return python
-
-
 class Lab:
     """Create it in setUpModule()."""
 
     def __init__(self, agent_program, environment):
-        self.python = install(pathlib.Path(environment).resolve())
+        self.python = install_latest_python(pathlib.Path(environment).resolve())
         self.root = pathlib.Path(unittest.enterModuleContext(tempfile.TemporaryDirectory(prefix="memberd-asgi-")))
         agent = unittest.enterModuleContext(start_agent(agent_program, str(self.root), "ash", *[free_port()] * 2))
         unittest.addModuleCleanup(agent.kill)
