@@ -325,6 +325,16 @@ int carry_out(Session& session,
         fmt::format("{} moved from {} to {} in {:.1f} s.\n", name, from, to, took));
 }
 
+bool may_hold(const failover::Entries& entries, const std::string& name) {
+    return std::ranges::any_of(entries, [&name](const auto& entry) {
+        const failover::LeaseRecord record = failover::parse_record(entry.second.value);
+        return failover::is_lease_key(entry.first) &&
+               record.member == failover::name_in_store(name) &&
+               (record.state == failover::RecordState::Held ||
+                record.state == failover::RecordState::Stuck);
+    });
+}
+
 // Removes the claims of those that --lost names, unless they are alive or may still hold a lease.
 // `expired` is a holder whose lease is known to be over. True if there were any.
 bool remove_lost_claims(Session& session,
@@ -332,18 +342,16 @@ bool remove_lost_claims(Session& session,
                         const std::string& lease_name,
                         const failover::Entries& entries,
                         const std::string& expired) {
+    const auto holds = [&entries](const std::string& name) { return may_hold(entries, name); };
+    if (expired.empty() && std::ranges::any_of(session.options().run.lost, holds)) {
+        return false;  // The move was refused, and that refusal must show.
+    }
     bool has_removed = false;
     for (const std::string& name : session.options().run.lost) {
         const std::string member = failover::name_in_store(name);
-        const auto holds = [&member](const auto& entry) {
-            const failover::LeaseRecord record = failover::parse_record(entry.second.value);
-            return failover::is_lease_key(entry.first) && record.member == member &&
-                   (record.state == failover::RecordState::Held ||
-                    record.state == failover::RecordState::Stuck);
-        };
         const auto witnessed = witnessed_leases_of(session, lease_name)();
         if (witnessed && !witnessed->alive.contains(member) &&
-            (member == expired || std::ranges::none_of(entries, holds))) {
+            (member == expired || !holds(name))) {
             const auto claims = open_store(session, address, units::name_of_claims(lease_name));
             has_removed = units::remove_claims(*claims, member) || has_removed;
         }
@@ -384,9 +392,9 @@ int run_move(Session& session) {
         session, *store, failover::properties_of(*address), lease_name, *entries, holders, follows);
     // The target of a lost hot holder may wait for those claims, so they go before the request.
     if (remove_lost_claims(session, *address, lease_name, *entries, move ? move->from : "") &&
-        !move && holders.list().empty()) {
+        !move) {
         return session.print({{"claims_removed", true}},
-                             "The lost machine's disks are free, so a standby can take over.\n");
+                             "The lost machine's disks are free. No lease has moved.\n");
     }
     if (!move) {
         return session.fail(move.error());

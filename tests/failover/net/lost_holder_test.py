@@ -42,6 +42,15 @@ class LostHolder(LeaseCluster):
     def test_a_healthy_holder_is_not_lost(self):
         self.expect(self.move(), 1, "ash still renews the lease")
 
+    def test_the_claims_of_a_lost_standby_go_unless_the_move_is_refused(self):
+        claim = "memberd/failover/db:disks/disk/1"
+        self.etcd.put(claim, "oak")
+        move = "move", "db", "--to", "birch", "--lost", "oak"
+
+        self.expect(self.cedar.ctl(*move, "--lost", "ash"), 1, "ash still renews the lease")
+        self.assertEqual(self.etcd.text(claim), "oak")
+        self.expect(self.cedar.ctl(*move), 0, "disks are free")
+
     def test_a_living_holder_whose_lease_is_stuck_is_not_lost(self):
         for program in self.ash.programs:
             program.send_signal(signal.SIGSTOP)

@@ -7,6 +7,8 @@
 #include <gtest/gtest.h>
 
 #include "chaos/model/memory_store.hpp"
+#include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/addons/leases/rules/standbys.hpp"
 #include "tests/support/unit/pictures.hpp"
 
 namespace memberd::units {
@@ -73,11 +75,51 @@ TEST_F(ColdElm, TakesOverOnceTheClaimsOfALostHotHolderAreRemoved) {
     EXPECT_TRUE(comes_to("free ash", ""));
 }
 
+TEST_F(ColdElm, NamesALeftClaimBeforeTheHolderReleases) {
+    store_->claim("1", "ash");
+
+    EXPECT_TRUE(comes_to("held oak 5f+ 17 4 +:0,+:1", "ash has"));
+    EXPECT_EQ(obstacle_at("held ash 5f+ 17 4 +:0,+:1"), "");
+    EXPECT_EQ(obstacle_at("held elm 5f+ 17 4 +:0,+:1"), "");
+}
+
+TEST_F(ColdElm, ReadsABucketAgainAfterARelease) {
+    left_ = LeftClaims("elm", store_, failover::kS3Properties);
+    ASSERT_TRUE(comes_to("new", ""));
+    store_->claim("1", "ash");
+    now_ += std::chrono::seconds(30);  // less than the time between two regular reads
+
+    EXPECT_NE(obstacle_at("free oak"), "");
+}
+
 TEST_F(ColdElm, GivesUpItsOwnOldClaimBeforeATerm) {
     store_->claim("1", "elm");
 
     ASSERT_TRUE(comes_to("free elm", ""));
     EXPECT_TRUE(store_->run({}).entries.empty());
+}
+
+TEST_F(ColdElm, KeepsItsClaimWhileTheRecordOfItsHotTermStands) {
+    store_->claim("1", "elm");
+    for (int i = 0; i < 50; ++i) {
+        now_ += std::chrono::seconds(1);
+        obstacle_at("held elm 5f+ 17 4 +:0,+:1");
+        std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    }
+
+    EXPECT_FALSE(store_->run({}).entries.empty());
+}
+
+TEST_F(ColdElm, RemovesTheReportOfItsHotTermWhenItAcquires) {
+    failover::StandbyRules rules;
+    rules.takeover = failover::StandbyRules::Takeover::Any;
+    const std::string report = failover::keys::kStandbyPrefix + std::string("elm");
+    failover::Transaction acquisition;
+
+    failover::Standbys(rules, "elm", "run", failover::kEtcdProperties)
+        .add_to_acquisition({{report, {"active", 1}}}, "slot/000", acquisition);
+
+    EXPECT_EQ(acquisition.removed, std::vector{report});
 }
 
 }  // namespace

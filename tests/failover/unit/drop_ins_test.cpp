@@ -103,6 +103,18 @@ TEST(DropIns, BarAHotStandbysDiskUnlessTheLastReleaseRunsIt) {
     std::filesystem::remove_all(folder);
 }
 
+TEST(DropIns, StartAHotStandbyOnlyOnTheMountsThatPrecedeIt) {
+    const std::vector<std::string> units = {"unlock.service", "srv-data.mount", "db.service"};
+    services::ServiceFile file = file_of("db.toml", units);
+    file.policy.is_hot = true;
+    const auto texts = drop_ins_of({file}, known(units), "/etc").texts;
+
+    EXPECT_THAT(texts.at("/etc/db.service.d/memberd.conf"),
+                HasSubstr("\nConditionPathIsMountPoint=/srv/data\n"));
+    EXPECT_THAT(texts.at("/etc/unlock.service.d/memberd.conf"), Not(HasSubstr("IsMountPoint")));
+    EXPECT_THAT(texts.at("/etc/srv-data.mount.d/memberd.conf"), Not(HasSubstr("IsMountPoint")));
+}
+
 TEST(DropIns, LeaveTheOrderOfTheBootAlone) {
     const std::vector<std::string> early = {"srv-data.mount", "db.socket", "dev-sdb2.swap"};
     for (const auto& [path, text] :

@@ -92,7 +92,8 @@ bool Program::on_survivors(Instant now, const Survivors& left, LeaseMachine& lea
     }
     const char* const effect =
         ". No standby takes over before it has ended, or this machine is switched off";
-    const bool bars_standbys = lease.is_held() && (lease.is_stuck() || now < lease.kill_at(now));
+    const bool bars_standbys =
+        lease.is_held() && (lease.has_written_stuck() || now < lease.kill_at(now));
     out.emplace_back(action::Say{left.text + (bars_standbys ? effect : "")});
     out.emplace_back(action::Show{action::Show::Part::Stopping, left.text});
     return true;

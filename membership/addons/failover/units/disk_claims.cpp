@@ -29,8 +29,8 @@ constexpr Duration kProbeSoon = std::chrono::seconds(1);
 // A settled result is repeated too: the UUID may change, and the store may be made anew.
 constexpr Duration kProbeAgain = std::chrono::seconds(10);
 constexpr std::chrono::seconds kBlkidLimit{10};
-// The last regular read before a release counts, so that a move needn't wait for another.
-constexpr Duration kReadLate = std::chrono::seconds(2);
+// A read just before a release counts, so that a move needn't wait for another.
+constexpr Duration kReadLate = std::chrono::seconds(3);
 // Below the WatchdogSec= of memberd-unit@.
 constexpr std::chrono::milliseconds kUnclaimLimit{1500};
 
@@ -50,17 +50,26 @@ bool is_still_used(const WritableDisk& disk) {
                                              &failover::Mount::path) > 0;
 }
 
-// The newest revision of the leases' records. Nothing: a lease has a holder.
+std::set<std::string> find_holders(const failover::Entries& entries) {
+    std::set<std::string> result;
+    for (const auto& [key, entry] : entries) {
+        const failover::LeaseRecord record = failover::parse_record(entry.value);
+        if (failover::is_lease_key(key) && (record.state == failover::RecordState::Held ||
+                                            record.state == failover::RecordState::Stuck)) {
+            result.insert(record.member);
+        }
+    }
+    return result;
+}
+
+// The newest revision of the leases' records. Nothing: a lease has a holder, or the service is off.
 std::optional<std::uint64_t> find_vacancy(const failover::Entries& entries) {
+    if (entries.contains(failover::keys::kOff) || !find_holders(entries).empty()) {
+        return std::nullopt;
+    }
     std::uint64_t revision = 0;
     for (const auto& [key, entry] : entries) {
-        if (failover::is_lease_key(key)) {
-            const failover::RecordState state = failover::parse_record(entry.value).state;
-            if (state == failover::RecordState::Held || state == failover::RecordState::Stuck) {
-                return std::nullopt;
-            }
-            revision = std::max(revision, entry.revision);
-        }
+        revision = std::max(revision, failover::is_lease_key(key) ? entry.revision : 0);
     }
     return revision;
 }
@@ -379,19 +388,28 @@ std::string LeftClaims::find_obstacle(Instant now,
     if (const auto vacancy = find_vacancy(entries); std::exchange(vacancy_, vacancy) != vacancy) {
         vacant_since_ = now;
     }
-    const Duration interval = properties_.read_interval;
-    const bool is_known =
-        answer_ && (!vacancy_ || answer_->asked_at + interval + kReadLate >= vacant_since_);
-    if (now >= asked_at_ + (is_known ? interval : kProbeSoon)) {
-        read(now, std::ranges::all_of(disks, &Unit::has_ended));
+    const bool is_known = answer_ && (!vacancy_ || answer_->asked_at + kReadLate >= vacant_since_);
+    if (now >= asked_at_ + (is_known ? properties_.read_interval : kProbeSoon)) {
+        // While the record of its crashed hot term stands, only its claim bars the hot standbys.
+        const auto is_own = [this](const auto& entry) {
+            return failover::is_lease_key(entry.first) &&
+                   failover::parse_record(entry.second.value).member == member_;
+        };
+        read(now, std::ranges::all_of(disks, &Unit::has_ended) &&
+                      (vacancy_ || std::ranges::none_of(entries, is_own)));
     }
-    if (!vacancy_ || (is_known && answer_->others.empty())) {
-        return "";
+    if (!is_known) {
+        return vacancy_ ? "the lease store has not told whether another machine has its disk" : "";
     }
-    return !is_known ? "the lease store has not told whether another machine has its disk"
-                     : failover::name_from_store(*answer_->others.begin()) +
-                           " has not confirmed its unmount: change the service file there too, "
-                           "and restart its supervisor. If it is off, use `move --lost`";
+    // A holder's claim bars no takeover, which fences it. Nor does any bar a term that has begun.
+    const std::set<std::string> holders = find_holders(entries);
+    const auto other = std::ranges::find_if(
+        answer_->others, [&holders](const std::string& one) { return !holders.contains(one); });
+    return other == answer_->others.end() || holders.contains(member_)
+               ? ""
+               : failover::name_from_store(*other) +
+                     " has not confirmed its unmount: change the service file there too, and "
+                     "restart its supervisor. If it is off, use `move --lost`";
 }
 
 }  // namespace memberd::units

@@ -120,7 +120,7 @@ class DiskClaims {
     std::pair<std::string, std::set<std::string>> written_;  // the clearance, and unclaimed disks
 };
 
-// Holds back a cold standby from a vacant lease while another machine has a claim: that machine has
+// Holds back a cold standby while a machine other than the holder has a claim: that machine has
 // hot standbys in its file, and mounts its disk whenever no cold holder runs. No call blocks.
 class LeftClaims {
   public:

@@ -13,6 +13,7 @@
 #include <fmt/ranges.h>
 
 #include "membership/addons/failover/units/disk_claims.hpp"
+#include "membership/addons/failover/units/disks.hpp"
 #include "membership/addons/failover/units/unmounts.hpp"
 #include "membership/addons/failover/units/wait_notes.hpp"
 #include "membership/addons/services/files/failover_mistakes.hpp"
@@ -73,6 +74,26 @@ std::string claim_guard(const std::string& name,
         if (is_disk_unit(disk) &&
             (disk == id || std::ranges::any_of(unit_state.all_own(), pulls_disk))) {
             result += "ConditionPathExists=!" + unclaimed_file(permission_of(name), disk) + '\n';
+        }
+    }
+    return result;
+}
+
+// The boot skips a barred mount, and then starts even the units that require it. So a hot standby's
+// unit starts only on the mounts that precede it in `unit`, unless such a mount pulls it in.
+std::string mount_guard(const UnitState& unit_state,
+                        const std::vector<std::string>& named,
+                        const std::string& id) {
+    std::string result;
+    for (const std::string& name : named) {
+        const std::vector<const Unit*> own = unit_state.with_own_parts(name);
+        if (name == id || std::ranges::count(own, id, &Unit::id) > 0) {
+            break;
+        }
+        const std::string path = mount_of(name);
+        if (!path.empty() && !path.contains('%') &&
+            (own.empty() || std::ranges::count(own.front()->pulls, id) == 0)) {
+            result += "ConditionPathIsMountPoint=" + path + '\n';
         }
     }
     return result;
@@ -385,7 +406,8 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
         for (const std::string& unit : ids) {
             result.texts[drop_in_path(folder, unit)] =
                 text_of(name, unit, file.policy.is_hot) +
-                (file.policy.is_hot ? claim_guard(name, unit_state, ids, unit)
+                (file.policy.is_hot ? claim_guard(name, unit_state, ids, unit) +
+                                          mount_guard(unit_state, file.policy.units, unit)
                                     : restart_guard(name, unit_state, unit)) +
                 (file.policy.prepare_move.empty() ? "" : term_guards(name, unit));
             if (file.policy.is_hot && is_disk_unit(unit)) {

@@ -324,6 +324,10 @@ void Standbys::add_to_acquisition(const Entries& entries,
                                   const std::string& lease,
                                   Transaction& to) const {
     if (rules_.takeover == Takeover::Any) {
+        // This report of a crashed hot term would make a cold holder pass for a hot one.
+        if (fitness_in(entries, member_) == Fitness::Active) {
+            to.removed.push_back(keys::kStandbyPrefix + member_);
+        }
         return;
     }
     to.writes[keys::kStandbyPrefix + member_] = report_text(Fitness::Active, rules_);
