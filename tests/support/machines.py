@@ -168,6 +168,9 @@ class Container:
             self.root,
         )
         (self.root / "etc/hostname").write_text(name + "\n")
+        # Programs must load Debian's libraries. Redis's unit may execute no others, such as those of a newer GCC.
+        shutil.rmtree(self.root / "etc/ld.so.conf.d", ignore_errors=True)
+        (self.root / "etc/ld.so.cache").unlink(missing_ok=True)
         settings = self.root / "etc/systemd/system.conf.d"
         settings.mkdir(parents=True, exist_ok=True)
         (settings / "malformed.conf").write_text(f"[Manager]\nDefaultEnvironment={malformed.VARIABLE}=/{UNIT_REPORT}\n")

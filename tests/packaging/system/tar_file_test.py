@@ -136,7 +136,7 @@ class TarFile(unittest.TestCase):
     def step_the_programs_need_only_what_rhel_9_has(self):
         loaded = self.do("cd /srv/memberd/bin; ldd memberd memberctl memberd-driver-redis")
         outside = set(re.findall(r"lib(\S+)\.so\S* => (?!/srv/memberd/)", loaded))
-        self.assertEqual(outside - {"m", "pthread", "resolv"}, {"c", "gcc_s", "stdc++"})
+        self.assertEqual(outside - {"dl", "m", "pthread", "resolv"}, {"c", "gcc_s", "stdc++"})
         top = self.elm.root / "srv/memberd"
         files = [path for path in top.rglob("*") if path.is_file() and path.read_bytes().startswith(b"\x7fELF")]
         self.assertIn(top / "bin/memberd-driver-redis", files)

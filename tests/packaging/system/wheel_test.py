@@ -79,6 +79,7 @@ def check_chat(said):
         "ld-linux-x86-64",
         "ld-linux-aarch64",
         "libc",
+        "libdl",
         "libm",
         "libgcc_s",
         "libpthread",
