@@ -22,7 +22,7 @@ import time
 import uuid
 
 from tests.support import SOURCES
-from tests.support.commands import must
+from tests.support.commands import must, run
 from tests.support.namespaces import NetworkNamespace
 from tests.support.waits import poll
 
@@ -97,6 +97,14 @@ class Machine:
             return subprocess.Popen(
                 [*self.space.inside, *map(str, command)], env=os.environ | variables, stdout=output, stderr=output
             )
+
+    def is_damped(self):
+        """After repeated deaths, it gets no keys for up to ten minutes, and its instance isn't settled."""
+        command = self.version.programs / "memberctl", "--runtime-dir", self.folder / "run", "--json", "members"
+        code, said = run(*command)
+        return code == 0 and any(
+            one["name"] == self.name and "memberd-damped" in one["tags"] for one in json.loads(said)
+        )
 
     def block(self, others, verdict):
         if others or self.has_rules:
@@ -234,7 +242,10 @@ class Cluster:
         if apart := {one: state for one, state in states.items() if state and OTHER_HISTORY in state["problem"]}:
             self.give_up_history(apart)
             return False
-        return all(state and state["is_settled"] and state["count"] == len(states) for state in states.values())
+        return all(
+            state and state["count"] == len(states) and (state["is_settled"] or not state["items"] and one.is_damped())
+            for one, state in states.items()
+        )
 
     def give_up_history(self, states):
         """Groups that start behind a firewall that rejects can each found the service. One of them leaves the ring at
