@@ -18,7 +18,7 @@
 
 namespace {
 
-int run_job(const std::string& name, const std::string& runtime_dir, const std::string& end) try {
+int run_job(const std::string& name, const std::string& runtime_dir, const std::string& end) {
     std::promise<void> must_end;
     auto lease =
         memberd::Lease::take(name, runtime_dir,
@@ -38,16 +38,17 @@ int run_job(const std::string& name, const std::string& runtime_dir, const std::
         must_end.get_future().wait_for(std::chrono::seconds(50));
     }
     return 0;
-
-} catch (const std::runtime_error&) {
-    return 1;
 }
 
 }  // namespace
 
 int main(int argc, char** argv) {
     if (argc == 5) {
-        return run_job(argv[1], argv[2], argv[4]);
+        try {
+            return run_job(argv[1], argv[2], argv[4]);
+        } catch (const std::runtime_error&) {
+            return 1;
+        }
     }
     if (argc != 3 && argc != 4) {
         return 2;
