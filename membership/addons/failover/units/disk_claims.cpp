@@ -128,6 +128,31 @@ Clearance read_clearance(const std::string& permission, const std::string& unit)
     return {};
 }
 
+const Unit* find_unread(const UnitState& state,
+                        const std::string& permission,
+                        const std::string& name) {
+    for (const Unit* const unit : state.with_own_parts(name)) {
+        for (const Unit* const disk : state.all_own()) {
+            if ((disk == unit || std::ranges::count(unit->pulls, disk->id) > 0) &&
+                read_clearance(permission, disk->id).kind == Clearance::Kind::Unread) {
+                return disk;
+            }
+        }
+    }
+    return nullptr;
+}
+
+std::vector<std::string> providers_of(const Unit& disk) {
+    std::vector<std::string> result = disk.pulls;
+    std::erase_if(result, [&disk](const std::string& name) {
+        const bool is_helper =
+            name.starts_with("systemd-") && !name.starts_with("systemd-cryptsetup@");
+        return !name.ends_with(".device") &&
+               (is_helper || std::ranges::count(disk.needs, name) == 0);
+    });
+    return result;
+}
+
 void forget_clearance(const std::string& permission) {
     ::unlink(clearance_file(permission).c_str());
 }

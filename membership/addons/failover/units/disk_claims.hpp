@@ -43,6 +43,12 @@ struct Clearance {
 
 // Whether `unit` may start. `permission` is that of UnitNames. Clear if there is no DiskClaims.
 Clearance read_clearance(const std::string& permission, const std::string& unit);
+// A disk of `unit` whose source doesn't open, and that the start of `name` would mount.
+const Unit* find_unread(const UnitState& state,
+                        const std::string& permission,
+                        const std::string& name);
+// The units that may bring the source of a disk, without fsck and mkfs, which would write to it.
+std::vector<std::string> providers_of(const Unit& disk);
 // Removes what the DiskClaims of an earlier supervisor has said.
 void forget_clearance(const std::string& permission);
 

@@ -67,33 +67,6 @@ bool starts_others(const std::string& unit) {
     return unit.ends_with(".socket") || unit.ends_with(".timer") || unit.ends_with(".path");
 }
 
-// A disk of `unit` whose source doesn't open, and that the start of `name` would mount.
-const Unit* find_unread(const UnitState& state,
-                        const std::string& permission,
-                        const std::string& name) {
-    for (const Unit* const unit : state.with_own_parts(name)) {
-        for (const Unit* const disk : state.all_own()) {
-            if ((disk == unit || std::ranges::count(unit->pulls, disk->id) > 0) &&
-                read_clearance(permission, disk->id).kind == Clearance::Kind::Unread) {
-                return disk;
-            }
-        }
-    }
-    return nullptr;
-}
-
-// The units that may bring the source of a disk. systemd's fsck and mkfs would write to it.
-std::vector<std::string> providers_of(const Unit& disk) {
-    std::vector<std::string> result = disk.pulls;
-    std::erase_if(result, [&disk](const std::string& name) {
-        const bool is_helper =
-            name.starts_with("systemd-") && !name.starts_with("systemd-cryptsetup@");
-        return !name.ends_with(".device") &&
-               (is_helper || std::ranges::count(disk.needs, name) == 0);
-    });
-    return result;
-}
-
 // Whether to repeat a stop. Not while it is queued: systemd runs jobs only when no request waits,
 // and even the stop of an ended unit is a job. A slow systemd would never get to show the unit's
 // end.
