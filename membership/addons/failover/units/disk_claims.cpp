@@ -333,6 +333,9 @@ void DiskClaims::decide() {
         const auto found = probes_.find(disk.unit);
         const Probe probe = found == probes_.end() ? Probe{true} : found->second;
         const auto owner = owners_.find(probe.uuid.value_or(""));
+        if (!disk.is_in_use) {
+            unclaimed.insert(disk.unit);
+        }
         if (owner != owners_.end() && owner->second != member_) {
             (disk.is_in_use ? conflict_ : refusal) = fmt::format(
                 "a shared disk needs active = 1 and cold standbys, and a clone a new UUID "
@@ -354,10 +357,7 @@ void DiskClaims::decide() {
         } else if (probe.opens && !probe.uuid->empty() && owner == owners_.end()) {
             doubt = "the lease store has not confirmed that no other machine has " + disk.unit;
         } else {
-            continue;
-        }
-        if (!disk.is_in_use) {
-            unclaimed.insert(disk.unit);
+            unclaimed.erase(disk.unit);
         }
     }
     obstacle_ = refusal.empty() ? doubt : refusal;
