@@ -244,6 +244,26 @@ class Kept(unittest.TestCase):
             saved = after_hold(typing.Annotated[list[Parcel], pydantic.AfterValidator(validator)], row)
             self.assertEqual([json.loads(one["content"]) for one in saved], expected)
 
+    def test_a_string_that_looks_like_json_is_not_taken_for_a_renamed_object(self):
+        class Order(pydantic.BaseModel):
+            line: Item
+
+            @before_validator
+            def rename(cls, row):
+                return {"line": row["old"]} if "old" in row else row
+
+        raw = json.dumps(item("a", secret=1))
+        self.assertEqual(after_hold(Order, {"raw": raw, "old": A}), {"raw": raw, "line": A})
+
+    @unittest.skipIf(IS_VERSION_1, "it has no AliasChoices")
+    def test_items_that_differ_only_in_a_renamed_field_keep_their_own_when_a_validator_sorts_them(self):
+        class Line(pydantic.BaseModel):
+            code: str = pydantic.Field(validation_alias=pydantic.AliasChoices("code", "sku"))
+
+        kind = typing.Annotated[list[Line], pydantic.AfterValidator(lambda lines: sorted(lines, key=repr))]
+        saved = [(one["code"], one["colour"]) for one in after_hold(kind, [C, A, B])]
+        self.assertEqual(saved, [("a", "red"), ("b", "blue"), ("c", "green")])
+
     def test_thousands_of_items_that_a_validator_changes_keep_them_within_seconds(self):
         class Line(pydantic.BaseModel):
             sku: str
@@ -300,6 +320,8 @@ class Dropped(unittest.TestCase):
         kind = list[typing.Annotated[Text | Image, pydantic.Field(discriminator="type")]]
         parts = [{"type": "text", "text": "a"}, {"type": "image", "image": {"url": "b"}}]
         self.assertEqual(after_hold(kind, [part | {"note": 1} for part in parts], dropped={"note"}), parts)
+        parts[1]["image"]["note"] = "mine"
+        self.assertEqual(after_hold(kind, [parts[1] | {"note": 1}], dropped={"Image.note"}), parts[1:])
 
     def test_so_it_is_by_a_model_that_forbids_unknown_fields(self):
         class Strict(pydantic.BaseModel, extra="forbid"):

@@ -168,6 +168,19 @@ type Places[T] = list[T | Places[T]]
         order = names["Order"]().model_copy(update={"aliased": ({"city": "Ulm"},)})
         self.assertEqual(codec.copy_change(order).aliased, [{"city": "Ulm"}])
 
+    @unittest.skipIf(sys.version_info < (3, 12), "pydantic 2 needs a later TypedDict")
+    def test_nor_does_a_generic_typed_dict(self):
+        kind = typing.TypeVar("kind")
+
+        class Address(typing.TypedDict):
+            city: str
+
+        class Box(typing.TypedDict, typing.Generic[kind]):
+            content: kind
+
+        with self.assertRaisesRegex(ValueError, "zip"):
+            codec_of(Box[Address], True).copy_change({"content": {"city": "Ulm", "zip": "89073"}})
+
     def test_an_unknown_field_is_dropped_unless_the_model_allows_it(self):
         for kind, is_kept in (Game, False), (Open, True):
             codec = codec_of(kind, True)

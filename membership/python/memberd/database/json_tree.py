@@ -79,12 +79,13 @@ def tree_of(value: Any, annotation: Any, written: Any, stored: Any = None, store
             node.unknown = {name: one for name, one in stored.items() if name not in written and name not in declared}
         if node.unknown:
             node.unset = {key for key in keys_with_defaults(value) if key in written and key not in stored}
-        sources = sources_of_keys(written, stored)
+        sources = sources_of_keys(written, stored, parts)
     elif isinstance(written, list):
         items = list(value) if isinstance(value, SEQUENCES + SETS) and len(value) == len(written) else []
         parts = {index: (item, annotation) for index, item in enumerate(items) if agrees(item, written[index])}
         paths = paths_of_texts(parts, written) if stored else set()
-        lists = ([opened_at(opened(item), paths) for item in one] for one in (written, stored))
+        comparable = with_written_keys(stored, parts, written)
+        lists = ([opened_at(opened(item), paths) for item in one] for one in (written, comparable))
         sources, node.rivals = sources_of_items(*lists)
     for step, child in steps_of(written):
         part, kind = parts.get(step, (MISSING, annotation))
@@ -94,6 +95,25 @@ def tree_of(value: Any, annotation: Any, written: Any, stored: Any = None, store
                 part, kind, child, None if source is None else stored[source], (*stored_at, source)
             )
     return node
+
+
+def with_written_keys(stored: list[Any], parts: dict[Any, Any], written: list[Any]) -> list[Any]:
+    """The stored items, with the written key in place of an alias. Otherwise that field couldn't tell them apart."""
+    samples = {item.__class__: written[index] for index, (item, _) in parts.items() if isinstance(written[index], dict)}
+    keys = {
+        alias: key
+        for kind, sample in samples.items()
+        for field in (fields_of(kind) or {}).values()
+        for key in sample.keys() & field.names
+        for alias in field.inputs
+        if not any(alias in one for one in samples.values())
+    }
+    return [
+        {keys[key] if key in keys and keys[key] not in item else key: one for key, one in item.items()}
+        if keys and isinstance(item, dict)
+        else item
+        for item in stored
+    ]
 
 
 def paths_of_texts(parts: dict[Any, Any], written: list[Any]) -> set[Path]:
@@ -179,12 +199,18 @@ def agrees(item: Any, written: Any) -> bool:
     )
 
 
-def sources_of_keys(written: dict[str, Any], stored: dict[str, Any]) -> dict[str, str]:
+def sources_of_keys(written: dict[str, Any], stored: dict[str, Any], parts: dict[Any, Any]) -> dict[str, str]:
     """The stored key of each written one. An alias or a validator may have renamed it."""
     sources = {key: key for key in written if key in stored}
-    added = {key: opened(one) for key, one in written.items() if key not in stored and is_container(opened(one))}
-    missing = {key: opened(one) for key, one in stored.items() if key not in written}
-    return sources | Unpaired(missing).take_most_alike(added) if added and missing else sources
+    added = {key: one for key, one in written.items() if key not in stored and is_container(one)}
+    missing = {key: one for key, one in stored.items() if key not in written}
+    if added and missing:
+        sources |= Unpaired(missing).take_most_alike(added)
+    # An ordinary string may look like JSON too. So only Json fields are opened, and they choose last.
+    texts = {key for key, (part, _) in parts.items() if isinstance(written.get(key), str) and has_parts(part)}
+    added = {key: opened(one) for key, one in written.items() if key in texts and key not in stored}
+    missing = {key: opened(one) for key, one in missing.items() if added and key not in sources.values()}
+    return sources | Unpaired(missing).take_most_alike(added) if missing else sources
 
 
 class Unpaired:

@@ -60,6 +60,8 @@ class Part(NamedTuple):
         annotation = self.annotation
         for kind in filter(is_typed_dict, classes_in(annotation)) if isinstance(self.value, Mapping) else ():
             annotation = hints_of(kind).get(name, annotation)
+            if getattr(kind, "__parameters__", ()) and Any in classes_in(annotation):
+                annotation = typing.Union[annotation, self.annotation]  # noqa: UP007 (The latter has the arguments.)
         return self._replace(
             value=value,
             annotation=annotation,

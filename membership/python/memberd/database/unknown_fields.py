@@ -103,7 +103,7 @@ class UnknownFields:
         names = {label.rpartition(".")[2] for label in self._dropped}
         try:
             stored = row = json.loads(text)
-            places = {path_in(stored, one["loc"]) for one in error.errors() if names.intersection(one["loc"][-1:])}
+            places = places_in(stored, [one for one in error.errors() if names.intersection(one["loc"][-1:])])
             for place in sorted(places, key=len, reverse=True):
                 row = with_field(row, place[:-1], place[-1], MISSING)
             value = self._decode(compact(row))
@@ -168,16 +168,25 @@ def variants_of(stored: Any, node: Node, name: str) -> Iterator[str]:
     yield compact(with_field(stored, node.stored_at, name, other))
 
 
-def path_in(document: Any, location: Path) -> Path:
-    """The location of pydantic's error also has steps that JSON lacks, such as the tag of a union.
+def places_in(document: Any, errors: list[Any]) -> set[Path]:
+    """Of pydantic's errors. Where a location has several readings, the refused value and the other errors decide."""
+    places: set[Path] = set()
+    for error in sorted(errors, key=lambda one: len(one["loc"]), reverse=True):
+        paths = [path for path, value in readings_of(document, error["loc"]) if error.get("input", value) == value]
+        places.update([path for path in paths if path not in places][:1])
+    return places
 
-    A tag may equal a key, so a step counts only if the last one can be reached from there. Otherwise the path is empty.
-    """
+
+def readings_of(document: Any, location: Path) -> Iterator[tuple[Path, Any]]:
+    """Each path, with its value. A location also has steps that JSON lacks, such as a tag, which may equal a key."""
     parts = dict(steps_of(opened(document)))
     for index, step in enumerate(location, start=1):
-        if step in parts and ((rest := path_in(parts[step], location[index:])) or index == len(location)):
-            return step, *rest
-    return ()
+        if step in parts:
+            inner = readings_of(parts[step], location[index:]) if location[index:] else [((), parts[step])]
+            found = [((step, *rest), value) for rest, value in inner]
+            yield from found
+            if found and step not in parts.values():  # It is no tag.
+                return
 
 
 def with_field(document: Any, path: Path, name: str, value: Any) -> Any:
