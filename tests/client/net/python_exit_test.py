@@ -101,6 +101,15 @@ if __name__ == "__main__": in_worker({!r}, work)
                     self.run_program(program(call, end, method))
         self.assert_all_were_orderly(but=crashes)
 
+    def test_a_worker_does_not_take_the_ctrl_c_of_its_parent_for_its_own(self):
+        self.run_program("""
+import memberd
+def work(): memberd.connect().serve(service, 0); sys.exit(3)
+try: raise KeyboardInterrupt
+except KeyboardInterrupt: in_worker("fork", work)
+""")
+        self.assert_all_were_orderly(but=[self.programs])
+
     def test_local_variables_are_freed_when_their_function_returns(self):
         for call in "serve", "keep":
             start = f"import memberd\ndef start(): local = Local(); memberd.connect().{call}(service, 0)\n"

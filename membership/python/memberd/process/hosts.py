@@ -17,7 +17,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable
-from types import FrameType
+from types import CodeType, FrameType
 from typing import NamedTuple
 
 from .bytecode import has_only_exited_since, has_returned, has_returned_success, name_called_for_exit
@@ -133,8 +133,10 @@ def watch_for_ctrl_c_in_worker() -> None:
     """
     if sys.version_info >= (3, 12):
 
-        def on_call(*_: object) -> None:
-            if isinstance(sys.exception(), KeyboardInterrupt):
+        def on_call(code: CodeType, *_: object) -> None:
+            error = sys.exception()  # After a fork, it may be one that the parent is handling.
+            caught = error.__traceback__ if isinstance(error, KeyboardInterrupt) else None
+            if caught and caught.tb_frame.f_code is code:
                 interrupted_workers.add(os.getpid())
 
         monitoring = sys.monitoring
@@ -172,7 +174,8 @@ def has_exited_with_success(script: FrameType, seen: Sighting) -> bool:
 def is_exit_orderly() -> bool:
     """For an exit handler: True if the program certainly ends by Ctrl-C, or with the exit code 0."""
     # sys.exception() is for the multiprocessing of Python 3.11, which also has no sys.last_exc.
-    error = sys.exception() or getattr(sys, "last_exc", None) or getattr(sys, "last_value", None)
+    handled = sys.exception() if sys.version_info < (3, 12) else None  # Later, it can be that of a worker's parent.
+    error = handled or getattr(sys, "last_exc", None) or getattr(sys, "last_value", None)
     if isinstance(error, KeyboardInterrupt) or os.getpid() in interrupted_workers:
         return True
     if os.getpid() in verdicts:
