@@ -95,6 +95,7 @@ class S3Store final : public StoreClient {
     Status read() {
         known_.reset();
         const ObjectReply reply = storage_.ask({"GET", name_}, limit());
+        is_refused_ = reply.is_refused();
         // A lagging replica of the storage can report an existing object as missing. memberd never
         // removes the object, so it believes that only on the second report.
         if (reply.is_missing() && std::exchange(was_there_, false)) {
@@ -182,7 +183,7 @@ class S3Store final : public StoreClient {
     S3Client storage_;
     const std::string name_;
     std::optional<Content> known_;
-    bool is_refused_ = false;  // the write of the latest run()
+    bool is_refused_ = false;  // the latest request
     bool was_there_ = false;   // the object, when the storage last spoke of it
     int silent_count_ = 0;     // requests in a row without an answer
     std::atomic<bool> is_stopped_{false};
