@@ -9,6 +9,10 @@ set(CMAKE_CXX_SCAN_FOR_MODULES OFF)  # There are none, and a source that is scan
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
+# Clang 14 miscompiles the `if consteval` in libstdc++'s std::is_constant_evaluated(), so that fmt prints wrong numbers.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 15)
+  add_compile_options(-U__cpp_if_consteval -Wno-builtin-macro-redefined)
+endif()
 
 find_package(Threads REQUIRED)
 
