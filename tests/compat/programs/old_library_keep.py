@@ -1,6 +1,7 @@
 """Keeps 100 counters by key, in the folder that is its argument. For each line of input, adds 1 to those that it owns,
 and prints them."""
 
+import inspect
 import json
 import pathlib
 import sys
@@ -21,7 +22,8 @@ def forget(keys):
 
 
 cluster = memberd.connect()
-me = cluster.keep("counters", 0, give=give, forget=forget)
+upgrade_step = {"may_lose_writes": True} if "may_lose_writes" in inspect.signature(cluster.keep).parameters else {}
+me = cluster.keep("counters", 0, give=give, forget=forget, **upgrade_step)
 for _ in sys.stdin:
     counted = {}
     for key in map(str, range(100)):

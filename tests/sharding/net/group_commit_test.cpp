@@ -280,6 +280,9 @@ TEST_F(GroupCommit, ReadsThatWaitTogetherShareALoadThatBeganAfterThem) {
     open_gate(SaveEnd::Commits);
     EXPECT_EQ(first.get(), ChatLines());
     await_gate();
+    for (auto& one : later) {  // A thread that wakes only after this load would begin another.
+        EXPECT_EQ(one.wait_for(500ms), std::future_status::timeout);
+    }
     db.rows["slow to load"] = {{"other"}, 7};
     open_gate(SaveEnd::Commits);
 
