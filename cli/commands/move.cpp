@@ -325,16 +325,6 @@ int carry_out(Session& session,
         fmt::format("{} moved from {} to {} in {:.1f} s.\n", name, from, to, took));
 }
 
-bool may_hold(const failover::Entries& entries, const std::string& name) {
-    return std::ranges::any_of(entries, [&name](const auto& entry) {
-        const failover::LeaseRecord record = failover::parse_record(entry.second.value);
-        return failover::is_lease_key(entry.first) &&
-               record.member == failover::name_in_store(name) &&
-               (record.state == failover::RecordState::Held ||
-                record.state == failover::RecordState::Stuck);
-    });
-}
-
 // Removes the claims of those that --lost names, unless they are alive or may still hold a lease.
 // `expired` is a holder whose lease is known to be over. True if there were any.
 bool remove_lost_claims(Session& session,
@@ -342,7 +332,9 @@ bool remove_lost_claims(Session& session,
                         const std::string& lease_name,
                         const failover::Entries& entries,
                         const std::string& expired) {
-    const auto holds = [&entries](const std::string& name) { return may_hold(entries, name); };
+    const auto holds = [holders = units::find_holders(entries)](const std::string& name) {
+        return holders.contains(failover::name_in_store(name));
+    };
     if (expired.empty() && std::ranges::any_of(session.options().run.lost, holds)) {
         return false;  // The move was refused, and that refusal must show.
     }

@@ -50,18 +50,6 @@ bool is_still_used(const WritableDisk& disk) {
                                              &failover::Mount::path) > 0;
 }
 
-std::set<std::string> find_holders(const failover::Entries& entries) {
-    std::set<std::string> result;
-    for (const auto& [key, entry] : entries) {
-        const failover::LeaseRecord record = failover::parse_record(entry.value);
-        if (failover::is_lease_key(key) && (record.state == failover::RecordState::Held ||
-                                            record.state == failover::RecordState::Stuck)) {
-            result.insert(record.member);
-        }
-    }
-    return result;
-}
-
 // The newest revision of the leases' records. Nothing: a lease has a holder, or the service is off.
 std::optional<std::uint64_t> find_vacancy(const failover::Entries& entries) {
     if (entries.contains(failover::keys::kOff) || !find_holders(entries).empty()) {
@@ -163,6 +151,18 @@ std::string cleared_file(const std::string& permission) {
 
 std::string unclaimed_file(const std::string& permission, const std::string& disk) {
     return permission + "~unclaimed/" + disk;
+}
+
+std::set<std::string> find_holders(const failover::Entries& entries) {
+    std::set<std::string> result;
+    for (const auto& [key, entry] : entries) {
+        const failover::LeaseRecord record = failover::parse_record(entry.value);
+        if (failover::is_lease_key(key) && (record.state == failover::RecordState::Held ||
+                                            record.state == failover::RecordState::Stuck)) {
+            result.insert(record.member);
+        }
+    }
+    return result;
 }
 
 bool remove_claims(failover::StoreClient& store, const std::string& member) {
@@ -302,7 +302,7 @@ void DiskClaims::claim(Instant now) {
     });
 }
 
-// Bars come first, so that systemd never sees more cleared than before or afterwards.
+// Blocks single disks before it allows the service, so that systemd can mount none in between.
 Status DiskClaims::tell_systemd(const std::set<std::string>& unclaimed, bool is_refused) const {
     std::error_code error;
     if (is_refused) {
@@ -426,7 +426,8 @@ std::string LeftClaims::find_obstacle(Instant now,
     if (!is_known) {
         return vacancy_ ? "the lease store has not told whether another machine has its disk" : "";
     }
-    // A holder's claim bars no takeover, which fences it. Nor does any bar a term that has begun.
+    // The holder's own claim doesn't count, because a standby fences a silent holder. Once this
+    // machine holds the lease, no claim counts.
     const std::set<std::string> holders = find_holders(entries);
     const auto other = std::ranges::find_if(
         answer_->others, [&holders](const std::string& one) { return !holders.contains(one); });

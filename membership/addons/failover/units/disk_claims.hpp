@@ -8,7 +8,7 @@
 //
 // The supervisor makes the claims, and tells the watchdog's Runner by a file what may start.
 // systemd also starts a hot standby by itself, as at boot. So the units' drop-ins bar every start
-// until the supervisor has made a file in /run, and that of a single disk while it has another.
+// until the supervisor has made cleared_file(). unclaimed_file() then still bars a single disk.
 //
 // A holder applies a changed service file only after its term, so hot and cold machines may meet.
 // Then a hot standby mounts nothing beside a cold holder, and LeftClaims holds back a cold standby.
@@ -65,6 +65,9 @@ using DiskOwners = std::map<std::string, std::string>;  // members, by UUID
 inline std::string name_of_claims(const std::string& lease_name) {
     return lease_name + ":disks";
 }
+
+// The members that hold a lease, or are stuck with one, by their names in the store.
+std::set<std::string> find_holders(const failover::Entries& entries);
 
 // Removes the claims of a member that an operator has declared lost. False: it has none, or the
 // store doesn't answer. Blocks.
