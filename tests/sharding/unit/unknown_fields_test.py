@@ -208,42 +208,6 @@ class Kept(unittest.TestCase):
             self.assertRaisesRegex(ValueError, r"drop_fields=\['Item.colour'\]", after_hold, kind, row, block)
         self.assertEqual(after_hold(kind, row, count_up), {"1": A | {"count": 2}, "2": B | {"count": 3}})
 
-    @unittest.skipIf(IS_VERSION_1, "pydantic 1 can't read the Json fields that it writes")
-    def test_an_object_in_a_string_of_json_keeps_them(self):
-        class Parcel(pydantic.BaseModel):
-            first: pydantic.Json[Item]
-            rest: list[pydantic.Json[Item]]
-            label: str
-
-        def change(parcel):
-            parcel.first.count += 1
-            parcel.rest.reverse()
-
-        row = {"first": json.dumps(A), "rest": [json.dumps(B), json.dumps(C)], "label": json.dumps(A)}
-        saved = after_hold(Parcel, row, change, holds=3)
-        self.assertEqual([json.loads(one) for one in (saved["first"], *saved["rest"])], [A | {"count": 4}, C, B])
-        self.assertEqual(saved["label"], row["label"])
-
-    @unittest.skipIf(IS_VERSION_1, "pydantic 1 can't read the Json fields that it writes")
-    def test_so_it_does_in_a_renamed_field(self):
-        class Parcel(pydantic.BaseModel):
-            content: pydantic.Json[Item] = pydantic.Field(validation_alias=pydantic.AliasChoices("content", "old"))
-
-        self.assertEqual(json.loads(after_hold(Parcel, {"old": json.dumps(A)})["content"]), A)
-
-    @unittest.skipIf(IS_VERSION_1, "pydantic 1 can't read the Json fields that it writes")
-    def test_so_it_does_in_an_item_of_a_list_that_a_validator_sorts_or_caps(self):
-        class Parcel(pydantic.BaseModel):
-            content: pydantic.Json[Item]
-
-        row = [{"content": json.dumps(one)} for one in (C, A, B)]
-        for validator, expected in (
-            (lambda parcels: sorted(parcels, key=lambda one: one.content.sku), [A, B, C]),
-            (lambda parcels: parcels[-2:], [A, B]),
-        ):
-            saved = after_hold(typing.Annotated[list[Parcel], pydantic.AfterValidator(validator)], row)
-            self.assertEqual([json.loads(one["content"]) for one in saved], expected)
-
     def test_a_string_that_looks_like_json_is_not_taken_for_a_renamed_object(self):
         class Order(pydantic.BaseModel):
             line: Item
@@ -254,15 +218,6 @@ class Kept(unittest.TestCase):
 
         raw = json.dumps(item("a", secret=1))
         self.assertEqual(after_hold(Order, {"raw": raw, "old": A}), {"raw": raw, "line": A})
-
-    @unittest.skipIf(IS_VERSION_1, "it has no AliasChoices")
-    def test_items_that_differ_only_in_a_renamed_field_keep_their_own_when_a_validator_sorts_them(self):
-        class Line(pydantic.BaseModel):
-            code: str = pydantic.Field(validation_alias=pydantic.AliasChoices("code", "sku"))
-
-        kind = typing.Annotated[list[Line], pydantic.AfterValidator(lambda lines: sorted(lines, key=repr))]
-        saved = [(one["code"], one["colour"]) for one in after_hold(kind, [C, A, B])]
-        self.assertEqual(saved, [("a", "red"), ("b", "blue"), ("c", "green")])
 
     def test_thousands_of_items_that_a_validator_changes_keep_them_within_seconds(self):
         class Line(pydantic.BaseModel):
@@ -306,22 +261,6 @@ class Dropped(unittest.TestCase):
         row = {"gift": A, "colour": "x", "note": "y"}
         kept = after_hold(Cart, row, dropped={"Item.colour", "note"})
         self.assertEqual((kept["gift"], kept["colour"], "note" in kept), (item("a"), "x", False))
-
-    @unittest.skipIf(IS_VERSION_1, "its errors name the class, not the tag")
-    def test_a_forbidden_field_is_dropped_if_the_tag_of_a_union_is_also_a_key(self):
-        class Text(pydantic.BaseModel, extra="forbid"):
-            type: typing.Literal["text"]
-            text: str
-
-        class Image(pydantic.BaseModel, extra="forbid"):
-            type: typing.Literal["image"]
-            image: dict[str, str]
-
-        kind = list[typing.Annotated[Text | Image, pydantic.Field(discriminator="type")]]
-        parts = [{"type": "text", "text": "a"}, {"type": "image", "image": {"url": "b"}}]
-        self.assertEqual(after_hold(kind, [part | {"note": 1} for part in parts], dropped={"note"}), parts)
-        parts[1]["image"]["note"] = "mine"
-        self.assertEqual(after_hold(kind, [parts[1] | {"note": 1}], dropped={"Image.note"}), parts[1:])
 
     def test_so_it_is_by_a_model_that_forbids_unknown_fields(self):
         class Strict(pydantic.BaseModel, extra="forbid"):

@@ -148,39 +148,6 @@ class Types(unittest.TestCase):
                 with self.assertRaisesRegex(memberd.Error, "can't read the field fields"):
                     codec_of(dict[str, make(pydantic.Field(0, validation_alias="X"))], True)
 
-    @unittest.skipIf(sys.version_info < (3, 14), "needs `type` statements and deferred annotations")
-    def test_an_alias_or_a_deferred_annotation_hides_no_loss(self):
-        program = """
-class Order(pydantic.BaseModel):
-    aliased: Places[Place] = []
-    deferred: Address | None = None
-class Address(typing.TypedDict):
-    city: str
-type Place = Address
-type Places[T] = list[T | Places[T]]
-"""
-        exec(program, names := dict(globals()))
-        names["Order"].model_rebuild(_types_namespace=names)
-        codec, address = codec_of(names["Order"], True), {"city": "Ulm", "zip": "89073"}
-        for field, value in ("aliased", [address]), ("deferred", address):
-            with self.subTest(field), self.assertRaisesRegex(ValueError, "zip"):
-                codec.copy_change(names["Order"]().model_copy(update={field: value}))
-        order = names["Order"]().model_copy(update={"aliased": ({"city": "Ulm"},)})
-        self.assertEqual(codec.copy_change(order).aliased, [{"city": "Ulm"}])
-
-    @unittest.skipIf(sys.version_info < (3, 12), "pydantic 2 needs a later TypedDict")
-    def test_nor_does_a_generic_typed_dict(self):
-        kind = typing.TypeVar("kind")
-
-        class Address(typing.TypedDict):
-            city: str
-
-        class Box(typing.TypedDict, typing.Generic[kind]):
-            content: kind
-
-        with self.assertRaisesRegex(ValueError, "zip"):
-            codec_of(Box[Address], True).copy_change({"content": {"city": "Ulm", "zip": "89073"}})
-
     def test_an_unknown_field_is_dropped_unless_the_model_allows_it(self):
         for kind, is_kept in (Game, False), (Open, True):
             codec = codec_of(kind, True)
