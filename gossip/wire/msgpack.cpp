@@ -1,7 +1,6 @@
 #include "gossip/wire/msgpack.hpp"
 
 #include <algorithm>
-#include <array>
 #include <bit>
 
 #include <msgpack.hpp>
@@ -11,24 +10,8 @@
 namespace memberd::wire {
 namespace {
 
-constexpr std::uint8_t kFixintEnd = 0x80;
-constexpr std::uint8_t kFixarray = 0x90;
-constexpr std::uint8_t kFixstr = 0xa0;
-constexpr std::uint8_t kNil = 0xc0;
-constexpr std::uint8_t kNeverUsed = 0xc1;
-constexpr std::uint8_t kFalse = 0xc2;
-constexpr std::uint8_t kTrue = 0xc3;
-constexpr std::uint8_t kBin8 = 0xc4;
-constexpr std::uint8_t kExt8 = 0xc7;
 constexpr std::uint8_t kFloat32 = 0xca;
 constexpr std::uint8_t kFloat64 = 0xcb;
-constexpr std::uint8_t kUint8 = 0xcc;
-constexpr std::uint8_t kInt8 = 0xd0;
-constexpr std::uint8_t kFixext1 = 0xd4;
-constexpr std::uint8_t kStr8 = 0xd9;
-constexpr std::uint8_t kArray16 = 0xdc;
-constexpr std::uint8_t kMap16 = 0xde;
-constexpr std::uint8_t kNegativeFixint = 0xe0;
 
 // The byte length of the first character; 0 if it is a control character or invalid UTF-8.
 std::size_t plain_length(std::string_view text) {
@@ -70,191 +53,131 @@ std::string plain_text(std::string_view text, std::size_t max_bytes) {
     return plain;
 }
 
-Bytes Reader::pop_bytes(std::uint64_t bytes) {
-    if (!ok_ || bytes > left()) {
-        ok_ = false;
-        return {};
+enum class Reader::Type : std::uint8_t {
+    Other,
+    Nil,
+    Boolean,
+    Unsigned,
+    Text,
+    Binary,
+    Array
+};
+
+// Stops the parser at the first value, or at the header of an array or a map.
+struct Reader::FirstValue : msgpack::null_visitor {
+    Type type = Type::Other;
+    std::uint64_t number = 0;  // the value, the length or the count
+
+    bool stop_at(Type found, std::uint64_t value) {
+        type = found;
+        number = value;
+        return false;
     }
-    const auto taken = bytes_.subspan(position_, static_cast<std::size_t>(bytes));
-    position_ += taken.size();
-    return taken;
+
+    bool visit_nil() { return stop_at(Type::Nil, 0); }
+
+    bool visit_boolean(bool value) { return stop_at(Type::Boolean, value ? 1 : 0); }
+
+    bool visit_positive_integer(std::uint64_t value) { return stop_at(Type::Unsigned, value); }
+
+    bool visit_str(const char*, std::uint32_t size) { return stop_at(Type::Text, size); }
+
+    bool visit_bin(const char*, std::uint32_t size) { return stop_at(Type::Binary, size); }
+
+    bool start_array(std::uint32_t count) { return stop_at(Type::Array, count); }
+
+    bool start_map(std::uint32_t) { return stop_at(Type::Other, 0); }
+};
+
+namespace {
+
+// Receives the header that the packer writes for a value. Its first byte names the form.
+struct ShortestHeader {
+    std::uint8_t first = 0;
+    std::size_t size = 0;
+
+    void write(const char* bytes, std::size_t count) {
+        first = static_cast<std::uint8_t>(*bytes);
+        size = count;
+    }
+};
+
+struct DepthLimit : msgpack::null_visitor {
+    int depth = 0;
+
+    bool start_array(std::uint32_t count) { return ++depth <= kDepthMax || count == 0; }
+
+    bool start_map(std::uint32_t count) { return start_array(count); }
+
+    bool end_array() { return --depth >= 0; }
+
+    bool end_map() { return end_array(); }
+};
+
+}  // namespace
+
+template <Reader::Type type>
+std::optional<std::uint64_t> Reader::pop(std::uint64_t max) {
+    const Bytes rest = bytes_.subspan(position_);
+    FirstValue value;
+    msgpack::parse(reinterpret_cast<const char*>(rest.data()), rest.size(), value);
+    const auto size = static_cast<std::uint32_t>(value.number);
+    ShortestHeader header;
+    msgpack::packer<ShortestHeader> packer(header);
+    type == Type::Unsigned ? packer.pack_uint64(value.number)
+    : type == Type::Text   ? packer.pack_str(size)
+    : type == Type::Binary ? packer.pack_bin(size)
+    : type == Type::Array  ? packer.pack_array(size)
+    : type == Type::Nil    ? packer.pack_nil()
+                           : packer.pack(size != 0);
+    if (!ok_ || value.type != type || value.number > max || rest.front() != header.first) {
+        return std::nullopt;
+    }
+    position_ += header.size + (type == Type::Text || type == Type::Binary ? size : 0);
+    return value.number;
 }
 
-std::uint8_t Reader::byte() {
-    const Bytes taken = pop_bytes(1);
-    return taken.empty() ? std::uint8_t{0} : taken[0];
-}
-
-std::uint64_t Reader::big_endian(std::size_t bytes) {
-    std::uint64_t value = 0;
-    for (const std::uint8_t byte : pop_bytes(bytes)) {
-        value = value << 8U | byte;
-    }
-    return value;
-}
-
-std::uint64_t Reader::length(std::uint8_t head,
-                             std::uint8_t head_of_one_byte,
-                             std::uint64_t shorter) {
-    const auto step = static_cast<unsigned>(head - head_of_one_byte);
-    if (head < head_of_one_byte || step > 2) {
-        fail();
-        return 0;
-    }
-    const std::uint64_t value = big_endian(std::size_t{1} << step);
-    const std::uint64_t one_size_less = step == 0 ? 0 : step == 1 ? 0xff : 0xffff;
-    if (step > 0 ? value <= one_size_less : value < shorter) {
-        fail();
-    }
-    return value;
+template <Reader::Type type>
+std::uint64_t Reader::require(std::uint64_t max) {
+    const std::optional<std::uint64_t> number = pop<type>(max);
+    ok_ = number.has_value();
+    return number.value_or(0);
 }
 
 std::uint64_t Reader::unsigned_integer(std::uint64_t max) {
-    const std::uint8_t head = byte();
-    std::uint64_t value = head;
-    if (head >= kFixintEnd) {
-        if (head < kUint8 || head >= kInt8) {
-            fail();
-            return 0;
-        }
-        const auto step = static_cast<unsigned>(head - kUint8);
-        value = big_endian(std::size_t{1} << step);
-        constexpr std::array<std::uint64_t, 4> kLeast{0x80, 0x100, 0x1'0000, 0x1'0000'0000};
-        if (value < kLeast[step]) {
-            fail();
-        }
-    }
-    if (value > max) {
-        fail();
-    }
-    return ok_ ? value : 0;
+    return require<Type::Unsigned>(max);
 }
 
 bool Reader::boolean() {
-    const std::uint8_t head = byte();
-    if (head != kTrue && head != kFalse) {
-        fail();
-    }
-    return ok_ && head == kTrue;
+    return require<Type::Boolean>(1) != 0;
 }
 
 std::string_view Reader::text(std::size_t max_bytes) {
-    const std::uint8_t head = byte();
-    const bool fixed = head >= kFixstr && head < kNil;
-    const std::uint64_t bytes = fixed ? head - kFixstr : length(head, kStr8, 32);
-    if (bytes > max_bytes) {
-        fail();
-    }
-    const Bytes taken = pop_bytes(bytes);
-    const std::string_view text(reinterpret_cast<const char*>(taken.data()), taken.size());
-    if (!is_plain_text(text)) {
-        fail();
-    }
+    const std::size_t size = require<Type::Text>(max_bytes);
+    const Bytes bytes = since(position_ - size);
+    const std::string_view text(reinterpret_cast<const char*>(bytes.data()), bytes.size());
+    ok_ = ok_ && is_plain_text(text);
     return ok_ ? text : std::string_view{};
 }
 
 Bytes Reader::binary(std::size_t max_bytes) {
-    const std::uint64_t bytes = length(byte(), kBin8, 0);
-    if (bytes > max_bytes) {
-        fail();
-    }
-    return pop_bytes(bytes);
+    const std::size_t size = require<Type::Binary>(max_bytes);
+    return since(position_ - size);
 }
 
 std::uint32_t Reader::array(std::uint32_t max_count) {
-    const std::uint8_t head = byte();
-    std::uint64_t count = 0;
-    if (head >= kFixarray && head < kFixstr) {
-        count = head - kFixarray;
-    } else if (head == kArray16) {
-        count = big_endian(2);
-        if (count < 16) {
-            fail();
-        }
-    } else if (head == kArray16 + 1) {
-        count = big_endian(4);
-        if (count <= 0xffff) {
-            fail();
-        }
-    } else {
-        fail();
-    }
-    if (count > max_count) {
-        fail();
-    }
-    return ok_ ? static_cast<std::uint32_t>(count) : 0;
+    return static_cast<std::uint32_t>(require<Type::Array>(max_count));
 }
 
 bool Reader::nil() {
-    if (!ok_ || left() == 0 || bytes_[position_] != kNil) {
-        return false;
-    }
-    ++position_;
-    return true;
-}
-
-std::uint64_t Reader::skip_one() {
-    const std::uint8_t head = byte();
-    if (head < kFixintEnd || head >= kNegativeFixint || head == kNil || head == kFalse ||
-        head == kTrue) {
-        return 0;
-    }
-    if (head < kFixarray) {
-        return 2 * std::uint64_t{head & 0x0fU};
-    }
-    if (head < kFixstr) {
-        return head & 0x0fU;
-    }
-    if (head >= kMap16) {
-        return 2 * big_endian(head == kMap16 ? 2 : 4);
-    }
-    if (head >= kArray16) {
-        return big_endian(head == kArray16 ? 2 : 4);
-    }
-    if (head < kNil) {
-        pop_bytes(head & 0x1fU);
-    } else if (head == kNeverUsed) {
-        fail();
-    } else if (head < kExt8) {
-        pop_bytes(big_endian(std::size_t{1} << (head - kBin8)));
-    } else if (head < kFloat32) {
-        pop_bytes(big_endian(std::size_t{1} << (head - kExt8)) + 1);  // one more byte for the type
-    } else if (head < kUint8) {
-        pop_bytes(head == kFloat32 ? 4 : 8);
-    } else if (head < kFixext1) {
-        pop_bytes(std::uint64_t{1} << ((head - kUint8) % 4));  // unsigned and signed integers
-    } else if (head < kStr8) {
-        pop_bytes((std::uint64_t{1} << (head - kFixext1)) + 1);
-    } else {
-        pop_bytes(big_endian(std::size_t{1} << (head - kStr8)));
-    }
-    return 0;
+    return pop<Type::Nil>(0).has_value();
 }
 
 Bytes Reader::skip() {
     const std::size_t start = position_;
-    std::array<std::uint64_t, kDepthMax + 1> values_left{1};
-    std::size_t depth = 0;
-    while (ok_) {
-        if (values_left[depth] == 0) {
-            if (depth == 0) {
-                break;
-            }
-            --depth;
-            continue;
-        }
-        --values_left[depth];
-        const std::uint64_t inside = skip_one();
-        if (inside == 0) {
-            continue;
-        }
-        // Each MessagePack value takes a byte or more, so reject a count above the bytes left.
-        if (depth == kDepthMax || inside > left()) {
-            fail();
-            break;
-        }
-        values_left[++depth] = inside;
-    }
+    DepthLimit limit;
+    ok_ = ok_ && msgpack::parse(reinterpret_cast<const char*>(bytes_.data()), bytes_.size(),
+                                position_, limit);
     return ok_ ? since(start) : Bytes{};
 }
 

@@ -1,11 +1,13 @@
 // Reads and writes MessagePack for messages between members. Safe for bytes from unknown senders.
 //
-// Except in skip(), the reader accepts only the shortest form of each value. So equal values have
-// equal bytes, and members can compare hashes of bytes. It never allocates, throws or reads past
-// the end. After the first error, all further calls fail.
+// msgpack-c knows the format. This file adds one rule: except in skip(), the reader accepts a value
+// only in the form that the writer gives it, which is the shortest. So equal values have equal
+// bytes, and members can compare hashes of bytes. The reader works in place, and builds no tree by
+// the lengths that a sender claims. After the first error, all further calls fail.
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -54,16 +56,16 @@ class Reader {
     }
 
   private:
-    [[nodiscard]] std::size_t left() const { return bytes_.size() - position_; }
+    enum class Type : std::uint8_t;
+    struct FirstValue;
 
-    std::uint8_t byte();
-    std::uint64_t big_endian(std::size_t bytes);
-    Bytes pop_bytes(std::uint64_t bytes);
-    // Reads a length of one, two or four bytes after the first byte of a value. Fails if a shorter
-    // form would have been possible; `shorter` is the smallest length that needs this form.
-    std::uint64_t length(std::uint8_t head, std::uint8_t head_of_one_byte, std::uint64_t shorter);
-    // Skips one value without its elements. Returns the number of elements.
-    std::uint64_t skip_one();
+    // Reads a value of this type, and returns its number, length or count. If the next value has
+    // another type or form, or exceeds `max`, reads nothing.
+    template <Type type>
+    std::optional<std::uint64_t> pop(std::uint64_t max);
+    // The same, but any other value is an error, and gives 0.
+    template <Type type>
+    std::uint64_t require(std::uint64_t max);
 
     Bytes bytes_;
     std::size_t position_ = 0;

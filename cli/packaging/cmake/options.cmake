@@ -6,7 +6,8 @@ set(MEMBERD_GIVEN_FLAGS " ${CMAKE_CXX_FLAGS} ${CMAKE_CXX_FLAGS_${build_type}} ")
 if(MEMBERD_WERROR OR NOT CMAKE_BUILD_TYPE STREQUAL "Release")  # Warnings are for contributors, and their analyses take time.
   target_compile_options(memberd_options INTERFACE -Wall -Wextra -Wpedantic -Wconversion -Wshadow -Wnon-virtual-dtor)
 endif()
-target_compile_definitions(memberd_options INTERFACE MSGPACK_NO_BOOST MEMBERD_DOCUMENT_DECLARED)
+# With an embedded stack, each call of msgpack::parse() would allocate.
+target_compile_definitions(memberd_options INTERFACE MSGPACK_NO_BOOST MSGPACK_EMBED_STACK_SIZE=0 MEMBERD_DOCUMENT_DECLARED)
 target_include_directories(memberd_options INTERFACE ${PROJECT_SOURCE_DIR})
 if(NOT PROJECT_IS_TOP_LEVEL)
   target_compile_options(memberd_options INTERFACE -w)
