@@ -68,10 +68,11 @@ std::string_view to_string(ReplyStatus status) {
 }
 
 Result<Document> decode_document(MessageView bytes) {
-    if (!is_acceptable(bytes)) {
+    std::optional<Document> tree = tree_if_acceptable(bytes);
+    if (!tree) {
         return bad("not one MessagePack value within the limits of the local API");
     }
-    return tree_of_acceptable(bytes);
+    return *std::move(tree);
 }
 
 MessageBytes encode(const Request& request) {

@@ -32,6 +32,19 @@ TEST(MsgpackScan, AcceptsWhatTheLocalApiAllows) {
     EXPECT_EQ(*decode_document(pack(document)), document);
 }
 
+TEST(MsgpackScan, APositiveIntegerMayHaveASignedForm) {
+    std::uint64_t id = 0;
+
+    const auto request = decode_request(MessageBytes{0x94, 0xd0, 0x01, 0xd1, 0x00, 0x80, 0xa1, 'x',
+                                                     0x81, 0xa1, 'n', 0xd2, 0, 0, 0, 3},
+                                        id);
+
+    ASSERT_TRUE(request) << request.error().text;
+    EXPECT_EQ(id, 128U);
+    EXPECT_TRUE(request->arguments.at("n").is_number_unsigned());
+    EXPECT_FALSE(decode_request(MessageBytes{0x94, 0x01, 0xd0, 0xff, 0xa1, 'x', 0x80}, id));
+}
+
 TEST(MsgpackScan, RefusesEverythingButExactlyOneValue) {
     MessageBytes bytes = pack(Document{1, "two", {{"three", 3}}});
     for (std::size_t size = 0; size < bytes.size(); ++size) {
