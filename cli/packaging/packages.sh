@@ -5,7 +5,7 @@
 # Needed to build memberd and memberctl, and to run the quickstart.
 memberd_build_tools=(git cmake ninja-build pkg-config python3 libcli11-dev nlohmann-json3-dev)
 memberd_libraries=(libzmq3-dev cppzmq-dev libmsgpack-cxx-dev libspdlog-dev libtomlplusplus-dev libxxhash-dev libssl-dev
-    libevent-dev libcurl4-openssl-dev libsystemd-dev libhiredis-dev)
+    libevent-dev libcurl4-openssl-dev libsystemd-dev libhiredis-dev liblz4-dev)
 memberd_build_packages=(g++ "${memberd_build_tools[@]}" "${memberd_libraries[@]}")
 memberd_quickstart_packages=(python3-msgpack python3-xxhash python3-zmq) # for its subscriber, and that of the README
 # Needed to build the same for arm64. libevent-dev can be installed for one architecture only, so it stays the one of this machine.

@@ -21,7 +21,7 @@ IN_EVERY_MEMBER = [
     "libtomlplusplus-dev",
     "nlohmann-json3-dev",
 ]
-IN_AGENT = [*IN_EVERY_MEMBER, "libcli11-dev"]
+IN_AGENT = [*IN_EVERY_MEMBER, "libcli11-dev", "liblz4-dev"]
 IN_PACKAGE: dict[str, list[str]] = {
     "memberd": [*IN_AGENT, "libhiredis-dev"],
     "memberd-dev": [*IN_EVERY_MEMBER, "libzmq3-dev"],

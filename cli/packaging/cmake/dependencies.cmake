@@ -69,6 +69,10 @@ if(PROJECT_IS_TOP_LEVEL)
   # hiredis is static: Debian 13 lacks the shared library of Debian 12, whose packages must install there.
   find_library(MEMBERD_HIREDIS NAMES libhiredis.a hiredis)
   memberd_require(libhiredis-dev MEMBERD_HIREDIS)
+  # LZ4 is static too, so that the wheel needs no further shared library.
+  find_library(MEMBERD_LZ4 NAMES liblz4.a lz4)
+  memberd_require(liblz4-dev MEMBERD_LZ4)
+  memberd_require_header(liblz4-dev lz4.h)
 endif()
 
 if(missing_packages)

@@ -1,9 +1,10 @@
 // Delta compression for the events that the history has in memory.
 //
 // Each event carries its whole member, 1.7 KiB with six instances, but differs from that member's
-// earlier events in a few fields. So most events are stored as edits of an earlier one, their base.
-// A base is always a whole event, so unpacking follows no chain, and the history may drop events in
-// any order. This form never leaves the process.
+// earlier events in a few fields. So most events are stored as edits of an earlier one, their base:
+// LZ4 compresses them with the base as its dictionary. A base is always a whole event, so unpacking
+// follows no chain, and the history may drop events in any order. This form never leaves the
+// process.
 #pragma once
 
 #include <array>

@@ -21,6 +21,7 @@ COMPILED_IN = {
     "CLI": "libcli11-dev",
     "fmt": "libfmt-dev",
     "hiredis": "libhiredis-dev",
+    "lz4.h": "liblz4-dev",
     "msgpack": "libmsgpack-cxx-dev",
     "msgpack.hpp": "libmsgpack-cxx-dev",
     "nlohmann": "nlohmann-json3-dev",
