@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <array>
+#include <clocale>
 #include <cstdint>
+#include <cwchar>
 
 #include "membership/msgpack_scan.hpp"
 
@@ -17,39 +19,16 @@ struct Range {
     std::uint32_t last;
 };
 
-// Blocks of characters that take two columns.
-constexpr std::array kWide{
-    Range{0x1100, 0x115F},    // Hangul Jamo
-    Range{0x2E80, 0x303E},    // CJK radicals and punctuation
-    Range{0x3041, 0xA4CF},    // Kana to Yi
-    Range{0xAC00, 0xD7A3},    // Hangul syllables
-    Range{0xF900, 0xFAFF},    // CJK compatibility ideographs
-    Range{0xFE30, 0xFE6F},    // CJK compatibility forms
-    Range{0xFF00, 0xFF60},    // Fullwidth forms
-    Range{0xFFE0, 0xFFE6},    // Fullwidth signs
-    Range{0x1F300, 0x1FAFF},  // Pictographs
-    Range{0x20000, 0x3FFFD},  // CJK extensions
-};
-constexpr std::array kCombining{
-    Range{0x0300, 0x036F},
-    Range{0x200B, 0x200D},
-    Range{0x20D0, 0x20FF},
-    Range{0xFE00, 0xFE0F},
-};
 // Control characters, line separators, and marks that change the writing direction.
 constexpr std::array kUnsafe{
     Range{0x0000, 0x001F}, Range{0x007F, 0x009F}, Range{0x200E, 0x200F},
     Range{0x2028, 0x202E}, Range{0x2060, 0x206F}, Range{0xFEFF, 0xFEFF},
 };
 
-template <std::size_t size>
-bool is_in(const std::array<Range, size>& ranges, std::uint32_t code_point) {
-    for (const Range& range : ranges) {
-        if (code_point <= range.last) {  // The ranges are sorted.
-            return code_point >= range.first;
-        }
-    }
-    return false;
+bool is_unsafe(std::uint32_t code_point) {
+    return std::any_of(kUnsafe.begin(), kUnsafe.end(), [code_point](const Range& range) {
+        return code_point >= range.first && code_point <= range.last;
+    });
 }
 
 struct Character {
@@ -77,11 +56,14 @@ Character first_of(std::string_view text) {
     return {code_point, size, true};
 }
 
+// wcwidth() needs a locale of UTF-8, whichever the user has. A character that it doesn't know takes
+// one column.
 std::size_t columns_of(const Character& character) {
-    if (is_in(kCombining, character.code_point)) {
-        return 0;
-    }
-    return is_in(kWide, character.code_point) ? 2 : 1;
+    static const locale_t utf8 = ::newlocale(LC_CTYPE_MASK, "C.UTF-8", nullptr);
+    const locale_t before = ::uselocale(utf8);
+    const int columns = character.valid ? ::wcwidth(static_cast<wchar_t>(character.code_point)) : 1;
+    ::uselocale(before);
+    return columns < 0 ? 1 : static_cast<std::size_t>(columns);
 }
 
 // Such text needs no decoding: each byte is safe, and takes one column.
@@ -100,7 +82,7 @@ std::string printable(std::string_view text) {
     result.reserve(text.size());
     while (!text.empty()) {
         const Character character = first_of(text);
-        if (character.valid && !is_in(kUnsafe, character.code_point)) {
+        if (character.valid && !is_unsafe(character.code_point)) {
             result += text.substr(0, character.size);
         } else {
             result += kReplacement;

@@ -2,71 +2,41 @@
 
 #include <array>
 #include <cstdio>
+#include <cstring>
 
 #include "detector/base/number.hpp"
 
 namespace memberd {
 namespace {
 
-// Reads exactly `digits` decimal digits and removes them from the text.
-std::optional<int> take_digits(std::string_view& text, std::size_t digits) {
-    const auto value = parse_number<std::uint16_t>(text.substr(0, digits));
-    if (!value || text.size() < digits) {
-        return std::nullopt;
-    }
-    text.remove_prefix(digits);
-    return *value;
+struct WrittenTime {
+    std::tm fields{};
+    std::chrono::microseconds fraction{};
+    std::string rest;  // what follows, such as a zone
+};
+
+std::chrono::year_month_day date_of(const std::tm& fields) {
+    return std::chrono::year(fields.tm_year + 1900) / (fields.tm_mon + 1) / fields.tm_mday;
 }
 
-bool take_one_of(std::string_view& text, std::string_view any_of) {
-    if (text.empty() || !any_of.contains(text.front())) {
-        return false;
-    }
-    text.remove_prefix(1);
-    return true;
-}
-
-// Reads the fraction of a second, if there is one. Ignores digits after the sixth.
-std::optional<std::chrono::microseconds> take_fraction(std::string_view& text) {
-    if (!take_one_of(text, ".")) {
-        return std::chrono::microseconds{0};
-    }
-    std::int64_t value = 0;
-    std::size_t digits = 0;
-    for (; !text.empty() && text.front() >= '0' && text.front() <= '9'; ++digits) {
-        if (digits < 6) {
-            value = value * 10 + (text.front() - '0');
-        }
-        text.remove_prefix(1);
-    }
-    if (digits == 0) {
+// Reads the start of the text. What the format lacks comes from `fields`. strptime() knows no
+// fraction of a second, and would take 26-01-02 for a day of the year 26, or accept February 30.
+std::optional<WrittenTime> read_time(std::string text, const char* format, std::tm fields) {
+    std::ranges::replace(text, 't', 'T');
+    std::ranges::replace(text, 'z', 'Z');
+    const char* const end = ::strptime(text.c_str(), format, &fields);
+    const bool has_short_year = std::string_view(format).starts_with("%F") && text.find('-') != 4;
+    if (end == nullptr || has_short_year || !date_of(fields).ok()) {
         return std::nullopt;
     }
-    for (; digits < 6; ++digits) {
-        value *= 10;
+    WrittenTime time{fields, {}, text.substr(static_cast<std::size_t>(end - text.c_str()))};
+    const std::size_t digits = *end == '.' ? std::strspn(end + 1, "0123456789") : 0;
+    if (digits > 0 && std::string_view(format).ends_with("%T")) {
+        const std::string microseconds = (time.rest.substr(1, digits) + "00000").substr(0, 6);
+        time.fraction = std::chrono::microseconds(parse_number<int>(microseconds).value_or(0));
+        time.rest.erase(0, 1 + digits);
     }
-    return std::chrono::microseconds{value};
-}
-
-// Reads "Z" or "+hh:mm". Returns what to subtract to get UTC.
-std::optional<std::chrono::minutes> take_offset(std::string_view& text) {
-    if (take_one_of(text, "Zz")) {
-        return std::chrono::minutes{0};
-    }
-    const bool west = !text.empty() && text.front() == '-';
-    if (!take_one_of(text, "+-")) {
-        return std::nullopt;
-    }
-    const auto hour = take_digits(text, 2);
-    if (!hour || !take_one_of(text, ":")) {
-        return std::nullopt;
-    }
-    const auto minute = take_digits(text, 2);
-    if (!minute || *hour > 23 || *minute > 59) {
-        return std::nullopt;
-    }
-    const std::chrono::minutes offset = std::chrono::hours{*hour} + std::chrono::minutes{*minute};
-    return west ? -offset : offset;
+    return time;
 }
 
 }  // namespace
@@ -82,68 +52,37 @@ std::tm in_local_zone(WallTime time) {
 }
 
 std::optional<WallTime> parse_time(std::string_view text) {
-    const auto year = take_digits(text, 4);
-    const auto month = year && take_one_of(text, "-") ? take_digits(text, 2) : std::nullopt;
-    const auto day = month && take_one_of(text, "-") ? take_digits(text, 2) : std::nullopt;
-    const auto hour = day && take_one_of(text, "Tt ") ? take_digits(text, 2) : std::nullopt;
-    const auto minute = hour && take_one_of(text, ":") ? take_digits(text, 2) : std::nullopt;
-    const auto second = minute && take_one_of(text, ":") ? take_digits(text, 2) : std::nullopt;
-    const auto fraction = second ? take_fraction(text) : std::nullopt;
-    const auto offset = fraction ? take_offset(text) : std::nullopt;
-    if (!offset || !text.empty()) {
-        return std::nullopt;
+    for (const char* const format : {"%FT%T", "%F %T"}) {
+        const std::optional<WrittenTime> time = read_time(std::string(text), format, {});
+        std::tm zone{};
+        if (time &&
+            ::strptime(time->rest.c_str(), "%z", &zone) == time->rest.c_str() + time->rest.size()) {
+            const std::tm& at = time->fields;
+            const long second = at.tm_hour * 3600L + at.tm_min * 60L + at.tm_sec - zone.tm_gmtoff;
+            return WallTime(std::chrono::sys_days(date_of(at))) + std::chrono::seconds(second) +
+                   time->fraction;
+        }
     }
-    const auto date = std::chrono::year{*year} / *month / *day;
-    if (!date.ok() || *hour > 23 || *minute > 59 || *second > 60) {
-        return std::nullopt;
-    }
-    return WallTime{std::chrono::sys_days{date}} + std::chrono::hours{*hour} +
-           std::chrono::minutes{*minute} + std::chrono::seconds{*second} + *fraction - *offset;
+    return std::nullopt;
 }
 
 std::optional<WallTime> parse_moment(std::string_view text, WallTime now) {
-    if (const auto exact = parse_time(text)) {
-        return exact;
-    }
-    std::tm when = in_local_zone(now);
-    const bool has_date = text.size() >= 10 && text[4] == '-';
-    if (has_date) {
-        const auto year = take_digits(text, 4);
-        const auto month = year && take_one_of(text, "-") ? take_digits(text, 2) : std::nullopt;
-        const auto day = month && take_one_of(text, "-") ? take_digits(text, 2) : std::nullopt;
-        if (!day || !(std::chrono::year{*year} / *month / *day).ok()) {
-            return std::nullopt;
+    std::tm midnight = in_local_zone(now);
+    midnight.tm_hour = midnight.tm_min = midnight.tm_sec = 0;
+    midnight.tm_isdst = -1;
+    for (const char* const format : {"%FT%T", "%F %T", "%FT%R", "%F %R", "%F", "%T", "%R"}) {
+        const std::optional<WrittenTime> time = read_time(std::string(text), format, midnight);
+        if (time && time->rest.empty()) {
+            const auto days_before = [&time](int days) {
+                std::tm fields = time->fields;
+                fields.tm_mday -= days;
+                return WallTime(std::chrono::seconds(std::mktime(&fields))) + time->fraction;
+            };
+            const bool was_yesterday = !text.contains('-') && days_before(0) > now;
+            return days_before(was_yesterday ? 1 : 0);
         }
-        when.tm_year = *year - 1900;
-        when.tm_mon = *month - 1;
-        when.tm_mday = *day;
     }
-    const bool is_midnight = has_date && text.empty();
-    if (!is_midnight && has_date && !take_one_of(text, "Tt ")) {
-        return std::nullopt;
-    }
-    const auto hour = is_midnight ? 0 : take_digits(text, 2);
-    const auto minute = is_midnight                      ? 0
-                        : hour && take_one_of(text, ":") ? take_digits(text, 2)
-                                                         : std::nullopt;
-    const auto second = minute && take_one_of(text, ":") ? take_digits(text, 2) : 0;
-    const auto fraction = take_fraction(text);
-    if (!minute || !second || !fraction || !text.empty() || *hour > 23 || *minute > 59 ||
-        *second > 60) {
-        return std::nullopt;
-    }
-    when.tm_hour = *hour;
-    when.tm_min = *minute;
-    when.tm_sec = *second;
-    const auto moment = [&when, &fraction] {
-        std::tm copy = when;
-        copy.tm_isdst = -1;
-        return WallTime{std::chrono::seconds{std::mktime(&copy)}} + *fraction;
-    };
-    if (!has_date && moment() > now) {
-        --when.tm_mday;  // It was yesterday.
-    }
-    return moment();
+    return parse_time(text);
 }
 
 WallTime wall_time_in(std::string_view text) {

@@ -100,6 +100,12 @@ TEST(CtlTable, DoesNotCountColourCodesAsWidth) {
               "\x1b[1;31mash\x1b[0m   0.1\n");
 }
 
+TEST(CtlTable, CountsTheColumnsThatATerminalGivesEachCharacter) {
+    EXPECT_EQ(width("東京"), 4U);
+    EXPECT_EQ(width("✅"), 2U);
+    EXPECT_EQ(width("ที่"), 1U);  // one Thai letter with two marks
+}
+
 TEST(CtlTable, ReplacesUnprintableCharacters) {
     Table table({{"NAME"}});
     table.add({{"a\x1b[31mb\nc"}});
