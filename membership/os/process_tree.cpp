@@ -3,7 +3,6 @@
 #include <array>
 #include <csignal>
 #include <dirent.h>
-#include <fcntl.h>
 #include <fstream>
 #include <map>
 #include <string>
@@ -11,32 +10,16 @@
 #include <unistd.h>
 
 #include "detector/base/number.hpp"
-#include "detector/base/owned_fd.hpp"
 #include "membership/base/classic_stream.hpp"
+#include "membership/os/process_stat.hpp"
 
 namespace memberd {
 namespace {
 
-// The parent of a process according to /proc, or 0.
-pid_t parent_of(pid_t pid) {
-    const OwnedFd file(
-        ::open(("/proc/" + std::to_string(pid) + "/stat").c_str(), O_RDONLY | O_CLOEXEC));
-    if (!file) {
-        return 0;
-    }
-    std::array<char, 512> bytes{};
-    const ssize_t size = ::read(file.get(), bytes.data(), bytes.size());
-    const std::string_view text(bytes.data(), size > 0 ? static_cast<std::size_t>(size) : 0);
-    // "PID (NAME) STATE PARENT ...", and NAME may contain anything.
-    const std::size_t name_end = text.rfind(')');
-    const bool has_parent = name_end != std::string_view::npos && name_end + 4 < text.size();
-    return has_parent ? leading_number<pid_t>(text.substr(name_end + 4)).value_or(0) : 0;
-}
-
 std::map<pid_t, pid_t> all_parents() {
     std::map<pid_t, pid_t> result;
     for (const pid_t pid : all_processes()) {
-        result[pid] = parent_of(pid);
+        result[pid] = stat_in_folder("/proc/" + std::to_string(pid)).value_or(ProcessStat()).parent;
     }
     return result;
 }

@@ -1,43 +1,15 @@
 #include "membership/os/service_owner.hpp"
 
-#include <array>
 #include <cerrno>
 #include <csignal>
-#include <cstdlib>
-#include <fcntl.h>
-#include <string>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "membership/os/process_stat.hpp"
+
 namespace memberd {
 namespace {
-
-constexpr std::uint64_t kEnded = UINT64_MAX;  // as a start time
-
-// Empty if the process can't be seen.
-std::string stat_of_process(pid_t pid) {
-    const OwnedFd file(
-        ::open(("/proc/" + std::to_string(pid) + "/stat").c_str(), O_RDONLY | O_CLOEXEC));
-    std::array<char, 1024> bytes{};
-    const ssize_t size = file ? ::read(file.get(), bytes.data(), bytes.size()) : 0;
-    return {bytes.data(), size > 0 ? static_cast<std::size_t>(size) : 0};
-}
-
-// The start time of a process, in clock ticks since the boot; 0 if it can't be seen, and kEnded for
-// a zombie. It is field 22 of `stat`, and field 3 is the state. Field 2 may contain blanks, so
-// count from its closing bracket.
-std::uint64_t start_of_process(pid_t pid) {
-    const std::string text = stat_of_process(pid);
-    std::size_t at = text.rfind(')');
-    if (at < text.size() && text.compare(at, 3, ") Z") == 0) {
-        return kEnded;
-    }
-    for (int field = 2; field < 22 && at != std::string::npos; ++field) {
-        at = text.find(' ', at + 1);
-    }
-    return at == std::string::npos ? 0 : std::strtoull(text.c_str() + at, nullptr, 10);
-}
 
 // Signal 0 finds a process even if /proc hides other users' processes, or no descriptor is free.
 bool exists(pid_t pid) {
@@ -47,8 +19,11 @@ bool exists(pid_t pid) {
 }  // namespace
 
 ServiceOwner owner_with(pid_t pid) {
-    const std::uint64_t started = exists(pid) ? start_of_process(pid) : kEnded;
-    return started == kEnded ? ServiceOwner{} : ServiceOwner{pid, started};
+    if (!exists(pid)) {
+        return {};
+    }
+    const ProcessStat stat = stat_of_process(pid).value_or(ProcessStat());
+    return stat.has_ended() ? ServiceOwner{} : ServiceOwner{pid, stat.started};
 }
 
 ServiceOwner owner_of(int connection) {
@@ -73,9 +48,7 @@ bool is_running(const ServiceOwner& owner) {
 }
 
 bool is_shown_as_stopped(const ServiceOwner& owner) {
-    const std::string text = stat_of_process(owner.pid);
-    const std::size_t at = text.rfind(')');
-    return at < text.size() && (text.compare(at, 3, ") T") == 0 || text.compare(at, 3, ") t") == 0);
+    return stat_of_process(owner.pid).value_or(ProcessStat()).is_stopped();
 }
 
 }  // namespace memberd

@@ -17,6 +17,7 @@
 #include <fmt/ranges.h>
 
 #include "membership/local_api/reason_codes.hpp"
+#include "membership/os/process_stat.hpp"
 #include "membership/os/process_tree.hpp"
 #include "membership/os/text_lines.hpp"
 
@@ -46,14 +47,6 @@ struct Survivor {
     std::set<std::string> waits = {};
 };
 
-// The words after the name in /proc/PID/stat, which begin with the state. A name may contain
-// anything.
-std::string words_of_stat(const std::string& folder) {
-    const std::string stat = first_line_of(folder + "/stat");
-    const std::size_t name_end = stat.rfind(") ");
-    return name_end == std::string::npos ? "" : stat.substr(name_end + 2);
-}
-
 // Identifies one wait of a thread, by the thread's id and its count of earlier waits.
 std::string wait_of(const std::filesystem::path& thread) {
     constexpr std::string_view kCount = "voluntary_ctxt_switches:";
@@ -71,7 +64,7 @@ std::optional<Survivor> survivor_with(pid_t pid) {
         return std::nullopt;
     }
     for (const std::filesystem::path& thread : files_in(folder + "/task")) {
-        const bool is_blocked = words_of_stat(thread).starts_with('D');
+        const bool is_blocked = stat_in_folder(thread).value_or(ProcessStat()).state == 'D';
         if (is_blocked) {
             result.waits.insert(wait_of(thread));
         }
@@ -96,33 +89,16 @@ std::string reason_of(const Survivor& survivor) {
 
 // A process's start time in ticks since boot, which tells it from a later one with the same pid.
 std::string start_of(pid_t pid) {
-    constexpr int kWordsBefore = 19;  // from the state on
-    std::istringstream words(words_of_stat(fmt::format("/proc/{}", pid)));
-    std::string word;
-    for (int i = 0; i <= kWordsBefore; ++i) {
-        word.clear();
-        words >> word;
-    }
-    return word;
+    const std::optional<ProcessStat> stat = stat_in_folder(fmt::format("/proc/{}", pid));
+    return stat ? std::to_string(stat->started) : "";
 }
 
-bool is_zombie(const std::string& stat) {
-    return stat.starts_with('Z') || stat.starts_with('X');
-}
-
-// Its first thread may have ended before the others.
 bool has_ended(pid_t pid, const std::string& start) {
     if (::kill(pid, 0) != 0 && errno == ESRCH) {
         return true;
     }
-    const std::string start_now = start_of(pid);
-    if (start_now != start) {
-        return !start_now.empty();  // Perhaps this user may not see it.
-    }
-    const auto threads = files_in(fmt::format("/proc/{}/task", pid));
-    return !threads.empty() && std::all_of(threads.begin(), threads.end(), [](const auto& thread) {
-        return is_zombie(words_of_stat(thread));
-    });
+    const std::optional<ProcessStat> stat = stat_of_process(pid);  // This user may not see it.
+    return stat && (stat->has_ended() || std::to_string(stat->started) != start);
 }
 
 // The addresses of all real network cards.
@@ -168,9 +144,8 @@ std::string left_behind_text(const std::vector<pid_t>& processes) {
     constexpr std::size_t kNamedMax = 3;
     std::vector<std::string> names;
     for (const pid_t pid : processes) {
-        const std::string stat = words_of_stat(fmt::format("/proc/{}", pid));
-        if (!stat.empty() && !is_zombie(stat)) {
-            names.push_back(fmt::format("{} ({})", process_name(pid), pid));
+        if (const auto stat = stat_of_process(pid); stat && !stat->has_ended()) {
+            names.push_back(fmt::format("{} ({})", stat->name, pid));
         }
     }
     if (names.empty()) {

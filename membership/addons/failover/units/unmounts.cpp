@@ -2,10 +2,10 @@
 
 #include <filesystem>
 #include <map>
-#include <sstream>
 #include <system_error>
 #include <utility>
 
+#include "membership/os/process_stat.hpp"
 #include "membership/os/text_lines.hpp"
 
 namespace memberd::units {
@@ -24,15 +24,10 @@ UnitProcess read_unit_process(const std::string& folder) {
     UnitProcess result;
     std::error_code ignored;
     result.program = std::filesystem::read_symlink(folder + "/exe", ignored).filename();
-    // "PID (NAME) STATE PARENT GROUP SESSION ...", and NAME may contain anything.
-    const std::string stat = text_of_file(folder + "/stat");
-    if (const std::size_t end = stat.rfind(')'); end != std::string::npos) {
-        const std::size_t begin = stat.find('(') + 1;
-        result.name = stat.substr(begin, end - begin);
-        std::istringstream words(stat.substr(end + 1));
-        std::string skipped;
-        words >> skipped >> result.parent >> skipped >> result.session;
-    }
+    const ProcessStat stat = stat_in_folder(folder).value_or(ProcessStat());
+    result.name = stat.name;
+    result.parent = stat.parent;
+    result.session = stat.session;
     return result;
 }
 
