@@ -1,10 +1,16 @@
 #include "cli/terminal/settings_file.hpp"
 
 #include <algorithm>
+#include <span>
+#include <sstream>
 #include <unistd.h>
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+
+#include "membership/config/toml_file.hpp"
+#include "membership/msgpack_scan.hpp"
+#include "membership/os/text_lines.hpp"
 
 namespace memberd::ctl {
 namespace {
@@ -24,79 +30,58 @@ Lines lines_of(std::string_view text) {
     return lines;
 }
 
-std::string_view without_blanks(std::string_view line) {
-    line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
-    return line;
+// True if the line is such a setting behind a '#', as in the example file.
+bool is_commented_out(const std::string& line, std::string_view name) {
+    const auto setting = parse_toml(line.starts_with('#') ? line.substr(1) : "", "");
+    return setting && setting->size() == 1 && setting_name(setting->begin()->first) == name;
 }
 
-// True for `name = ...`. The file may have `-` instead of `_` in names.
-bool sets(std::string_view line, std::string_view name) {
-    line = without_blanks(line);
-    if (line.size() <= name.size()) {
-        return false;
+std::string text_of(std::span<const std::string> lines) {
+    return fmt::format("{}", fmt::join(lines, ""));
+}
+
+// An empty `wanted` removes the setting. toml++ says which lines a setting has.
+std::string with_line(std::string_view toml, std::string_view name, const std::string& wanted) {
+    const Result<toml::table> document = parse_toml(toml, "");
+    if (!document) {
+        return std::string(toml);
     }
-    const bool is_same = std::equal(
-        name.begin(), name.end(), line.begin(),
-        [](char wanted, char found) { return wanted == found || (wanted == '_' && found == '-'); });
-    return is_same && without_blanks(line.substr(name.size())).starts_with('=');
-}
-
-bool is_comment(std::string_view line) {
-    return without_blanks(line).starts_with('#');
-}
-
-// How many brackets the line opens and doesn't close. Ignores those in texts and comments.
-int open_brackets(std::string_view line) {
-    int open = 0;
-    char quote = 0;
-    for (std::size_t i = 0; i < line.size(); ++i) {
-        const char c = line[i];
-        if (quote != 0) {
-            i += c == '\\' && quote == '"' ? 1 : 0;
-            quote = c == quote ? '\0' : quote;
-        } else if (c == '"' || c == '\'') {
-            quote = c;
-        } else if (c == '#') {
-            break;
-        } else {
-            open += c == '[' ? 1 : c == ']' ? -1 : 0;
+    Lines lines = lines_of(toml);
+    auto tables = lines.end();  // the first line that belongs to a table
+    for (const auto& [key, value] : *document) {
+        const auto first = lines.begin() + key.source().begin.line - 1;
+        if (trimmed(*first).starts_with('[')) {
+            tables = std::min(tables, first);
+        } else if (setting_name(key) == name) {
+            *lines.erase(first, lines.begin() + value.source().end.line - 1) = wanted;
+            return text_of(lines);
         }
     }
-    return open;
-}
-
-// The end of the value that begins on this line. A list may take several lines.
-Lines::iterator value_end(Lines::iterator line, Lines::iterator end) {
-    int open = 0;
-    do {
-        open += open_brackets(*line++);
-    } while (open > 0 && line != end);
-    return line;
-}
-
-// The first line that belongs to a table, with the comments above it.
-Lines::iterator first_table(Lines& lines) {
-    auto line = lines.begin();
-    while (line != lines.end() && !without_blanks(*line).starts_with('[')) {
-        line = value_end(line, lines.end());
+    while (tables != lines.end() && tables != lines.begin() &&
+           trimmed(*(tables - 1)).starts_with('#')) {
+        --tables;
     }
-    while (line != lines.end() && line != lines.begin() && is_comment(*(line - 1))) {
-        --line;
+    for (auto line = lines.begin(); line != tables && !wanted.empty(); ++line) {
+        // The text before the line is no TOML if the line lies inside a string or an array.
+        if (is_commented_out(*line, name) && parse_toml(text_of({lines.begin(), line}), "")) {
+            *line = wanted;
+            return text_of(lines);
+        }
     }
-    return line;
+    lines.insert(tables, wanted);
+    return text_of(lines);
 }
 
 }  // namespace
 
 std::string toml_text(std::string_view text) {
-    std::string quoted = "\"";
-    for (const char c : text) {
-        if (c == '"' || c == '\\') {
-            quoted += '\\';
-        }
-        quoted += c;
+    if (!local::is_utf8({reinterpret_cast<const std::uint8_t*>(text.data()), text.size()})) {
+        return fmt::format("\"{}\"", text);  // The parser refuses this. The formatter would guess.
     }
-    return quoted + '"';
+    std::ostringstream quoted;
+    quoted << toml::toml_formatter(toml::value<std::string>(text),
+                                   toml::format_flags::allow_unicode_strings);
+    return quoted.str();
 }
 
 std::string toml_list(const std::vector<std::string>& texts) {
@@ -106,35 +91,11 @@ std::string toml_list(const std::vector<std::string>& texts) {
 }
 
 std::string with_setting(std::string_view toml, std::string_view name, std::string_view value) {
-    Lines lines = lines_of(toml);
-    const std::string wanted = fmt::format("{} = {}\n", name, value);
-    const auto tables = first_table(lines);
-    auto found = std::find_if(lines.begin(), tables,
-                              [&](const std::string& line) { return sets(line, name); });
-    if (found != tables) {
-        *lines.erase(found, value_end(found, tables) - 1) = wanted;
-        return fmt::format("{}", fmt::join(lines, ""));
-    }
-    found = std::find_if(lines.begin(), tables, [&](const std::string& line) {
-        return line.starts_with('#') && sets(std::string_view(line).substr(1), name);
-    });
-    if (found != tables) {
-        *found = wanted;
-    } else {
-        lines.insert(tables, wanted);
-    }
-    return fmt::format("{}", fmt::join(lines, ""));
+    return with_line(toml, name, fmt::format("{} = {}\n", name, value));
 }
 
 std::string without_setting(std::string_view toml, std::string_view name) {
-    Lines lines = lines_of(toml);
-    const auto tables = first_table(lines);
-    const auto found = std::find_if(lines.begin(), tables,
-                                    [&](const std::string& line) { return sets(line, name); });
-    if (found != tables) {
-        lines.erase(found, value_end(found, tables));
-    }
-    return fmt::format("{}", fmt::join(lines, ""));
+    return with_line(toml, name, "");
 }
 
 Error with_hint_at_root(Error error) {

@@ -18,7 +18,7 @@ std::string toml_text(std::string_view text);
 std::string toml_list(const std::vector<std::string>& texts);
 
 // Sets a setting outside of tables. Takes the place of its present value, or of a line that is
-// commented out, or adds a line. `value` is TOML.
+// commented out, or adds a line. `value` is TOML. A text that is no TOML stays as it is.
 std::string with_setting(std::string_view toml, std::string_view name, std::string_view value);
 std::string without_setting(std::string_view toml, std::string_view name);
 

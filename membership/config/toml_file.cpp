@@ -4,42 +4,11 @@
 
 #include <fmt/format.h>
 
-#include "gossip/wire/msgpack.hpp"
-
 namespace memberd {
 namespace {
 
 // In TOML, every line after the header of a table belongs to that table.
 constexpr std::string_view kSettingsAboveTags = "a setting must stand above the line [tags]";
-
-Error encoding_error(const std::string& where, std::string_view encoding) {
-    return Error{ErrorCode::BadInput,
-                 fmt::format("{}: this is {}, and must be UTF-8: save the file in that encoding",
-                             where, encoding)};
-}
-
-// TOML is UTF-8. The parser's message about anything else would not help.
-Status check_encoding(std::string_view toml, const std::string& file) {
-    using namespace std::string_view_literals;
-    if (toml.starts_with("\xff\xfe"sv) || toml.starts_with("\xfe\xff"sv) ||
-        toml.substr(0, 2).contains('\0')) {
-        return encoding_error(file, "UTF-16");
-    }
-    if (toml.contains('\r') && !toml.contains('\n')) {
-        return Error{ErrorCode::BadInput,
-                     file + ": its lines end with CR alone: save the file with LF or CRLF"};
-    }
-    for (std::size_t line = 1; !toml.empty(); ++line) {
-        const std::size_t end = std::min(toml.find('\n'), toml.size() - 1) + 1;
-        std::string text(toml.substr(0, end));
-        std::erase_if(text, [](unsigned char c) { return c < 0x20 || c == 0x7f; });
-        if (!wire::is_plain_text(text)) {
-            return encoding_error(fmt::format("{}:{}", file, line), "perhaps Latin-1");
-        }
-        toml.remove_prefix(end);
-    }
-    return Status();
-}
 
 // The type of a value that is not what its setting needs. The value itself may be a secret.
 std::string_view type_name(const toml::node& value) {
@@ -55,9 +24,6 @@ std::string_view type_name(const toml::node& value) {
 }  // namespace
 
 Result<toml::table> parse_toml(std::string_view text, const std::string& file) {
-    if (const Status readable = check_encoding(text, file); !readable) {
-        return readable.error();
-    }
     try {
         return toml::parse(text, file);
     } catch (const toml::parse_error& error) {

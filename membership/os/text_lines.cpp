@@ -42,11 +42,13 @@ std::string text_of_file(const std::string& path) {
     return text ? *std::move(text) : "";
 }
 
-std::vector<TextLine> text_lines(std::string_view text) {
+std::string_view without_byte_order_mark(std::string_view text) {
     constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-    if (text.starts_with(kByteOrderMark)) {
-        text.remove_prefix(kByteOrderMark.size());
-    }
+    return text.substr(text.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
+}
+
+std::vector<TextLine> text_lines(std::string_view text) {
+    text = without_byte_order_mark(text);
     std::vector<TextLine> lines;
     for (std::size_t number = 1; !text.empty(); ++number) {
         const std::string_view line = text.substr(0, text.find_first_of("\r\n"));

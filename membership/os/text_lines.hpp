@@ -23,6 +23,8 @@ std::string text_of_file(const std::string& path);
 // The entries of a folder, in any order, as far as it can be read.
 std::vector<std::filesystem::path> files_in(const std::filesystem::path& folder);
 
+std::string_view without_byte_order_mark(std::string_view text);
+
 struct TextLine {
     std::size_t number = 0;  // from 1, as an editor counts
     std::string text;        // trimmed(), and never empty
@@ -30,6 +32,7 @@ struct TextLine {
 };
 
 // The lines that aren't blank. LF, CRLF and CR end a line. Leaves out a byte order mark.
+// Stored keys, passwords and lists of work items get their meaning from this rule and trimmed().
 std::vector<TextLine> text_lines(std::string_view text);
 
 // The same for a file. Empty if it can't be read.

@@ -37,6 +37,20 @@ TEST(SettingsFile, ChangesOneSettingAndLeavesTheRest) {
     EXPECT_EQ(with_setting("", "zone", "\"z\""), "zone = \"z\"\n");
 }
 
+TEST(SettingsFile, FindsASettingInEachSpellingOfToml) {
+    for (const std::string setting :
+         {"\"zone\" = \"west\"\r\n", " 'zone'='west'", "zone = \"\"\"\nwest\"\"\" # a\n"}) {
+        EXPECT_EQ(with_setting("# Ours.\n" + setting, "zone", "1"), "# Ours.\nzone = 1\n");
+    }
+}
+
+TEST(SettingsFile, TakesNoLineOfAStringForASettingOrATable) {
+    const std::string file = "tags.note = \"\"\"\nzone = 2\n#zone = 3\n[tags]\"\"\"\n";
+
+    EXPECT_EQ(with_setting(file, "zone", "1"), file + "zone = 1\n");
+    EXPECT_EQ(without_setting(file, "zone"), file);
+}
+
 TEST(SettingsFile, WritesWhatTheAgentReads) {
     const std::string name = "a \"b\" \\c]#";
     std::string file = with_setting("", "name", toml_text(name));
@@ -46,6 +60,7 @@ TEST(SettingsFile, WritesWhatTheAgentReads) {
     ASSERT_TRUE(options) << options.error().text;
     EXPECT_EQ(options->name, name + "2");
     EXPECT_EQ(options->join, (std::vector<std::string>{"a:1", "[::1]:2"}));
+    EXPECT_FALSE(parse_options(with_setting(file, "zone", toml_text("z\xfcrich")), "file"));
 }
 
 TEST(Setup, SaysWhatIsTrueNow) {

@@ -5,6 +5,7 @@
 
 #include "membership/config/words.hpp"
 #include "membership/local_api/reason_codes.hpp"
+#include "membership/os/text_lines.hpp"
 
 namespace memberd::checks {
 namespace {
@@ -38,8 +39,7 @@ std::string outcome_in(const std::string& reason) {
 }
 
 std::string summary_of_body(std::string_view body) {
-    constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-    body.remove_prefix(body.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
+    body = without_byte_order_mark(body);
     if (first_line_of_body(body).starts_with('<')) {
         const std::size_t tag_end = body.find('>', lower_case(std::string(body)).find("<title"));
         body = tag_end == std::string_view::npos ? "" : body.substr(tag_end + 1);
