@@ -79,9 +79,11 @@ Result<AgentConfig> read_config(const Flags& flags, const SystemDefaults& defaul
         return file.error();
     }
     AgentOptions given = flags.options;
-    if (!flags.lifeline) {  // A library has applied its own default port.
-        given.join = expand_seeds(given.join);
+    Result<std::vector<std::string>> seeds = read_seeds(given.join);
+    if (!seeds) {
+        return seeds.error();
     }
+    given.join = *std::move(seeds);
     auto config = make_config(merge(*file, given), defaults,
                               flags.lifeline ? kProgramWording : kAgentWording);
     if (!config) {

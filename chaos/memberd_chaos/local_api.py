@@ -1,6 +1,6 @@
 """Sends requests to an agent's control socket, as LOCAL_API.md specifies them.
 
-The wheel has no memberctl, and the Debian package no MessagePack for Python, so this uses the standard library alone.
+It uses the standard library alone, because the injector runs on a victim that has only python3.
 """
 
 from __future__ import annotations

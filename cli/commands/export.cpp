@@ -66,19 +66,6 @@ Result<std::vector<std::string>> default_seeds(Session& session, const Document&
     return seeds;
 }
 
-Result<std::vector<std::string>> named_seeds(const std::vector<std::string>& hosts) {
-    std::vector<std::string> seeds;
-    for (const std::string& host : split_seeds(hosts)) {
-        const auto parts = split_host_port(seeds.emplace_back(with_default_port(host)));
-        if (!parts || parts->host.empty() || parts->port == 0) {
-            return Error{
-                ErrorCode::BadInput,
-                fmt::format("a seed must be HOST or HOST:PORT, not '{}'", printable(host))};
-        }
-    }
-    return seeds;
-}
-
 Status read_store_files(ClusterExport& exported) {
     if (exported.store.empty()) {
         return {};
@@ -107,7 +94,7 @@ int run_export(Session& session) {
     if (!own) {
         return session.fail(own.error());
     }
-    const auto seeds = hosts.empty() ? default_seeds(session, own->info) : named_seeds(hosts);
+    const auto seeds = hosts.empty() ? default_seeds(session, own->info) : read_seeds(hosts);
     if (!seeds) {
         return session.fail(seeds.error());
     }

@@ -140,7 +140,8 @@ std::map<std::string, std::string*> files_of(failover::StoreAddress& address) {
 }
 
 Result<JoinSecret> secret_in_text(std::string text) {
-    std::erase(text, '\0');  // PowerShell redirects output as UTF-16.
+    // PowerShell redirects output as UTF-16, and FLEET_RULES.md promises to read that.
+    std::erase(text, '\0');
     if (text.contains(kExportBegin)) {
         const auto exported = find_export(text);
         return exported ? Result<JoinSecret>(JoinSecret{std::nullopt, *exported})

@@ -46,12 +46,6 @@ Error wrong(std::string text) {
     return {ErrorCode::BadInput, std::move(text)};
 }
 
-std::string read_text(const fs::path& file) {
-    constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
-    std::string result = text_of_file(file);
-    return result.starts_with(kByteOrderMark) ? result.substr(kByteOrderMark.size()) : result;
-}
-
 class Setup {
   public:
     explicit Setup(Session& session)
@@ -118,9 +112,11 @@ class Setup {
         invitation_ = std::move(secret->invitation);
         exported_ = std::move(secret->exported);
         if (!invitation_ && !exported_) {
-            for (const std::string& seed : split_seeds(wanted_.join)) {
-                seeds_.push_back(with_default_port(seed));
+            auto seeds = read_seeds(wanted_.join);
+            if (!seeds) {
+                return seeds.error();
             }
+            seeds_ = *std::move(seeds);
             return {};
         }
         const std::string cluster = invitation_ ? invitation_->cluster : exported_->cluster;
@@ -159,7 +155,7 @@ class Setup {
     Status read() {
         std::error_code error;
         fs::create_directories(folder_, error);
-        text_ = read_text(file_);
+        text_ = without_byte_order_mark(text_of_file(file_));
         const Result<AgentOptions> present = parse_options(text_, file_);
         if (!present) {
             return present.error();
@@ -357,7 +353,7 @@ class Setup {
     // The attempt is saved, so that a repeated command can redeem the invitation after a lost
     // answer.
     static Result<std::string> attempt_in(const fs::path& file) {
-        if (std::string known = read_text(file); !known.empty()) {
+        if (std::string known = text_of_file(file); !known.empty()) {
             return known;
         }
         const Result<ClusterKey> any = make_cluster_key();
@@ -478,7 +474,11 @@ class Setup {
     }
 
     Result<ClusterAnswer> ask_seeds() {
-        const AgentOptions settings = *parse_options(text_, file_);
+        const Result<AgentOptions> parsed = parse_options(text_, file_);
+        if (!parsed) {
+            return wrong("the new configuration would be wrong: " + parsed.error().text);
+        }
+        const AgentOptions& settings = *parsed;
         const Result<UsableKeys> keys =
             settings.keys ? load_usable_keys(*settings.keys) : Result<UsableKeys>(UsableKeys());
         if (!keys) {
@@ -495,8 +495,8 @@ class Setup {
         if (Status status = check(); !status) {
             return status;
         }
-        const std::string before = read_text(file_);
-        if (before == text_) {
+        const std::string before = text_of_file(file_);
+        if (without_byte_order_mark(before) == text_) {
             discard();
             return {};
         }

@@ -45,9 +45,7 @@ std::vector<OwnAddress> of_one_family(std::vector<OwnAddress> networks) {
 Error several_networks(std::span<const OwnAddress> networks) {
     std::vector<std::string> hosts;
     std::transform(networks.begin(), networks.end(), std::back_inserter(hosts),
-                   [](const OwnAddress& each) {
-                       return split_host_port(to_string(with_port(each.address, 1)))->host;
-                   });
+                   [](const OwnAddress& each) { return ip_text(each.address); });
     return Error{
         ErrorCode::BadInput,
         fmt::format(

@@ -8,6 +8,7 @@
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
 #include "membership/config/version.hpp"
+#include "membership/local_api/print_json.hpp"
 
 namespace memberd::ctl {
 
@@ -18,9 +19,7 @@ std::string versions_text(const Document& versions) {
             std::string name = key;
             std::replace(name.begin(), name.end(), '_', ' ');
             parts.push_back(name + ' ' +
-                            (value.is_string()
-                                 ? value.get<std::string>()
-                                 : value.dump(-1, ' ', false, Document::error_handler_t::replace)));
+                            (value.is_string() ? value.get<std::string>() : compact_json(value)));
         }
     }
     return joined_text(parts, ", ");

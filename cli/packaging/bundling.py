@@ -2,6 +2,7 @@
 
 The programs get copies of the shared libraries that a manylinux system need not have (PEP 600). Built on Debian 12,
 they then need only glibc 2.34 and the libstdc++ of GCC 11, as RHEL 9 has them, or bundle() fails: see OLDER_VERSIONS.
+auditwheel can't choose older symbol versions, and makes no tar file.
 
 Needs Debian with the programs' libraries, binutils for their architecture, and patchelf.
 """

@@ -71,14 +71,6 @@ std::string ephemeral_tag_text(std::string_view tag) {
     return count == 0 ? "" : duration_text(std::chrono::seconds(count));
 }
 
-std::string pretty_json(const Document& document) {
-    return document.dump(2, ' ', false, Document::error_handler_t::replace) + '\n';
-}
-
-std::string json_line(const Document& document) {
-    return document.dump(-1, ' ', false, Document::error_handler_t::replace) + '\n';
-}
-
 void JsonArray::add(Document element) {
     Document array;  // It gives the element its indentation.
     array.push_back(std::move(element));

@@ -10,6 +10,7 @@
 
 #include "cli/terminal/format.hpp"
 #include "membership/local_api/json_fields.hpp"
+#include "membership/local_api/print_json.hpp"
 
 namespace memberd::ctl {
 
@@ -37,13 +38,8 @@ std::string ephemeral_tag_text(std::string_view tag);
 // The configured weight of a member or an instance, as text. "-" if it has none.
 std::string weight_of(const Document& entry);
 
-// Format a document as JSON on several lines, or on one line, with a newline at the end. Never
-// fail: bytes that are not UTF-8 are replaced.
-std::string pretty_json(const Document& document);
-std::string json_line(const Document& document);
-
-// The same two texts for an array that is given one element at a time, because a Document of a long
-// one would take many times the memory of its text.
+// pretty_json() or json_line() for an array that is given one element at a time, because a Document
+// of a long one would take many times the memory of its text.
 class JsonArray {
   public:
     enum class Layout : std::uint8_t {

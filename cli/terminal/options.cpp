@@ -418,14 +418,12 @@ class Parser {
                 fmt::format("the id of a key has 8 hex digits, unlike '{}'", options_.keys.key_id));
         }
         // The agent takes only HOST:PORT, in every version.
-        options_.join.addresses = expand_seeds(options_.join.addresses);
-        for (const std::string& address : options_.join.addresses) {
-            const auto parts = split_host_port(address);
-            if (!parts || parts->host.empty() || parts->port == 0) {
-                return wrong_usage(fmt::format(
-                    "a seed must be HOST or HOST:PORT (IPv6 in brackets), not '{}'", address));
-            }
+        auto seeds = read_seeds(options_.join.addresses, kDefaultPort,
+                                options_.join.take_back ? SeedSource::Saved : SeedSource::Typed);
+        if (!seeds) {
+            return wrong_usage(seeds.error().text);
         }
+        options_.join.addresses = *std::move(seeds);
         return {};
     }
 

@@ -1,5 +1,6 @@
 // Formats tables for a terminal. A table is never wider than allowed, whatever its cells contain,
-// except for short texts that must stay whole.
+// except for short texts that must stay whole. Columns shrink by priority, and host names keep
+// their ends; libsmartcols has no such rules.
 //
 //     Table table({{.title = "NAME", .width_min = 8}, {.title = "PHI", .align = Align::Right}});
 //     table.add({{"ash"}, {"0.1"}});

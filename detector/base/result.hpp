@@ -1,5 +1,5 @@
 // The result of an operation that can fail because of bad input or the environment: a value or an
-// Error.
+// Error. Applications include it as C++20, which has no std::expected.
 //
 //     Result<Endpoint> parse(std::string_view text);
 //     const auto endpoint = parse(text);

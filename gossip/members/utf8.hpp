@@ -1,4 +1,6 @@
 // Validates UTF-8, for the wire protocol and the local API. Part of the client package.
+//
+// A library for these few lines would be a further package for each user of the client library.
 #pragma once
 
 #include <cstddef>

@@ -35,12 +35,20 @@ struct Endpoint {
 
 // "192.0.2.1:7747" or "[2001:db8::1]:7747", in the standard form of RFC 5952.
 std::string to_string(const Endpoint& endpoint);
+// "192.0.2.1" or "2001:db8::1".
+std::string ip_text(const Endpoint& endpoint);
 
 // As in messages: 16 bytes for the IP address, 2 for the port.
 inline constexpr std::size_t kEndpointBytes = 18;
 std::array<std::uint8_t, kEndpointBytes> to_bytes(const Endpoint& endpoint);
 // Requires kEndpointBytes bytes.
 Endpoint endpoint_of(std::span<const std::uint8_t> bytes);
+
+// Requires the 4 bytes of an IPv4 address, or the 16 of an IPv6 address.
+Endpoint endpoint_at_ip(std::span<const std::uint8_t> ip, std::uint16_t port = 0);
+
+// Reads "192.0.2.1" or "2001:db8::1".
+std::optional<Endpoint> parse_ip(std::string_view text, std::uint16_t port = 0);
 
 // Reads "192.0.2.1:7747" or "[2001:db8::1]:7747". Nothing for a host name, no port, or port 0.
 std::optional<Endpoint> parse_endpoint(std::string_view text);

@@ -55,22 +55,17 @@ SocketAddress socket_address(const Endpoint& endpoint) {
 }
 
 std::optional<Endpoint> endpoint_of(const sockaddr_storage& address) {
-    Endpoint endpoint;
     if (address.ss_family == AF_INET) {
         sockaddr_in v4{};
         std::memcpy(&v4, &address, sizeof v4);
-        endpoint.ip[10] = endpoint.ip[11] = 0xff;
-        std::memcpy(endpoint.ip.data() + 12, &v4.sin_addr, sizeof v4.sin_addr);
-        endpoint.port = ntohs(v4.sin_port);
-    } else if (address.ss_family == AF_INET6) {
-        sockaddr_in6 v6{};
-        std::memcpy(&v6, &address, sizeof v6);
-        std::memcpy(endpoint.ip.data(), &v6.sin6_addr, endpoint.ip.size());
-        endpoint.port = ntohs(v6.sin6_port);
-    } else {
-        return std::nullopt;
+        return endpoint_at_ip({reinterpret_cast<const std::uint8_t*>(&v4.sin_addr), 4},
+                              ntohs(v4.sin_port));
     }
-    return endpoint;
+    sockaddr_in6 v6{};
+    std::memcpy(&v6, &address, sizeof v6);
+    return address.ss_family == AF_INET6
+               ? std::optional(endpoint_at_ip(v6.sin6_addr.s6_addr, ntohs(v6.sin6_port)))
+               : std::nullopt;
 }
 
 std::optional<Endpoint> peer_of(int fd) {

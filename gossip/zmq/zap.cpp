@@ -64,8 +64,7 @@ std::string admission_source(ZapDomain domain, const std::string& address) {
         const std::string user_and_group = address.substr(0, address.rfind(':'));
         return user_and_group.substr(0, user_and_group.rfind(':'));
     }
-    const auto endpoint =
-        parse_endpoint((!address.contains(':') ? address : "[" + address + "]") + ":1");
+    const auto endpoint = parse_ip(address);
     if (!endpoint || endpoint->is_ipv4()) {
         return address;
     }

@@ -150,8 +150,7 @@ void drop_state_of_original(Stored& stored, const AgentConfig& config, spdlog::l
     // A clone misses none of its original's peers.
     state.saved_at_s = unix_seconds(os_wall_time());
     if (!is_own_address(*original)) {
-        remove_registrations_at(split_host_port(to_string(*original))->host,
-                                config.consul_register);
+        remove_registrations_at(ip_text(*original), config.consul_register);
     }
 }
 
@@ -195,7 +194,7 @@ Result<std::unique_ptr<ZmqTransport>> open_transport(Instant now,
         return Error{ErrorCode::Unavailable,
                      fmt::format("this machine has no address {}. If it has another one now, run "
                                  "memberctl setup",
-                                 split_host_port(to_string(config.bind))->host)};
+                                 ip_text(config.bind))};
     }
     // Report a port in use as a temporary error: an agent that is about to exit may still hold it.
     return transport || transport.error().code == ErrorCode::System

@@ -13,8 +13,10 @@
 #include "gossip/wire/messages.hpp"
 #include "gossip/wire/msgpack.hpp"
 #include "membership/config/duration.hpp"
+#include "membership/config/seed_spelling.hpp"
 #include "membership/config/setting_table.hpp"
 #include "membership/config/toml_file.hpp"
+#include "membership/config/url.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/os/own_addresses.hpp"
 #include "membership/os/resolver.hpp"
@@ -36,7 +38,7 @@ void warn(AgentConfig& config, const std::string& sentence) {
 
 // True for SCHEME://USER:PASSWORD@HOST.
 bool names_password(const std::string& url) {
-    const std::size_t at = url.rfind('@');
+    const std::size_t at = end_of_user(url);
     return at != std::string::npos && url.find(':', url.find("://") + 3) < at;
 }
 
@@ -67,9 +69,7 @@ Result<Endpoint> address_of(const std::string& setting,
     } else if (host == "localhost") {
         host = "127.0.0.1";
     }
-    const bool is_v6 = host.contains(':');
-    // The real port is set below. It may be 0 (any free port), which parse_endpoint() refuses.
-    auto endpoint = parse_endpoint((is_v6 ? "[" + host + "]" : host) + ":1");
+    auto endpoint = parse_ip(host);
     if (!endpoint) {
         const Addresses addresses = defaults.resolve(HostPort{host, 1});
         if (addresses && !addresses->empty()) {
@@ -77,7 +77,7 @@ Result<Endpoint> address_of(const std::string& setting,
         } else {
             missing = fmt::format("{} needs an address for {}: {}", setting, host,
                                   addresses ? "there is none" : addresses.error().text);
-            endpoint = parse_endpoint("127.0.0.1:1");
+            endpoint = parse_ip("127.0.0.1");
         }
     }
     endpoint->port = parts->port;
@@ -185,15 +185,13 @@ Status read_servers(const AgentOptions& options,
     return read_server("--consul", options.consul, defaults, is_public, config.consul);
 }
 
-Status read_seeds(const AgentOptions& options, AgentConfig& config) {
-    for (const std::string& text : options.join) {
-        auto seed = split_host_port(text);
-        if (!seed || seed->port == 0 || seed->host.empty() ||
-            seed->host.find_first_of(" \t\r\n") != std::string::npos) {
-            return bad(fmt::format("{} (IPv6 as [HOST]:PORT), not \"{}\"", config.wording.seed_rule,
-                                   text));
-        }
-        config.seeds.push_back(*std::move(seed));
+Status add_seeds(const AgentOptions& options, AgentConfig& config) {
+    const auto seeds = read_seeds(options.join, kDefaultPort, SeedSource::Saved);
+    if (!seeds) {
+        return bad("the setting join is wrong: " + seeds.error().text);
+    }
+    for (const std::string& seed : *seeds) {
+        config.seeds.push_back(*split_host_port(seed));
     }
     return Status();
 }
@@ -351,7 +349,7 @@ Result<AgentConfig> make_config(const AgentOptions& options,
     if (Status status = read_servers(options, defaults, config); !status) {
         return status.error();
     }
-    if (Status status = read_seeds(options, config); !status) {
+    if (Status status = add_seeds(options, config); !status) {
         return status.error();
     }
     return config;

@@ -15,6 +15,7 @@
 #include <spdlog/formatter.h>
 #include <spdlog/sinks/base_sink.h>
 
+#include "membership/local_api/print_json.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd {
@@ -50,8 +51,7 @@ class JsonFormatter final : public spdlog::formatter {
             {"level", level_text(message.level)},
             {"message", std::string_view(message.payload.data(), message.payload.size())}};
         // Messages of the operating system may contain bytes that are not UTF-8. They are replaced.
-        const std::string text =
-            document.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
+        const std::string text = compact_json(document);
         fmt::format_to(std::back_inserter(line), "{}\n", text);
     }
 

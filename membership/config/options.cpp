@@ -25,7 +25,10 @@ class OptionsReader {
         if (toml_.error()) {
             return *toml_.error();
         }
-        options_.join = expand_seeds(options_.join);
+        // A flag may override wrong seeds, so make_config() refuses them.
+        if (auto seeds = read_seeds(options_.join, kDefaultPort, SeedSource::Saved)) {
+            options_.join = *std::move(seeds);
+        }
         return std::move(options_);
     }
 

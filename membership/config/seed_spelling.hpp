@@ -1,21 +1,31 @@
-// The short spellings of seeds that operators may use: "ash" and "ash,birch:7750". Pure functions.
+// Reads seeds, for the agent, memberctl and join() of the C++ library. Pure functions.
 //
-// The libraries' join() has a rule of its own, because its default port is that of `listen`.
+// Python and Go split their seeds and add ports themselves, because their join() compares them with
+// the seeds of a running agent. The agent that they start reads them here too.
 #pragma once
 
 #include <cstdint>
 #include <string>
 #include <vector>
 
+#include "detector/base/result.hpp"
+
 namespace memberd {
 
 inline constexpr std::uint16_t kDefaultPort = 7747;
 
-// Splits each text at its commas, and drops the blanks beside them. An empty seed stays.
-std::vector<std::string> split_seeds(const std::vector<std::string>& texts);
+// A file that an earlier release has written may have a HOST:PORT whose host is no name. The agent
+// must still start with it, and `memberctl join --forget` must still take it back.
+enum class SeedSource : std::uint8_t {
+    Typed,
+    Saved
+};
 
-// Splits the texts, and gives each bare host the default port. A malformed seed stays as it is, for
-// the caller to refuse: such as a mere number, an empty seed, or IPv6 without brackets.
-std::vector<std::string> expand_seeds(const std::vector<std::string>& texts);
+// Returns each seed as HOST:PORT. A text may list several, such as "ash, birch:7750, fd00::7".
+// Blanks around a seed and empty places in a list don't count, but each text needs a seed. With the
+// default port 0, each seed must have a port.
+Result<std::vector<std::string>> read_seeds(const std::vector<std::string>& texts,
+                                            std::uint16_t default_port = kDefaultPort,
+                                            SeedSource source = SeedSource::Typed);
 
 }  // namespace memberd

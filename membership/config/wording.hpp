@@ -12,7 +12,6 @@ struct Wording {
     std::string_view flag;          // precedes a setting that has the same name in both
     std::string_view bind_flag;     // the address to listen on, where it is given
     std::string_view bind_setting;  // the same, in the advice to change it
-    std::string_view seed_rule;     // what a seed must look like
     std::string_view restart;       // the advice to start this member again
     std::string_view readdress;     // the advice to make it use the machine's new address
     std::string_view unnamed;       // this member has neither encryption keys nor a cluster name
@@ -26,7 +25,6 @@ inline constexpr Wording kAgentWording{
     .flag = "--",
     .bind_flag = "--bind",
     .bind_setting = "bind",
-    .seed_rule = "a seed of --join or the setting join must be HOST or HOST:PORT",
     .restart = "restart memberd",
     .readdress = "run memberctl setup",
     .unnamed = "--insecure without --cluster NAME",
@@ -43,7 +41,6 @@ inline constexpr Wording kProgramWording{
     .flag = "",
     .bind_flag = "listen",
     .bind_setting = "listen",
-    .seed_rule = "seeds must be HOST:PORT",
     .restart = "restart the program",
     .readdress = "restart the program",
     .unnamed = "join() without .cluster and .keys",

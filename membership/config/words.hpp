@@ -1,4 +1,4 @@
-// Parts of sentences for messages. Pure functions.
+// Parts of sentences for messages. Pure functions, each too short to be worth a dependency.
 #pragma once
 
 #include <cstddef>

@@ -9,8 +9,8 @@
 
 namespace memberd {
 
-// Splits lists such as "ash,birch". Each seed without a port gets that of `listen`. Throws
-// ClusterError if that is 0. A malformed seed stays as it is, for the caller to refuse.
+// Each seed as HOST:PORT, by default with the port of `listen`. Throws ClusterError for a wrong
+// one.
 std::vector<std::string> seeds_with_ports(const JoinOptions& options);
 
 // Throws ClusterError if a member can't have these tags.

@@ -175,6 +175,9 @@ func (o *JoinOptions) completePorts() (reserved *os.File, err error) {
 	}
 	o.Seeds = splitSeeds(o.Seeds)
 	for i, seed := range o.Seeds {
+		if strings.Contains(seed, ":") && net.ParseIP(seed) != nil {
+			seed = "[" + seed + "]"
+		}
 		if isOnlyHost(seed) {
 			if number == 0 {
 				return nil, fmt.Errorf("%w: the seed %q needs a port, because Listen has port 0", ErrRefused, seed)

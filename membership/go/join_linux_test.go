@@ -212,7 +212,7 @@ func TestJoinSaysWhatAnOperatorMustCorrect(t *testing.T) {
 		"needs a port": {Listen: "127.0.0.1:0", Seeds: []string{"[::1]"}},
 		"ADDRESS:PORT": {Listen: "7748"}, "NUL": {Zone: "a\x00"},
 		"either Keys": {Keys: "/", Insecure: true}, "no such file": {Keys: "/no/keys"}, "memberd --generate-key": {Keys: shortTempDir(t)},
-		"seeds must be HOST:PORT": {Seeds: []string{""}}, "profile": {Profile: "moon"}, "advertise": {Advertise: "1:2:3"},
+		"must be HOST or HOST:PORT": {Seeds: []string{""}}, "profile": {Profile: "moon"}, "advertise": {Advertise: "1:2:3"},
 		"in use": {Listen: taken.Addr().String()}, "another call of Join": {Listen: seed},
 		"uses keys": {Seeds: []string{seed}}, "exit status 1": {Program: "false"},
 	} {

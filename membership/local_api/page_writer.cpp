@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "membership/local_api/parse_json.hpp"
+#include "membership/local_api/print_json.hpp"
 
 namespace memberd::local {
 namespace {
@@ -25,7 +26,7 @@ void append_bytes(MessageBytes& bytes, MessageView more) {
 }
 
 void add_whole_value(const std::string& key, const Document& value, Document& pieces) {
-    const std::string text = value.dump(-1, ' ', true, Document::error_handler_t::replace);
+    const std::string text = ascii_json(value);
     for (std::size_t at = 0; at < text.size(); at += kPieceBytes) {
         pieces.push_back(
             Document::array({key, text.substr(at, kPieceBytes), at + kPieceBytes >= text.size()}));
@@ -39,8 +40,7 @@ MessageBytes readable_bytes(const Document& value) {
     if (bytes.size() > kMessageBytesMax || is_acceptable(bytes)) {
         return bytes;  // The caller splits a value that is too large.
     }
-    return Document::to_msgpack(
-        parse_json(value.dump(-1, ' ', false, Document::error_handler_t::replace)));
+    return Document::to_msgpack(parse_json(compact_json(value)));
 }
 
 void append_header(MessageBytes& bytes, std::uint8_t type, std::size_t count, int count_bytes) {

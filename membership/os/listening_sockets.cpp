@@ -23,6 +23,7 @@
 #include "membership/base/classic_stream.hpp"
 #include "membership/os/netlink.hpp"
 #include "membership/os/own_addresses.hpp"
+#include "membership/os/tcp_connections.hpp"
 
 namespace memberd {
 namespace {
@@ -89,15 +90,7 @@ void add_ipv6_addresses(ListeningSocket socket,
 ListeningSocket read_socket(const nlmsghdr& message, bool is_tcp) {
     inet_diag_msg socket{};
     std::memcpy(&socket, NLMSG_DATA(&message), sizeof socket);
-    ListeningSocket found{{}, socket.idiag_inode, socket.idiag_uid, is_tcp};
-    const bool is_ipv4 = socket.idiag_family == AF_INET;
-    if (is_ipv4) {
-        found.address.ip[10] = found.address.ip[11] = 0xff;
-    }
-    std::memcpy(found.address.ip.data() + (is_ipv4 ? 12 : 0), socket.id.idiag_src,
-                is_ipv4 ? 4 : 16);
-    found.address.port = ntohs(socket.id.idiag_sport);
-    return found;
+    return {own_end_of(socket), socket.idiag_inode, socket.idiag_uid, is_tcp};
 }
 
 template <typename Part>

@@ -1,4 +1,6 @@
 // Asks the kernel for a list, such as its sockets or addresses: see netlink(7).
+//
+// libmnl would save few lines, and each program with memberd::member would have to link it.
 #pragma once
 
 #include <cstddef>

@@ -68,12 +68,7 @@ Listed read_address(const nlmsghdr* message) {
         } else if (part->rta_type == IFA_LOCAL || (part->rta_type == IFA_ADDRESS && !has_local)) {
             // On a point-to-point link, IFA_ADDRESS is the peer's address.
             has_local = part->rta_type == IFA_LOCAL;
-            Endpoint& address = listed.own.address;
-            address = Endpoint{};
-            if (is_v4) {
-                address.ip[10] = address.ip[11] = 0xff;
-            }
-            std::copy_n(data, is_v4 ? 4 : 16, address.ip.begin() + (is_v4 ? 12 : 0));
+            listed.own.address = endpoint_at_ip({data, is_v4 ? 4U : 16U});
         }
     }
     listed.own.rank = rank_of(listed.own, flags, life.ifa_valid);

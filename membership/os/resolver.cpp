@@ -11,31 +11,10 @@
 #include <system_error>
 #include <utility>
 
+#include "gossip/zmq/socket_address.hpp"
+
 namespace memberd {
 namespace {
-
-Endpoint endpoint_of(const addrinfo& info, std::uint16_t port) {
-    Endpoint endpoint;
-    endpoint.port = port;
-    if (info.ai_family == AF_INET) {
-        sockaddr_in v4{};
-        std::memcpy(&v4, info.ai_addr, sizeof v4);
-        endpoint.ip[10] = 0xff;
-        endpoint.ip[11] = 0xff;
-        std::memcpy(endpoint.ip.data() + 12, &v4.sin_addr, sizeof v4.sin_addr);
-    } else {
-        sockaddr_in6 v6{};
-        std::memcpy(&v6, info.ai_addr, sizeof v6);
-        std::memcpy(endpoint.ip.data(), &v6.sin6_addr, sizeof v6.sin6_addr);
-    }
-    return endpoint;
-}
-
-std::optional<Endpoint> numeric(const HostPort& name) {
-    const bool is_v6 = name.host.contains(':');
-    const std::string host = is_v6 ? "[" + name.host + "]" : name.host;
-    return parse_endpoint(host + ":" + std::to_string(name.port));
-}
 
 std::string failure_text(int code) {
     return code == EAI_SYSTEM ? std::generic_category().message(errno) : gai_strerror(code);
@@ -65,10 +44,13 @@ Addresses resolve_by_system(const HostPort& name) {
     }
     std::vector<Endpoint> addresses;
     for (const addrinfo* info = list; info != nullptr; info = info->ai_next) {
-        if (info->ai_family != AF_INET && info->ai_family != AF_INET6) {
+        sockaddr_storage found{};
+        std::memcpy(&found, info->ai_addr, info->ai_addrlen);
+        const std::optional<Endpoint> ip = endpoint_of(found);
+        if (!ip) {
             continue;
         }
-        const Endpoint endpoint = endpoint_of(*info, name.port);
+        const Endpoint endpoint{ip->ip, name.port};
         if (std::find(addresses.begin(), addresses.end(), endpoint) == addresses.end()) {
             addresses.push_back(endpoint);
         }
@@ -107,7 +89,7 @@ bool Resolver::request(const HostPort& name) {
             answers_.push_back(answer);
         });
     };
-    if (const auto address = numeric(name)) {
+    if (const auto address = parse_ip(name.host, name.port)) {
         put(std::vector<Endpoint>{*address});
         return true;
     }

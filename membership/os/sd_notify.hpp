@@ -1,7 +1,8 @@
 // Tells systemd when the agent is ready, reloading or stopping. It uses the sd_notify protocol: one
 // datagram to the socket that $NOTIFY_SOCKET names.
 //
-// This code is short, and it saves a dependency on libsystemd. Use from one thread.
+// libsystemd would cost each agent up to 1 MiB, and bring its libraries into the wheel. Use from
+// one thread.
 #pragma once
 
 #include <string>

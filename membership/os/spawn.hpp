@@ -1,5 +1,8 @@
 // Starts the programs that the watchdog supervises: the command of `memberctl run`, its checks and
 // hooks.
+//
+// A child needs its death signal and its control group before exec, and the posix_spawn() of
+// glibc 2.36 sets neither.
 #pragma once
 
 #include <string>

@@ -310,9 +310,7 @@ Result<bool> write_certificate(const std::string& host, const std::string& key_f
     std::vector<std::string> addresses{host, "127.0.0.1", "::1", "localhost"};
     for (const OwnAddress& own : own_addresses()) {
         if (can_be_reached(own.address)) {
-            Endpoint with_port = own.address;
-            with_port.port = kClientPort;
-            addresses.push_back(split_host_port(to_string(with_port))->host);
+            addresses.push_back(ip_text(own.address));
         }
     }
     if (const std::string name = own_host_name(); !name.empty()) {

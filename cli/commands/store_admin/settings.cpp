@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/store_admin/certificates.hpp"
+#include "membership/local_api/print_json.hpp"
 
 namespace memberd::store {
 namespace {
@@ -17,7 +18,7 @@ std::string url(const StoreMachine& machine, std::string_view host, std::uint16_
 
 // A JSON string is also one in YAML.
 std::string yaml_text(const std::string& text) {
-    return nlohmann::json(text).dump(-1, ' ', true, nlohmann::json::error_handler_t::replace);
+    return ascii_json(text);
 }
 
 }  // namespace

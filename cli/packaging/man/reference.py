@@ -3,6 +3,8 @@
 
     cli/packaging/man/reference.py BUILD_DIR [--check]
 
+It converts the few macros of our man pages itself, which spares contributors pandoc.
+
 Their text comes from the man pages, the table of settings, the metrics' help texts and the alert rules. BUILD_DIR must
 have a current memberctl, whose build makes its man page from `memberctl help`. With --check, it writes nothing, and
 fails if a page is out of date.

@@ -10,6 +10,7 @@
 
 #include "gossip/wire/messages.hpp"
 #include "membership/local_api/parse_json.hpp"
+#include "membership/local_api/print_json.hpp"
 
 namespace memberd::consul {
 namespace {
@@ -52,8 +53,7 @@ Error too_large(std::string what) {
 // Internal tags with a registration's extra settings and node. Consul's clients don't see them.
 std::map<std::string, std::string> hidden_tags(const Document& registration, const Document& more) {
     std::map<std::string, std::string> hidden;
-    const std::string rest =
-        more.empty() ? "" : more.dump(-1, ' ', true, Document::error_handler_t::replace);
+    const std::string rest = more.empty() ? "" : ascii_json(more);
     for (std::size_t i = 0; i * kTagValueBytesMax < rest.size(); ++i) {
         hidden[i == 0 ? std::string(kMoreTag) : fmt::format("{}-{}", kMoreTag, i)] =
             rest.substr(i * kTagValueBytesMax, kTagValueBytesMax);

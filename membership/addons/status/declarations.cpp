@@ -10,6 +10,7 @@
 #include "gossip/wire/msgpack.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/parse_json.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/local_protocol.hpp"
 
 namespace memberd {
@@ -88,7 +89,7 @@ std::vector<MemberFinding> findings_in_tags(const MemberTags& tags) {
 }
 
 std::string compact_text(const Document& document) {
-    return document.dump(-1, ' ', true, Document::error_handler_t::replace);
+    return ascii_json(document);
 }
 
 void add_pieces(std::string_view prefix, const Document& document, TagList& tags) {

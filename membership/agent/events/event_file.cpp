@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "membership/local_api/parse_json.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/os/folder_owner.hpp"
 
 namespace memberd {
@@ -42,7 +43,7 @@ void EventFile::load(const std::function<bool(const Document&)>& take) {
 }
 
 bool EventFile::write(const Document& line) {
-    return write_text(line.dump(-1, ' ', false, Document::error_handler_t::replace) + '\n');
+    return write_text(json_line(line));
 }
 
 void EventFile::retry() {

@@ -4,6 +4,7 @@
 
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/parse_json.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/service_document.hpp"
 
@@ -62,7 +63,7 @@ std::optional<std::string> OfferedInstance::next_line(Time now) {
     } else if (may_have_crashed) {
         line["crashed"] = true;
     }
-    return line.dump(-1, ' ', false, Document::error_handler_t::replace) + '\n';
+    return json_line(line);
 }
 
 Document OfferedInstance::serve() {

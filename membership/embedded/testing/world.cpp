@@ -56,11 +56,7 @@ AgentConfig simulated_config(const std::string& profile,
     config.profile = *timing_profile;
     config.restart_grace = timing_of(config.profile).membership.restart_grace;
     for (const std::string& seed : seeds_with_ports(options)) {
-        const auto parts = split_host_port(seed);
-        if (!parts) {
-            throw ClusterError("seeds must be HOST:PORT, not \"" + seed + "\"");
-        }
-        config.seeds.push_back(*parts);
+        config.seeds.push_back(*split_host_port(seed));
     }
     if (!options.keys.empty()) {
         config.keys = options.keys;

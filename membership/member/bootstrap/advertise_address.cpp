@@ -19,10 +19,6 @@ namespace {
 constexpr std::size_t kOthersMax = 8;
 constexpr std::size_t kSavedAddressesMax = 8;
 
-std::string host_of(const Endpoint& endpoint) {
-    return split_host_port(to_string(endpoint))->host;
-}
-
 }  // namespace
 
 AdvertiseAddress::AdvertiseAddress(AgentCore& core, OwnMetadata& metadata)
@@ -37,7 +33,7 @@ bool AdvertiseAddress::follow_machine(std::vector<OwnAddress> present) {
     const auto before = std::exchange(present_, ranks_.apply(std::move(present)));
     const Endpoint& bind = core_.config.bind;
     const bool is_lost = !bind.is_wildcard() && !is_on_machine(bind);
-    core_.lost_address = is_lost ? host_of(bind) : "";
+    core_.lost_address = is_lost ? ip_text(bind) : "";
     if (!core_.config.is_advertise_found || core_.is_stopping) {
         return false;
     }
@@ -144,7 +140,7 @@ void AdvertiseAddress::warn_if_open_to_internet(const Received& message,
                 "{} has joined from {}, a public address. {} has no encryption keys, so any host "
                 "that reaches its port {} can join, and read and change what the cluster knows: "
                 "set {}keys",
-                core_.pool[change.metadata].name(), host_of(from), core_.config.name,
+                core_.pool[change.metadata].name(), ip_text(from), core_.config.name,
                 core_.config.bind.port, core_.config.wording.flag);
             return;
         }
@@ -180,7 +176,7 @@ std::string AdvertiseAddress::obstacle_to(const Endpoint& endpoint) const {
     }
     // On Debian, a machine's own name stands for 127.0.1.1.
     return fmt::format(
-        "other machines can't reach {} at {}: {}", core_.config.wording.self, host_of(own),
+        "other machines can't reach {} at {}: {}", core_.config.wording.self, ip_text(own),
         core_.config.advertise ? "set advertise to an address of this machine that they reach"
                                : fmt::format("set {} to \"0.0.0.0:{}\" for all addresses of this "
                                              "machine, or name one of them",

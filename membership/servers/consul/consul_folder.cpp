@@ -9,6 +9,7 @@
 
 #include "membership/config/json_shape.hpp"
 #include "membership/local_api/parse_json.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/os/folder_owner.hpp"
 #include "membership/os/text_lines.hpp"
 #include "membership/servers/consul/consul_service_file.hpp"
@@ -99,7 +100,7 @@ Document Folder::reports() const {
 }
 
 void Folder::save_reports(const Document& reports) const {
-    const std::string text = reports.dump(-1, ' ', false, Document::error_handler_t::replace);
+    const std::string text = compact_json(reports);
     static_cast<void>(files_->replace(reports_file(path_), text));  // Clients report again.
 }
 

@@ -13,6 +13,7 @@
 #include "membership/addons/services/consul_tags.hpp"
 #include "membership/config/json_shape.hpp"
 #include "membership/local_api/parse_json.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/servers/consul/consul_checks.hpp"
 #include "membership/servers/http/http_message.hpp"
 
@@ -207,8 +208,7 @@ Result<std::string> service_file_of(const Document& registration) {
         file.insert("address", address);
     }
     std::ostringstream text;
-    text << kHead << registration.dump(-1, ' ', true, Document::error_handler_t::replace) << "\n"
-         << file << "\n";
+    text << kHead << ascii_json(registration) << "\n" << file << "\n";
     return text.str();
 }
 

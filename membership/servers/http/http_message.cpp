@@ -118,10 +118,6 @@ SharedText shared_text(std::string text) {
     return std::make_shared<const std::string>(std::move(text));
 }
 
-std::string json_line(const Document& document) {
-    return document.dump(-1, ' ', false, Document::error_handler_t::replace) + "\n";
-}
-
 HttpResponse http_json(const Document& document, int status) {
     return {status, "application/json", shared_text(json_line(document))};
 }

@@ -15,6 +15,7 @@
 
 #include "membership/config/words.hpp"
 #include "membership/document.hpp"
+#include "membership/local_api/print_json.hpp"
 
 namespace memberd {
 
@@ -56,8 +57,6 @@ struct HttpResponse {
 
 const char* reason_of(int status);
 
-// Writes a document as one line of JSON. Bytes that are invalid UTF-8 are replaced.
-std::string json_line(const Document& document);
 HttpResponse http_json(const Document& document, int status = 200);
 // A response whose body is the sentence as a line of plain text.
 HttpResponse http_text(int status, std::string sentence);

@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 
 #include "membership/document.hpp"
+#include "membership/local_api/print_json.hpp"
 
 namespace memberd {
 
@@ -41,9 +42,7 @@ class JsonText {
     [[nodiscard]] std::string take_line() { return std::move(text_) + end_ + '\n'; }
 
   private:
-    static std::string dumped(const Document& value) {
-        return value.dump(-1, ' ', false, Document::error_handler_t::replace);
-    }
+    static std::string dumped(const Document& value) { return compact_json(value); }
 
     void begin_value(std::string_view key) {
         if (!text_.empty() && text_.back() != '[' && text_.back() != '{') {

@@ -100,12 +100,13 @@ TEST(AgentOptions, AFileInAnotherEncodingIsRefusedWithItsName) {
         return options ? "" : options.error().text;
     };
     EXPECT_EQ(problem("\xef\xbb\xbfname = \"a\"\r\nzone = \"z\xc3\xbcrich\"\t# x\r\n"), "");
-    EXPECT_EQ(
-        problem("name = \"a\"\nzone = \"z\xfcrich\"\n"),
-        "f.toml:2: this is perhaps Latin-1, and must be UTF-8: save the file in that encoding");
-    for (const std::string_view text : {"\xff\xfen\0"sv, "\xfe\xff\0n"sv, "n\0a\0"sv}) {
-        EXPECT_THAT(problem(text), HasSubstr("f.toml: this is UTF-16"));
+    EXPECT_THAT(problem("name = \"a\"\nzone = \"z\xfcrich\"\n"),
+                testing::AllOf(HasSubstr("f.toml:2: "), HasSubstr("invalid utf-8")));
+    for (const std::string_view utf_16 : {"\xff\xfen\0"sv, "\xfe\xff\0n"sv}) {
+        EXPECT_THAT(problem(utf_16), HasSubstr("invalid utf-8"));
     }
+    EXPECT_THAT(problem("n\0a\0"sv), HasSubstr("\\u0000"));
+    EXPECT_THAT(problem("name = \"a\"\rzone = \"b\"\r"), HasSubstr("\\r"));
 }
 
 TEST(AgentOptions, FlagsOverrideTheFile) {
@@ -209,11 +210,14 @@ TEST(Config, EveryErrorNamesItsSetting) {
     EXPECT_THAT(with(&AgentOptions::store, std::string("etcd://a:b@h:2379")),
                 HasSubstr("password"));
     EXPECT_EQ(with(&AgentOptions::store, std::string("etcd://a@h:2379?password=/x")), "accepted");
+    EXPECT_EQ(with(&AgentOptions::store, std::string("etcd://h:2379?key=/a@b")), "accepted");
+    EXPECT_THAT(with(&AgentOptions::store, std::string("etcd://a:b?c@h?ca=/x")),
+                HasSubstr("password"));
     EXPECT_THAT(with(&AgentOptions::runtime_dir, std::string(100, 'x')), HasSubstr("107"));
     EXPECT_THAT(with(&AgentOptions::restart_grace_s, 0.0), HasSubstr("restart_grace"));
     EXPECT_THAT(with(&AgentOptions::restart_grace_s, 3601.0), HasSubstr("restart_grace"));
-    EXPECT_THAT(with(&AgentOptions::join, std::vector<std::string>{"host"}), HasSubstr("--join"));
-    EXPECT_THAT(with(&AgentOptions::join, std::vector<std::string>{"host:0"}), HasSubstr("--join"));
+    EXPECT_THAT(with(&AgentOptions::join, std::vector<std::string>{"a b"}), HasSubstr("join"));
+    EXPECT_THAT(with(&AgentOptions::join, std::vector<std::string>{"host:0"}), HasSubstr("join"));
     EXPECT_EQ(with(&AgentOptions::name, std::string(64, 'n')), "accepted");
 }
 
@@ -326,12 +330,6 @@ TEST(Config, ASettingThatIsAppendedToThePackagedFileApplies) {
     ASSERT_TRUE(options) << options.error().text;
     EXPECT_EQ(options->dns, "127.0.0.1:7753");
     EXPECT_TRUE(options->tags.empty());
-}
-
-TEST(Config, ASpaceBeforeAHostIsAMistake) {
-    AgentOptions options;
-    options.join = {" ash:7747"};
-    EXPECT_THAT(refusal(options), HasSubstr("join must be HOST or HOST:PORT"));
 }
 
 TEST(Config, WarnsIfAClusterHasNeitherKeysNorAName) {

@@ -5,7 +5,6 @@ seed_spellings_test.py MEMBERD MEMBERCTL [TEST]...
 It runs in a network of its own, because it needs port 7747.
 """
 
-import os
 import pathlib
 import sys
 import unittest
@@ -21,9 +20,10 @@ SPELLINGS = {
     "127.0.0.1": ["127.0.0.1:7747"],
     "127.0.0.2:7750,127.0.0.1": ["127.0.0.2:7750", "127.0.0.1:7747"],
     "127.0.0.2 , 127.0.0.1:7747": ["127.0.0.2:7747", "127.0.0.1:7747"],
+    " 127.1,,": ["127.1:7747"],
 }
-MISTYPED = "10.0.7", "10.0.0.256", "10.0.0.1.7747", "ash..example"
-MALFORMED = "7747", "", "::1", ",", "localhost,", ",localhost", "localhost,7747", "localhost:", "a b", "[a]", "/etc/a"
+MISTYPED = "10.0.0.256", "10.0.0.1.7747", "ash..example"
+MALFORMED = "7747", "", ",", "localhost,7747", "localhost:", "a b", "a;b", "tcp:a:1"
 
 
 class SeedSpellings(unittest.TestCase):
@@ -50,8 +50,8 @@ class SeedSpellings(unittest.TestCase):
             with self.node(name, port, "--join", text) as node:
                 self.expect_joined(node, seeds)
 
-    def test_an_ipv6_address_in_brackets(self):
-        with self.node("birch", 7748, "--join", "[::1]") as node:
+    def test_an_ipv6_address(self):
+        with self.node("birch", 7748, "--join", "::1") as node:
             wait_until(lambda: node.ask("info")["seeds"][0]["resolved"] == ["[::1]:7747"], "it has the default port")
 
     def test_the_setting_as_an_array_and_after_a_reload_as_a_string(self):
@@ -88,22 +88,26 @@ class SeedSpellings(unittest.TestCase):
 
     def test_a_malformed_seed_is_refused(self):
         invitation = "memberd_" + "A" * 80
+        must(MEMBERCTL, "keys", "generate", self.root / "keys")
+        birch = self.enterContext(self.node("birch", 7748, "--keys", self.root / "keys"))
         for text in *MALFORMED, *MISTYPED, invitation:
             self.config.write_text(f'join = "{text}"\n')
             for command in (
                 [MEMBERD, "--check-config", "--join", text],
                 [MEMBERD, "--check-config", "--config", self.config],
                 self.ash.ctl_command("join", text),
+                birch.ctl_command("export", "--seed", text),
+                *[[MEMBERCTL, "setup", "--dir", self.root / "new", "--insecure", "--join", text]]
+                * (text != invitation),
             ):
                 code, said = run(*command)
                 self.assertEqual(code, 2, f"{command}: {said}")
                 self.assertIn("must be HOST or HOST:PORT", said)
 
-    def test_the_agent_of_a_library_adds_no_port(self):
-        os.mkfifo(self.root / "lifeline")
-        code, said = run(MEMBERD, "--check-config", "--lifeline", self.root / "lifeline", "--join", "localhost")
-        self.assertEqual(code, 2, said)
-        self.assertIn("seeds must be HOST:PORT", said)
+    def test_a_saved_seed_that_is_no_name_stops_no_agent(self):
+        self.config.write_text('join = ["a;b:7747", "127.0.0.1:7747"]\n')
+        with self.node("birch", 7748, "--config", self.config) as node:
+            self.expect_joined(node, ["a;b:7747", "127.0.0.1:7747"])
 
 
 if __name__ == "__main__":

@@ -367,7 +367,7 @@ TEST_F(JoinTest, WhatPeopleMustMendIsThrown) {
     EXPECT_NE(text_of(options("other", port)).find("in use"), std::string::npos);
     EXPECT_NE(text_of(options("program")).find("name"), std::string::npos);
     EXPECT_NE(text_of({.seeds = {"no port"}, .listen = local(free_port())})
-                  .find("seeds must be HOST:PORT"),
+                  .find("must be HOST or HOST:PORT"),
               std::string::npos);
     EXPECT_NE(text_of({.listen = local(free_port()), .keys = "/nonexistent"}), "");
     EXPECT_EQ(state("program"), "alive");

@@ -248,6 +248,16 @@ TEST(S3Access, NoProxyNamesHostsAndNetworks) {
     }
 }
 
+TEST(StoreAddress, AnAtSignInTheQueryNamesNoUser) {
+    const auto plain = parse_store_address("etcd://h:1?cert=/etc/a@b.pem");
+    const auto with_user = parse_store_address("etcd://u@h:1?password=/run/memberd@a/x");
+
+    ASSERT_TRUE(plain && with_user);
+    EXPECT_EQ(plain->user + plain->certificate, "/etc/a@b.pem");
+    EXPECT_EQ(with_user->user, "u");
+    EXPECT_EQ(with_user->password_file, "/run/memberd@a/x");
+}
+
 TEST(S3Access, ComesFromAFileInAnyOfTheUsualForms) {
     const std::string file = testing::TempDir() + "bucket-keys";
     S3Address address;

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/member_info.hpp"
 #include "membership/os/os_clock.hpp"
 
@@ -26,8 +27,7 @@ void send_job_report(const JobReporter& reporter,
         {"ended_s", static_cast<std::uint64_t>(failure.ended)},
         {"lasts_s", static_cast<std::uint64_t>(failure.due - reporter.now_s)}};
     services::AgentLink agent(reporter.find_socket, ServiceInstance());
-    agent.set_report(nlohmann::json{{"job_result", result}}.dump(
-        -1, ' ', true, nlohmann::json::error_handler_t::replace));
+    agent.set_report(ascii_json(nlohmann::json{{"job_result", result}}));
     const Instant limit = os_now() + kJobReportTimeout;
     for (agent.work(os_now()); agent.descriptor() >= 0 && !agent.is_heard() && os_now() < limit;
          agent.work(os_now())) {

@@ -19,6 +19,7 @@
 #include "membership/addons/failover/lease_client/links.hpp"
 #include "membership/addons/leases/rules/lease_machine.hpp"
 #include "membership/addons/services/files/agent_link.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::failover {
@@ -173,8 +174,7 @@ class LeaseHelper {
             const nlohmann::json report{{"frozen_holder", holder}};
             agent_ = std::make_unique<services::AgentLink>(options_.find_services_socket,
                                                            ServiceInstance());
-            agent_->set_report(
-                report.dump(-1, ' ', true, nlohmann::json::error_handler_t::replace));
+            agent_->set_report(ascii_json(report));
         }
         agent_->work(now);
     }

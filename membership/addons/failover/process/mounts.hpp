@@ -1,4 +1,6 @@
 // Reads mount tables, and unmounts what the holder's programs have mounted, for the next holder.
+//
+// libmount would save few lines, and bring four more libraries into the tar file.
 #pragma once
 
 #include <cstdint>

@@ -9,6 +9,7 @@
 #include "membership/addons/failover/store/store_file.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/parse_json.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/os/text_lines.hpp"
 
 namespace memberd::failover {
@@ -69,8 +70,7 @@ bool EtcdClient::log_in(Relogin relogin) {
     }
     const Document request = {{"name", address_.user}, {"password", lines.front().untrimmed}};
     const EtcdGateway::Answer answer = gateway_.post(
-        {"/v3/auth/authenticate", request.dump(-1, ' ', false, Document::error_handler_t::replace),
-         "", kLoginLimit * (1 << login_failures_)});
+        {"/v3/auth/authenticate", compact_json(request), "", kLoginLimit * (1 << login_failures_)});
     set_token(text_at(parse_json(answer.text), "token"));
     login_problem_ = answer.problem;
     if (!token().empty()) {

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 #include <array>
+#include <linux/tcp.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <random>
 #include <string_view>
 #include <sys/socket.h>

@@ -39,7 +39,7 @@ HostAddresses look_up_host(const std::string& host) {
     }
     std::vector<std::string> result;
     for (const Endpoint& endpoint : *found) {
-        result.push_back(split_host_port(to_string(endpoint))->host);
+        result.push_back(ip_text(endpoint));
     }
     return result;
 }

@@ -28,16 +28,16 @@ std::string unquoted(const std::string& text) {
     return is_quoted ? text.substr(1, text.size() - 2) : text;
 }
 
-// Reads lines such as `aws_access_key_id = X`, also those of a shell script, of one section. Lines
-// before the first section count for all.
-Settings read_settings(const std::string& content, const std::string& section) {
+// Reads lines such as `aws_access_key_id = X`, also those of a shell script. In a file with
+// sections, it reads the lines before the first, and the section [default].
+Settings read_settings(const std::string& content) {
     Settings result;
     bool is_wanted = true;
     for (const TextLine& each : text_lines(content)) {
         const std::string& line = each.text;
         if (line.starts_with('[')) {
             const std::string name(trimmed(std::string_view(line).substr(1, line.find(']') - 1)));
-            is_wanted = name == section || name == "profile " + section;
+            is_wanted = name == "default" || name == "profile default";
             continue;
         }
         const std::size_t equals = line.find('=');
@@ -73,19 +73,16 @@ std::string first_of(const std::string& given,
     return result;
 }
 
-// Fills only empty fields. The parts of the credentials all come from one source.
+// The store's address overrides the settings.
 void complete(S3Access& access, const Settings& settings) {
     access.endpoint = first_of(access.endpoint, settings,
                                {"aws_endpoint_url_s3", "aws_endpoint_url", "endpoint_url"});
     access.region =
         first_of(access.region, settings, {"aws_region", "aws_default_region", "region"});
     access.authority = first_of(access.authority, settings, {"aws_ca_bundle", "ca_bundle"});
-    const std::string key_id = first_of("", settings, {"aws_access_key_id"});
-    if (access.key_id.empty() && !key_id.empty()) {
-        access.key_id = key_id;
-        access.secret = first_of("", settings, {"aws_secret_access_key"});
-        access.session_token = first_of("", settings, {"aws_session_token"});
-    }
+    access.key_id = first_of("", settings, {"aws_access_key_id"});
+    access.secret = first_of("", settings, {"aws_secret_access_key"});
+    access.session_token = first_of("", settings, {"aws_session_token"});
 }
 
 // Amazon has clouds with names of their own.
@@ -98,8 +95,8 @@ std::string endpoint_of(const std::string& region) {
 
 // An IPv6 address may have brackets. Returns nothing for a name.
 std::optional<Endpoint> ip_address(const std::string& text) {
-    const bool lacks_brackets = text.contains(':') && !text.starts_with('[');
-    return parse_endpoint((lacks_brackets ? '[' + text + ']' : text) + ":1");
+    const bool has_brackets = text.starts_with('[') && text.ends_with(']');
+    return parse_ip(has_brackets ? text.substr(1, text.size() - 2) : text);
 }
 
 // True if `entry` is this address, or a network that it belongs to, such as "10.0.0.0/8".
@@ -116,6 +113,7 @@ bool covers(const std::string& entry, const Endpoint& address) {
 }
 
 // True if `names`, such as "localhost,.example.org,10.0.0.0/8", says that this host needs no proxy.
+// CURLOPT_NOPROXY wouldn't tell the caller, and in Debian 12 it ignores IPv6 networks.
 bool is_excepted(const std::string& host, std::string names) {
     const auto address = ip_address(host);
     std::replace(names.begin(), names.end(), ',', ' ');
@@ -160,27 +158,17 @@ Result<S3Access> find_access(const S3Address& address) {
         if (!keys) {
             return keys.error();
         }
-        in_file = read_settings(*keys, "default");
+        in_file = read_settings(*keys);
         complete(result, in_file);
     } else {
         complete(result, read_environment());
-        const std::string home = environment_variable("HOME") + "/.aws/";
-        const auto file = [&home](const char* name, const char* otherwise) {
-            const std::string given = environment_variable(name);
-            return text_of_file(given.empty() ? home + otherwise : given);
-        };
-        const std::string profile = environment_variable("AWS_PROFILE");
-        const std::string section = profile.empty() ? "default" : profile;
-        complete(result,
-                 read_settings(file("AWS_SHARED_CREDENTIALS_FILE", "credentials"), section));
-        complete(result, read_settings(file("AWS_CONFIG_FILE", "config"), section));
     }
     if (result.key_id.empty() || result.secret.empty()) {
         return Error{
             ErrorCode::BadInput,
             address.keys_file.empty()
                 ? "there are no keys for the bucket: set AWS_ACCESS_KEY_ID and "
-                  "AWS_SECRET_ACCESS_KEY"
+                  "AWS_SECRET_ACCESS_KEY, or add keys=FILE to the store's address"
                 : "'" + address.keys_file + "' lacks aws_access_key_id or aws_secret_access_key"};
     }
     result.region = result.region.empty() ? "us-east-1" : result.region;

@@ -165,6 +165,7 @@ const S3Answer& answer_of(int status, const std::string& text) {
     return row == kAnswers.end() ? kUnknown : *row;
 }
 
+// S3's errors are flat, so they need no library for XML.
 std::string xml_element(const std::string& text, const std::string& name) {
     const std::string begin = '<' + name + '>';
     const std::size_t from = text.find(begin);

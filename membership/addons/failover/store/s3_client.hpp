@@ -23,8 +23,8 @@ struct S3Access {
     std::string proxy;          // empty: none
 };
 
-// Completes `address` from its credentials file, or else as the AWS CLI does: from the environment,
-// then  /.aws. A proxy in the credentials file overrides that of the environment.
+// Completes `address` from its credentials file, or else from the environment. A proxy in
+// the credentials file overrides that of the environment.
 Result<S3Access> find_access(const S3Address& address);
 
 // Writes only if the object has this ETag. Empty `etag`: only if the object doesn't exist.

@@ -22,6 +22,7 @@
 #include "detector/base/result.hpp"
 #include "membership/addons/failover/store/s3_client.hpp"
 #include "membership/addons/failover/store/store_client.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::failover {
@@ -148,9 +149,8 @@ class S3Store final : public StoreClient {
             keys[key] = {{"value", entry.value}, {"revision", entry.revision}};
         }
         const Json document = {{"number", next.number}, {"keys", keys}};
-        const ObjectReply reply = storage_.ask(
-            put_if(name_, document.dump(-1, ' ', false, Json::error_handler_t::replace), etag),
-            limit());
+        const ObjectReply reply =
+            storage_.ask(put_if(name_, compact_json(document), etag), limit());
         is_refused_ = reply.is_refused();
         if (reply.is_outdated()) {
             return {};

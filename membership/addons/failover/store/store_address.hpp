@@ -1,4 +1,6 @@
 // Where the lease store is, and how to log in.
+//
+// libcurl's parser of URLs refuses a list of endpoints, such as a:2379,b:2379.
 #pragma once
 
 #include <functional>
@@ -28,7 +30,7 @@ struct S3Address {
     std::string folder;     // of the objects; may be empty
     std::string endpoint;   // https://HOST:PORT; empty: from the environment, else Amazon's
     std::string region;     // empty: from the environment
-    std::string keys_file;  // empty: credentials come from the environment or ~/.aws
+    std::string keys_file;  // empty: credentials come from the environment
     std::string authority;  // file with the certificates to trust; empty: the system's
     // Answers instead of the network, for tests.
     std::function<ObjectReply(const ObjectRequest& request)> ask;

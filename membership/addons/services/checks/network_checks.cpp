@@ -44,6 +44,8 @@ int before_connect(void*, curl_socket_t socket, curlsocktype) {
     return CURL_SOCKOPT_OK;
 }
 
+// The health check has two tiny messages, which aren't worth a dependency on gRPC and protobuf.
+//
 // grpc.health.v1.HealthCheckRequest with the name of a service, as one message of gRPC: a flag for
 // compression, the length in four bytes, and the message. The name has at most 127 bytes.
 std::string grpc_question(std::string_view service) {

@@ -8,6 +8,7 @@
 
 #include "gossip/wire/endpoint.hpp"
 #include "membership/local_api/parse_json.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/os/own_addresses.hpp"
 
 namespace memberd::services {
@@ -124,9 +125,7 @@ void OfferedChecks::run_checks(Instant now) {
 }
 
 void OfferedChecks::send_next() {
-    const auto send = [this](const Document& request) {
-        requests_.send(request.dump(-1, ' ', false, Document::error_handler_t::replace) + '\n');
-    };
+    const auto send = [this](const Document& request) { requests_.send(json_line(request)); };
     if (std::exchange(must_ask_, false)) {
         send(Document{{"op", "checks"}});
         return;

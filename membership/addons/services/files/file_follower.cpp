@@ -31,6 +31,7 @@
 #include "membership/addons/services/systemd/crashes.hpp"
 #include "membership/addons/services/systemd/systemd.hpp"
 #include "membership/config/saved_files.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/folder_owner.hpp"
 #include "membership/os/os_clock.hpp"
@@ -207,8 +208,7 @@ class FileFollower {
             const auto report = nlohmann::json{{"source", name}, {"problem", error.text}};
             const auto link = wrong_.emplace(
                 source, std::make_unique<AgentLink>(find_socket_, ServiceInstance()));
-            link->second->set_report(
-                report.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+            link->second->set_report(compact_json(report));
         }
         for (auto known = services_.begin(); known != services_.end();) {
             const std::string& name = known->first.second;

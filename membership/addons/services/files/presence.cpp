@@ -8,6 +8,7 @@
 
 #include "gossip/wire/msgpack.hpp"
 #include "membership/addons/services/registry/program_reports.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/local_api/reason_codes.hpp"
 
 namespace memberd::services {
@@ -440,7 +441,7 @@ void Presence::send_report() {
             {"slow_writes", candidacy_.has_slow_writes},
             {"needs_force", candidacy_.needs_force}};
     }
-    agent_link_.set_report(report_.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace));
+    agent_link_.set_report(compact_json(report_));
 }
 
 std::string Presence::take_message() {

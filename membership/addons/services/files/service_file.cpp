@@ -119,8 +119,7 @@ class ServiceFileReader {
         } else if (name == "port") {
             offer.port = port(key, value);
         } else if (name == "address") {
-            const std::string text = toml_.text(key, value);
-            file_.address = parse_endpoint(!text.contains(':') ? text + ":1" : "[" + text + "]:1");
+            file_.address = parse_ip(toml_.text(key, value), 1);
             if (!file_.address || file_.address->is_wildcard()) {
                 toml_.fail(value.source(),
                            "address must be an IP address without a port, such as \"192.0.2.7\"");

@@ -180,8 +180,7 @@ std::string address_problem(const InstanceStatus& status,
                      [](const Endpoint& address) { return is_only_for_guests(address); });
     if (for_guests != listens.end()) {
         return fmt::format("{} on {}, where only containers of its machine reach it",
-                           wording_of(ReasonCode::ListensLocally),
-                           split_host_port(to_string(*for_guests)).value_or(HostPort()).host);
+                           wording_of(ReasonCode::ListensLocally), ip_text(*for_guests));
     }
     const bool has_ipv4 = std::any_of(listens.begin(), listens.end(),
                                       [](const Endpoint& address) { return address.is_ipv4(); });
@@ -258,7 +257,7 @@ ServiceInstance shown_instance(ServiceInstance offered,
         address == nullptr) {
         offered.port = 0;
     } else if (address != &member) {
-        offered.host = split_host_port(to_string(*address)).value_or(HostPort()).host;
+        offered.host = ip_text(*address);
     }
     if (const std::string problem = status.check.problem ? status.check.outcome() : status.reported;
         !problem.empty() && !status.check.has_timed_out) {

@@ -7,6 +7,7 @@
 
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/parse_json.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/local_api/reason_codes.hpp"
 
 namespace memberd {
@@ -263,7 +264,7 @@ std::string LocalServices::saved(const Moment& now) const {
     for (const auto& [service, word] : operator_states_) {
         list.push_back({{"operator_on", service}, {"word", word.saved(now)}});
     }
-    return list.dump(-1, ' ', false, Document::error_handler_t::replace);
+    return compact_json(list);
 }
 
 void LocalServices::restore(const Moment& now,

@@ -151,7 +151,7 @@ Document RegisteredService::saved(const Moment& now, const std::string& member_n
         entry["listens"].push_back(to_string(address));
     }
     for (const Endpoint& address : addresses) {
-        entry["addresses"].push_back(split_host_port(to_string(address))->host);
+        entry["addresses"].push_back(ip_text(address));
     }
     entry["has_listened"] = status.has_listened;
     entry["is_starting"] = status.is_starting();

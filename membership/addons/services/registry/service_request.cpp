@@ -136,11 +136,9 @@ std::vector<Endpoint> addresses_in(const Document& request) {
     std::vector<Endpoint> addresses;
     const Document* list = value_of(request, "addresses");
     for (const Document& entry : list != nullptr && list->is_array() ? *list : Document::array()) {
-        const std::string ip = entry.is_string() ? entry.get<std::string>() : "";
-        const bool is_ipv6 = ip.contains(':');
-        const auto address = parse_endpoint((is_ipv6 ? "[" + ip + "]" : ip) + ":1");
+        const auto address = parse_ip(entry.is_string() ? entry.get<std::string>() : "");
         if (address && addresses.size() < kProgramAddressesMax) {
-            addresses.push_back({address->ip, 0});
+            addresses.push_back(*address);
         }
     }
     return addresses;

@@ -17,6 +17,7 @@
 #include <nlohmann/json.hpp>
 
 #include "membership/local_api/parse_json.hpp"
+#include "membership/local_api/print_json.hpp"
 #include "membership/msgpack_scan.hpp"
 
 namespace memberd {
@@ -30,7 +31,7 @@ Error socket_error(const std::string& doing) {
 
 // Sends the reply as a line of JSON. Returns false unless the socket takes all of it at once.
 bool send_line(int fd, const Document& reply) {
-    const std::string line = reply.dump(-1, ' ', false, Document::error_handler_t::replace) + "\n";
+    const std::string line = json_line(reply);
     return send(fd, line.data(), line.size(), MSG_NOSIGNAL) == static_cast<ssize_t>(line.size());
 }
 

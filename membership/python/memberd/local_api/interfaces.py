@@ -1,4 +1,7 @@
-"""The IP addresses of this process's network. An agent outside a pod can't see them, so the library tells it."""
+"""The IP addresses of this process's network. An agent outside a pod can't see them, so the library tells it.
+
+It asks netlink itself, because psutil would be a compiled dependency for this one call.
+"""
 
 from __future__ import annotations
 

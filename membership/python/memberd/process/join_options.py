@@ -38,6 +38,8 @@ def split_seeds(text: str) -> list[str]:
 
 def seed_with_port(seed: str, own_port: str) -> str:
     """A malformed seed, such as a mere number, stays as it is, for the agent to refuse."""
+    if re.fullmatch(r"[0-9A-Fa-f.]*(:[0-9A-Fa-f.]*){2,}", seed):  # IPv6
+        seed = f"[{seed}]"
     if seed.isdigit() or not re.fullmatch(r"\[.*\]|(?!-)[^:, ]+", seed):
         return seed
     if own_port == "0":

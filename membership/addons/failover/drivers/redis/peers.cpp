@@ -30,7 +30,7 @@ std::string own_host_towards(const Address& peer) {
     const auto endpoint = parse_endpoint((is_ipv6(peer) ? '[' + peer.host + ']' : peer.host) + ':' +
                                          std::to_string(peer.port));
     const auto own = endpoint ? address_towards(*endpoint) : std::nullopt;
-    return own ? split_host_port(to_string(*own))->host : "";
+    return own ? ip_text(*own) : "";
 }
 
 }  // namespace
