@@ -30,14 +30,18 @@ examples:
   %(prog)s freeze --random --every 15m --rounds 8 --until-failure --max-outage 0s --yes
 
 exit codes: 0 done or survived, 1 couldn't be tried, 2 wrong usage, 3 didn't survive"""
-UNITS_S = {"ms": 0.001, "": 1, "s": 1, "m": 60, "h": 3600}
+UNITS_S = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "μs": 1e-6, "ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
+NUMBER = r"(\d+(?:\.\d*)?|\.\d+) ?"
+PART = f"{NUMBER}({'|'.join(UNITS_S)})"
 DURATION_MAX_S = 365 * 24 * 3600
 FAULT_S, CHECK_TIMEOUT_S = 20, 2
 
 
 def duration(text: str) -> float:
-    found = re.fullmatch(r"(\d+\.?\d*|\.\d+) ?(ms|s|m|h|)", text)
-    if not found or (seconds := float(found[1]) * UNITS_S[found[2]]) > DURATION_MAX_S:
+    """As memberctl reads it, such as 1m30s. A plain number counts seconds."""
+    parts = f"{text}s" if re.fullmatch(NUMBER, text) else text
+    seconds = sum(float(number) * UNITS_S[unit] for number, unit in re.findall(PART, parts))
+    if not re.fullmatch(f"(?:{PART})+", parts) or seconds > DURATION_MAX_S:
         raise argparse.ArgumentTypeError(f"{text!r} is no time such as 500ms, 20s, 5m or 1h, up to a year")
     return seconds
 
@@ -54,8 +58,8 @@ def pauses(text: str) -> Pauses:
     shortest, dots, longest = text.partition("..")
     if dots and not (shortest and longest):
         raise argparse.ArgumentTypeError(f"{text!r} is no range such as 3s..8s")
-    if shortest[-1:].isdigit():  # 5..10m begins at 5m.
-        shortest += longest.lstrip("0123456789. ")
+    if shortest[-1:].isdigit() and (first := re.match(PART, longest)):  # 5..10m begins at 5m.
+        shortest += first[2]
     found = Pauses(duration(shortest), duration(longest or shortest))
     if found.shortest_s > found.longest_s:
         raise argparse.ArgumentTypeError(f"{text!r} must begin with the shorter time, as 3s..8s does")

@@ -13,8 +13,9 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
         {"", "--format", "table|json", &raw.format,
          "output for people (the default) or for programs. `members` also has the format names"},
         {"", "--json", "", &raw.is_json, "the same as --format json"},
-        {"", "--timeout", "SECONDS", &raw.timeout,
-         "how long to wait for the agent; default 5. Commands that involve other members wait "
+        {"", "--timeout", "TIME", &raw.timeout,
+         "how long to wait for the agent; default 5s. A plain number counts seconds. Commands that "
+         "involve other members wait "
          "longer: why by 1.5 s, ping 3 s, join 9 s, leave 15 s"},
         {"", "--version", "", &raw.version, "prints the version of memberctl"},
 

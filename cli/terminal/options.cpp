@@ -345,13 +345,13 @@ class Parser {
         options_.format = raw_.is_json || raw_.format == "json" ? Format::Json
                           : has_names                           ? Format::Names
                                                                 : Format::Table;
-        const auto timeout = number(raw_.timeout);
-        if (!timeout || *timeout <= 0 || *timeout > 3600) {
+        // A plain number counts seconds.
+        const auto timeout = parse_duration(raw_.timeout + (number(raw_.timeout) ? "s" : ""));
+        if (!timeout || *timeout <= Duration::zero() || *timeout > std::chrono::hours(1)) {
             return wrong_usage(fmt::format(
-                "--timeout must be a number of seconds above 0 and up to 3600, not '{}'",
-                raw_.timeout));
+                "--timeout must be a time such as 500ms or 90s, up to 1h, not '{}'", raw_.timeout));
         }
-        options_.timeout = from_seconds(*timeout);
+        options_.timeout = *timeout;
         return {};
     }
 

@@ -1,4 +1,7 @@
-// Durations in settings and on command lines: 500ms, 5s, 10m, 1h or 2d.
+// Durations in settings, on command lines and in Consul's API: 500ms, 5s, 1.5m, 1h30m or 2d.
+//
+// The grammar is that of Go's time.ParseDuration(). It also has the unit d, and exponents, which
+// programs print for small numbers. No duration is negative.
 #pragma once
 
 #include <optional>
@@ -10,5 +13,8 @@ namespace memberd {
 
 // Returns nothing for any other text, and for more than 100 years.
 std::optional<Duration> parse_duration(std::string_view text);
+
+// The same, but returns a year for any longer duration. Consul's clients write "never" that way.
+std::optional<Duration> parse_clamped_duration(std::string_view text);
 
 }  // namespace memberd

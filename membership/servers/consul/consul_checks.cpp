@@ -11,8 +11,8 @@
 
 #include "gossip/wire/endpoint.hpp"
 #include "membership/addons/services/check_helper.hpp"
+#include "membership/config/duration.hpp"
 #include "membership/local_api/reason_codes.hpp"
-#include "membership/servers/consul/go_duration.hpp"
 
 namespace memberd::consul {
 namespace {
@@ -181,7 +181,7 @@ Status add_limits(const Document& check, toml::table& table) {
     for (const auto& [key, name] :
          {std::pair("Interval", "every"), std::pair("Timeout", "timeout")}) {
         const std::string text = text_at(check, key);
-        const auto time = text.empty() ? std::nullopt : go_duration(text);
+        const auto time = text.empty() ? std::nullopt : parse_clamped_duration(text);
         if (!text.empty() && !time) {
             return bad_input(fmt::format("the {} \"{}\" of a check is no time", key, text));
         }
@@ -215,7 +215,7 @@ Result<toml::table> check_table(const Document& check) {
         return bad_input("the Status of a check must be passing, warning or critical");
     }
     if (const std::string limit = text_at(check, "DeregisterCriticalServiceAfter");
-        !limit.empty() && !go_duration(limit)) {
+        !limit.empty() && !parse_clamped_duration(limit)) {
         return bad_input(
             fmt::format("DeregisterCriticalServiceAfter has the invalid duration \"{}\"",
                         limit));  // Clients of Consul look for `invalid duration`.
@@ -232,7 +232,7 @@ Result<toml::table> check_table(const Document& check) {
         return not_supported("a check without exactly one of HTTP, TCP, GRPC and TTL");
     }
     if (!ttl.empty()) {
-        if (!go_duration(ttl)) {
+        if (!parse_clamped_duration(ttl)) {
             return bad_input(fmt::format("the TTL \"{}\" of a check is no time", ttl));
         }
         return toml::table{{"reported", true}};

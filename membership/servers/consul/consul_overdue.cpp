@@ -5,9 +5,9 @@
 
 #include <nlohmann/json.hpp>
 
+#include "membership/config/duration.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/servers/consul/consul_checks.hpp"
-#include "membership/servers/consul/go_duration.hpp"
 
 namespace memberd::consul {
 
@@ -27,7 +27,8 @@ std::vector<std::string> Overdue::find(Instant now,
         const Document& checks = registration["Checks"];
         bool is_overdue = false;
         for (std::size_t i = 0; i < checks.size() && i < results.size(); ++i) {
-            const auto limit = go_duration(text_at(checks[i], "DeregisterCriticalServiceAfter"));
+            const auto limit =
+                parse_clamped_duration(text_at(checks[i], "DeregisterCriticalServiceAfter"));
             if (!limit || *limit == Duration::zero() || text_at(results[i], "result") != "failed") {
                 continue;
             }

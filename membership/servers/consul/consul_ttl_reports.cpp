@@ -7,11 +7,11 @@
 #include <nlohmann/json.hpp>
 
 #include "gossip/wire/msgpack.hpp"
+#include "membership/config/duration.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/local_api/reason_codes.hpp"
 #include "membership/servers/consul/consul_checks.hpp"
-#include "membership/servers/consul/go_duration.hpp"
 
 namespace memberd::consul {
 namespace {
@@ -73,7 +73,7 @@ std::optional<TtlReports::Report> TtlReports::report_of(const Document& check) c
     if (found == reports_.end()) {
         return std::nullopt;
     }
-    const Duration ttl = go_duration(text_at(check, "TTL")).value_or(Duration::zero());
+    const Duration ttl = parse_clamped_duration(text_at(check, "TTL")).value_or(Duration::zero());
     return os_now() - found->second.at > ttl
                ? Report{found->second.at, "critical", wording_of(ReasonCode::LateReport)}
                : found->second;

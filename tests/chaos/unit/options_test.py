@@ -39,6 +39,10 @@ class Options(unittest.TestCase):
         for text, ends in ("5..10m", (300, 600)), ("250..500ms", (0.25, 0.5)), ("5s..10m", (5, 600)), ("3..8", (3, 8)):
             self.assertEqual(parse(f"kill --every {text}")[0].every, ends)
 
+    def test_a_time_may_have_several_units(self):
+        for text, ends in ("1m30s", (90, 90)), ("1h1ms..1d", (3600.001, 86400)), ("1..2m30s", (60, 150)):
+            self.assertEqual(parse(f"kill --every {text}")[0].every, ends)
+
     def test_a_wrong_command_line_gets_advice(self):
         for arguments, advice in {
             "kill cedar": "write --member cedar",

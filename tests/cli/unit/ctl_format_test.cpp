@@ -36,6 +36,19 @@ TEST(CtlFormat, ReadsDurationsWithAUnit) {
     }
 }
 
+TEST(CtlFormat, ReadsDurationsAsGoDoes) {
+    EXPECT_EQ(parse_duration("1d1h1m30.5s"), hours{25} + std::chrono::milliseconds{90'500});
+    EXPECT_EQ(parse_duration("0"), seconds{0});
+    for (const char* text : {"+2s", "2.s", ".5s1500ms", "2000000us", "2000000\u00b5s", "2e9ns"}) {
+        EXPECT_EQ(parse_duration(text), seconds{2}) << text;
+    }
+    for (const char* text : {"+", "1m30", "1m 30s", "1m-30s", "1m+30s", "1mm", "nans"}) {
+        EXPECT_FALSE(parse_duration(text)) << text;
+        EXPECT_FALSE(parse_clamped_duration(text)) << text;
+    }
+    EXPECT_EQ(parse_clamped_duration("2562047h47m16.854775807s"), hours{365 * 24});
+}
+
 TEST(CtlFormat, WritesRoundTripsWithThreeDigits) {
     EXPECT_EQ(round_trip_text(0.2134), "0.213 ms");
     EXPECT_EQ(round_trip_text(0.9996), "1.00 ms");

@@ -47,6 +47,7 @@ TEST(CtlOptions, AcceptsTheCommonOptionsBeforeAndAfterTheCommand) {
     for (const Words& words :
          {Words{"--runtime-dir", "/d", "--format", "json", "--timeout", "2.5", "members"},
           Words{"members", "--runtime-dir", "/d", "--format", "json", "--timeout", "2.5"},
+          Words{"--format=json", "members", "--timeout=2s500ms", "--runtime-dir=/d"},
           Words{"--format=json", "members", "--timeout=2.5", "--runtime-dir=/d"}}) {
         const Options options = accepted(words);
         EXPECT_EQ(options.command, "members");
