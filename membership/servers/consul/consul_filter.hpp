@@ -3,6 +3,7 @@
 //     ServiceMeta.version == 2 and not ("canary" in ServiceTags or Node == ash)
 //
 // The parser refuses unsupported syntax with a reason. Safe on any input. Pure functions.
+// The only library for this language, go-bexpr, is for Go.
 #pragma once
 
 #include <cstdint>

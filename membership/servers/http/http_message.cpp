@@ -1,5 +1,7 @@
 #include "membership/servers/http/http_message.hpp"
 
+#include <cstdlib>
+#include <event2/http.h>
 #include <optional>
 #include <utility>
 
@@ -19,39 +21,34 @@ std::string_view take_until(std::string_view& text, std::string_view end) {
     return piece;
 }
 
-// Replaces each %XX by its byte. Returns nothing if one is incomplete.
-std::optional<std::string> percent_decoded(std::string_view text, bool plus_is_space) {
-    std::string decoded;
-    for (std::size_t i = 0; i < text.size(); ++i) {
-        if (text[i] != '%') {
-            decoded += plus_is_space && text[i] == '+' ? ' ' : text[i];
-            continue;
-        }
-        const auto byte = parse_number<std::uint8_t>(text.substr(i + 1, 2), 16);
-        if (!byte || i + 2 >= text.size()) {
-            return std::nullopt;
-        }
-        decoded += static_cast<char>(*byte);
-        i += 2;
-    }
-    return decoded;
+enum class Plus {
+    Stays,
+    IsSpace
+};
+
+// A % without two hexadecimal digits stands for itself, as in a browser.
+std::string percent_decoded(std::string_view text, Plus plus) {
+    std::size_t size = 0;
+    const std::unique_ptr<char, decltype(&std::free)> decoded(
+        evhttp_uridecode(std::string(text).c_str(), plus == Plus::IsSpace ? 1 : 0, &size),
+        &std::free);
+    return decoded ? std::string(decoded.get(), size) : std::string();
+}
+
+std::string_view text_or_empty(const char* text) {
+    return text == nullptr ? "" : text;
+}
+
+// `authority` is a host, with or without a port.
+bool is_local_host(std::string_view authority) {
+    const std::string_view end = authority.starts_with('[') ? "]" : ":";
+    authority.remove_prefix(authority.starts_with('[') ? 1 : 0);
+    const std::string host = lower_case(take_until(authority, end));
+    return host.empty() || host == "localhost" || host.ends_with(".localhost") ||
+           parse_endpoint(fmt::format("{}:1", host)) || parse_endpoint(fmt::format("[{}]:1", host));
 }
 
 }  // namespace
-
-std::string host_name(std::string_view value) {
-    while (!value.empty() && (value.front() == ' ' || value.front() == '\t')) {
-        value.remove_prefix(1);
-    }
-    while (!value.empty() && (value.back() == ' ' || value.back() == '\t')) {
-        value.remove_suffix(1);
-    }
-    if (!value.empty() && value.front() == '[') {
-        value.remove_prefix(1);
-        return lower_case(take_until(value, "]"));
-    }
-    return lower_case(take_until(value, ":"));
-}
 
 std::string percent_encoded(std::string_view text) {
     std::string encoded;
@@ -66,52 +63,31 @@ std::string percent_encoded(std::string_view text) {
 }
 
 bool read_target(std::string_view target, HttpRequest& request) {
-    const auto path = percent_decoded(take_until(target, "?"), false);
-    if (!path || path->empty() || path->front() != '/') {
+    const std::unique_ptr<evhttp_uri, decltype(&evhttp_uri_free)> uri(
+        evhttp_uri_parse_with_flags(std::string(target).c_str(), EVHTTP_URI_NONCONFORMANT),
+        &evhttp_uri_free);
+    // No target has a fragment, and none has only one of a scheme and a host (RFC 9112, 3.2).
+    if (!uri || evhttp_uri_get_fragment(uri.get()) != nullptr ||
+        (evhttp_uri_get_scheme(uri.get()) == nullptr) !=
+            (evhttp_uri_get_host(uri.get()) == nullptr)) {
         return false;
     }
-    request.path = *path;
-    if (request.path == "/") {  // The web page reads its own query, and accepts "?key=100%".
-        return true;
+    request.target_host = text_or_empty(evhttp_uri_get_host(uri.get()));
+    request.path = percent_decoded(evhttp_uri_get_path(uri.get()), Plus::Stays);
+    // The web page reads its own query. libevent's parser of queries would refuse "?passing".
+    std::string_view query =
+        request.path == "/" ? "" : text_or_empty(evhttp_uri_get_query(uri.get()));
+    while (!query.empty()) {
+        std::string_view value = take_until(query, "&");
+        std::string key = percent_decoded(take_until(value, "="), Plus::IsSpace);
+        request.query.emplace(std::move(key), percent_decoded(value, Plus::IsSpace));
     }
-    while (!target.empty()) {
-        std::string_view value = take_until(target, "&");
-        const auto key = percent_decoded(take_until(value, "="), true);
-        const auto decoded = percent_decoded(value, true);
-        if (!key || !decoded) {
-            return false;
-        }
-        request.query.emplace(*key, *decoded);
-    }
-    return true;
+    return request.path.starts_with('/');
 }
 
 std::optional<std::uint64_t> number_in(const HttpRequest& request, const char* key) {
     const auto found = request.query.find(key);
     return found == request.query.end() ? std::nullopt : parse_number<std::uint64_t>(found->second);
-}
-
-const char* reason_of(int status) {
-    switch (status) {
-        case 200:
-            return "OK";
-        case 400:
-            return "Bad Request";
-        case 403:
-            return "Forbidden";
-        case 404:
-            return "Not Found";
-        case 405:
-            return "Method Not Allowed";
-        case 429:
-            return "Too Many Requests";
-        case 500:
-            return "Internal Server Error";
-        case 501:
-            return "Not Implemented";
-        default:
-            return "Service Unavailable";
-    }
 }
 
 SharedText shared_text(std::string text) {
@@ -130,9 +106,9 @@ HttpResponse http_error(int status, std::string_view sentence) {
     return http_json(Document{{"error", sentence}}, status);
 }
 
-bool is_local_host_name(std::string_view host) {
-    return host.empty() || host == "localhost" || host.ends_with(".localhost") ||
-           parse_endpoint(fmt::format("{}:1", host)) || parse_endpoint(fmt::format("[{}]:1", host));
+// evhttp_request_get_host() would hide the header behind the host of the target.
+bool names_local_host(const HttpRequest& request) {
+    return is_local_host(request.host) && is_local_host(request.target_host);
 }
 
 }  // namespace memberd

@@ -26,12 +26,14 @@ struct HttpRequest {
     std::string method;
     std::string path;                               // decoded, without the query
     std::multimap<std::string, std::string> query;  // decoded
-    std::string host;  // of the header Host, without the port; lower case
+    std::string host;                               // the header Host
+    std::string target_host;  // of a target such as "http://localhost/v1/info"; usually empty
     std::string body;
     bool is_from_here = false;  // the client has a loopback address
 };
 
-// Sets path and query from a target such as "/v1/events?last=5". Returns false if it isn't one.
+// Sets path, query and target_host from a target such as "/v1/events?last=5". Returns false if it
+// isn't one.
 bool read_target(std::string_view target, HttpRequest& request);
 
 // The number that the query has with this key. Nothing if it is missing, or no number.
@@ -40,8 +42,6 @@ std::optional<std::uint64_t> number_in(const HttpRequest& request, const char* k
 // Everything but letters, digits, - and _ becomes %XX. So the result fits into a path, a query and
 // the name of a file.
 std::string percent_encoded(std::string_view text);
-
-std::string host_name(std::string_view value);
 
 // Shared by all responses that have the same body.
 using SharedText = std::shared_ptr<const std::string>;
@@ -55,8 +55,6 @@ struct HttpResponse {
     std::vector<std::pair<std::string, std::string>> headers = {};  // besides the usual ones
 };
 
-const char* reason_of(int status);
-
 HttpResponse http_json(const Document& document, int status = 200);
 // A response whose body is the sentence as a line of plain text.
 HttpResponse http_text(int status, std::string sentence);
@@ -64,7 +62,7 @@ HttpResponse http_error(int status, std::string_view sentence);
 
 // Protects against DNS rebinding, by which a web site makes a visitor's browser read this machine's
 // private pages. Such a request has the site's Host, so only addresses, `localhost` with its
-// subdomains, and a missing Host pass.
-bool is_local_host_name(std::string_view host);
+// subdomains, and a missing Host pass. The same holds for the host of the target.
+bool names_local_host(const HttpRequest& request);
 
 }  // namespace memberd

@@ -131,7 +131,7 @@ void reply_to(evhttp_request* request, const HttpResponse& response) {
     const bool has_body = evhttp_request_get_command(request) != EVHTTP_REQ_HEAD;
     const auto body = has_body ? buffer_with(response.body) : nullptr;
     bufferevent* const stream = stream_of(request);
-    evhttp_send_reply(request, response.status, reason_of(response.status), body.get());
+    evhttp_send_reply(request, response.status, nullptr, body.get());
     ignore_input(stream);
 }
 
@@ -249,7 +249,7 @@ void HttpServer::on_request(evhttp_request* request) {
     HttpRequest parsed;
     parsed.method = method_of(request);
     const char* const host = evhttp_find_header(evhttp_request_get_input_headers(request), "Host");
-    parsed.host = host_name(host == nullptr ? "" : host);
+    parsed.host = host == nullptr ? "" : host;
     parsed.body = body_of(request);
     parsed.is_from_here = is_from_here(request);
     if (!read_target(evhttp_request_get_uri(request), parsed)) {
@@ -334,7 +334,7 @@ bool HttpServer::advance(Waiting& waiting, const Snapshot& snapshot) {
         add_headers(request, *response);
         // Otherwise nginx holds the lines back until they fill its buffer, which takes minutes.
         evhttp_add_header(evhttp_request_get_output_headers(request), "X-Accel-Buffering", "no");
-        evhttp_send_reply_start(request, response->status, reason_of(response->status));
+        evhttp_send_reply_start(request, response->status, nullptr);
     }
     evhttp_send_reply_chunk(request, buffer_with(response->body).get());
     ignore_input(stream);

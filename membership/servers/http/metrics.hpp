@@ -2,6 +2,9 @@
 //
 // Names and units follow Prometheus' conventions. The number of series doesn't grow with the
 // number of members.
+//
+// The format takes a few lines to write, while Debian's prometheus-cpp would bring civetweb and
+// libcurl into the agent.
 #pragma once
 
 #include <string>

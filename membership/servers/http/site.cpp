@@ -209,7 +209,7 @@ HttpReply Site::answer(const HttpRequest& request) {
     if (request.method != "GET" && request.method != "HEAD") {
         return http_error(405, "everything here can only be read");
     }
-    if (!is_public_ && !is_local_host_name(request.host)) {
+    if (!is_public_ && !names_local_host(request)) {
         return http_error(
             403,
             "use the address of this machine, or localhost, instead of a name; for other "

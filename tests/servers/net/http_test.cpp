@@ -169,6 +169,20 @@ TEST(Http, PublicMetricsLeaveConsulsLoopbackPortItsGuardAgainstDnsRebinding) {
     EXPECT_THAT(get(consul, "/v1/catalog/nodes", "localhost"), StartsWith("HTTP/1.1 200 "));
 }
 
+TEST(Http, NoFormOfTargetPassesTheGuardAgainstDnsRebinding) {
+    TestCluster cluster(1);
+    const std::uint16_t port = free_port();
+    cluster[0].more_arguments = {"--http", to_string(loopback(port))};
+    ASSERT_TRUE(cluster.start_all());
+
+    EXPECT_THAT(get(port, "http://localhost/v1/info", "localhost"), StartsWith("HTTP/1.1 200 OK"));
+    EXPECT_THAT(get(port, "http://localhost/v1/info", "evil.example"),
+                StartsWith("HTTP/1.1 403 Forbidden"));
+    EXPECT_THAT(get(port, "http://evil.example/v1/info", "localhost"), StartsWith("HTTP/1.1 403 "));
+    // A browser sends this for http://evil.example//localhost/v1/info.
+    EXPECT_THAT(get(port, "//localhost/v1/info", "evil.example"), StartsWith("HTTP/1.1 400 "));
+}
+
 TEST(Http, DnsNamesTheMembers) {
     TestCluster cluster(1);
     const std::uint16_t port = free_port();

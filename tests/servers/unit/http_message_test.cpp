@@ -28,25 +28,41 @@ TEST(HttpMessage, TheWebPageOpensWithAnyQuery) {
     EXPECT_EQ(path_of("/?key=100%"), "/");
 }
 
+TEST(HttpMessage, ReadsTheAbsoluteForm) {
+    EXPECT_EQ(path_of("http://localhost:7780/v1/info?x"), "/v1/info");
+}
+
+TEST(HttpMessage, DecodesEveryByteAndKeepsAStrayPercentSign) {
+    EXPECT_EQ(path_of("/a%00%ffb"), std::string("/a\0\377b", 5));
+    for (const char* target : {"/%", "/%4", "/%zz"}) {
+        EXPECT_EQ(path_of(target), target);
+    }
+}
+
 TEST(HttpMessage, RefusesWhatIsNoPath) {
-    for (const char* target : {"", "x", "*", "/%", "/%4", "/%zz", "/x?a=%", "http://host/"}) {
+    for (const char* target : {"", "x", "*", "//localhost/v1/info", "x:/v1/info", "/x?key=a#b"}) {
         EXPECT_EQ(path_of(target), "refused") << target;
     }
 }
 
-TEST(HttpMessage, ReadsTheHostWithoutItsPort) {
-    EXPECT_EQ(host_name("Example.org:80"), "example.org");
-    EXPECT_EQ(host_name("\t127.0.0.1 "), "127.0.0.1");
-    EXPECT_EQ(host_name("[::1]:80"), "::1");
-    EXPECT_EQ(host_name(""), "");
+bool is_local(const std::string& host, const std::string& target = "/") {
+    HttpRequest request;
+    request.host = host;
+    EXPECT_TRUE(read_target(target, request)) << target;
+    return names_local_host(request);
 }
 
 TEST(HttpMessage, OnlyAddressesAndLocalhostAreLocalNames) {
-    for (const char* host : {"", "localhost", "a.localhost", "127.0.0.1", "192.0.2.1", "::1"}) {
-        EXPECT_TRUE(is_local_host_name(host)) << host;
+    for (const std::string host :
+         {"", "LocalHost:80", "a.localhost", "127.0.0.1", "192.0.2.1:80", "[::1]", "[::1]:80"}) {
+        EXPECT_TRUE(is_local(host)) << host;
+        EXPECT_TRUE(is_local(host, "http://" + host + "/")) << host;
     }
-    for (const char* host : {"example.org", "127.0.0.1.example.org", "notlocalhost", "1.2.3"}) {
-        EXPECT_FALSE(is_local_host_name(host)) << host;
+    for (const std::string host :
+         {"example.org:80", "127.0.0.1.example.org", "notlocalhost", "1.2.3"}) {
+        EXPECT_FALSE(is_local(host)) << host;
+        EXPECT_FALSE(is_local(host, "http://localhost/")) << host;
+        EXPECT_FALSE(is_local("localhost", "http://" + host + "/")) << host;
     }
 }
 
