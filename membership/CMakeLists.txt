@@ -101,7 +101,7 @@ configure_file(servers/http/page.cpp.in page.cpp @ONLY)
 
 file(GLOB MEMBERD_AGENT_SOURCES CONFIGURE_DEPENDS addons/*/*.cpp agent/*.cpp agent/*/*.cpp servers/*.cpp servers/*/*.cpp)
 add_library(memberd_agent STATIC ${MEMBERD_AGENT_SOURCES} ${CMAKE_CURRENT_BINARY_DIR}/page.cpp)
-target_link_libraries(memberd_agent PUBLIC memberd_member memberd_lease PRIVATE PkgConfig::XXHASH ${LIBEVENT_EXTRA} ${LIBEVENT_CORE})
+target_link_libraries(memberd_agent PUBLIC memberd_member memberd_lease PRIVATE PkgConfig::XXHASH ${LIBEVENT_EXTRA} ${LIBEVENT_CORE} resolv)
 target_link_libraries(memberd_agent PRIVATE ${MEMBERD_LZ4})
 
 file(GLOB supervision_sources CONFIGURE_DEPENDS addons/services/systemd/*.cpp addons/services/checks/*.cpp addons/services/files/*.cpp

@@ -1,6 +1,8 @@
 #include "membership/servers/dns/dns_message.hpp"
 
 #include <algorithm>
+#include <arpa/nameser.h>
+#include <array>
 
 namespace memberd {
 namespace {
@@ -13,110 +15,70 @@ constexpr std::uint16_t kInternet = 1;
 constexpr std::uint16_t kOpt = 41;
 constexpr std::uint32_t kTtlSeconds = 1;
 constexpr std::uint16_t kNameOfQuestion = 0xc000 | kHeaderBytes;  // a compression pointer
-constexpr int kRecordsMax = 8;  // Only so many records after the question are searched for EDNS.
-
-// Reads from the front of the bytes. After a read beyond the end, `is_ok` is false.
-struct DnsReader {
-    std::span<const std::uint8_t> bytes;
-    std::size_t at = 0;
-    bool is_ok = true;
-
-    std::uint8_t take8() {
-        if (at >= bytes.size()) {
-            is_ok = false;
-            return 0;
-        }
-        return bytes[at++];
-    }
-
-    std::uint16_t take16() {
-        const unsigned high = take8();
-        return static_cast<std::uint16_t>(high << 8U | take8());
-    }
-
-    void skip(std::size_t count) {
-        is_ok = is_ok && count <= bytes.size() - at;
-        at = is_ok ? at + count : at;
-    }
-};
+constexpr std::uint32_t kDnssecOk = 0x8000;  // the DO bit, in the TTL of an OPT record
 
 char lower(std::uint8_t byte) {
     return static_cast<char>(byte >= 'A' && byte <= 'Z' ? byte | 0x20 : byte);
 }
 
-// The name in a DNS question has no compression pointers, because no other name precedes it.
-DnsName read_name(DnsReader& reader) {
-    DnsName name;
-    std::size_t total = 1;
-    while (const std::size_t length = reader.take8()) {
-        total += length + 1;
-        if (length > kLabelBytesMax || total > kDnsNameBytesMax) {
-            reader.is_ok = false;
-            return name;
+// Reads the OPT record (RFC 6891), if there is one. Returns what is wrong with it.
+DnsCode read_edns(ns_msg& message, DnsQuery& query) {
+    DnsCode code = DnsCode::NoError;
+    ns_rr record;
+    for (int i = 0; i < ns_msg_count(message, ns_s_ar); ++i) {
+        if (ns_parserr(&message, ns_s_ar, i, &record) != 0 ||
+            (record.type == kOpt && query.udp_length)) {
+            return DnsCode::FormatError;
         }
-        std::string& label = name.emplace_back();
-        for (std::size_t i = 0; i < length; ++i) {
-            label += lower(reader.take8());
+        if (record.type == kOpt) {
+            query.udp_length = record.rr_class;
+            query.is_dnssec_ok = (record.ttl & kDnssecOk) != 0;
+            code = (record.ttl >> 16U & 0xffU) == 0 ? DnsCode::NoError : DnsCode::BadVersion;
         }
     }
-    return name;
+    return code;
 }
 
-// Looks for the record OPT (RFC 6891), which is usually the only one after the question.
-void read_edns(DnsReader reader, int records, DnsQuery& query) {
-    for (int i = 0; i < std::min(records, kRecordsMax); ++i) {
-        const DnsName name = read_name(reader);
-        const std::uint16_t type = reader.take16();
-        const std::uint16_t length_or_class = reader.take16();
-        reader.take8();
-        const std::uint8_t version = reader.take8();
-        reader.take16();
-        reader.skip(reader.take16());
-        if (!reader.is_ok) {
-            return;
-        }
-        if (type == kOpt && name.empty()) {
-            query.udp_length = length_or_class;
-            query.code = version == 0 ? query.code : DnsCode::BadVersion;
-            return;
-        }
+// Reads the only question. Returns why the server can't answer it.
+DnsCode read_question(const ns_msg& message, DnsQuery& query) {
+    const std::uint8_t* const begin = ns_msg_base(message) + kHeaderBytes;
+    std::array<std::uint8_t, NS_MAXCDNAME> name{};
+    const int size =
+        ns_name_unpack(ns_msg_base(message), ns_msg_end(message), begin, name.data(), name.size());
+    if (ns_msg_count(message, ns_s_qd) != 1 || size < 0) {
+        return DnsCode::FormatError;
     }
+    std::uint8_t* label = name.data();
+    for (; *label != 0; label += 1 + *label) {
+        std::string& text = query.name.emplace_back(*label, '\0');
+        std::transform(label + 1, label + 1 + *label, text.begin(), lower);
+    }
+    // ns_initparse() has checked that a type and a class follow the name.
+    query.question.assign(name.data(), label + 1);
+    query.question.insert(query.question.end(), begin + size, begin + size + NS_QFIXEDSZ);
+    query.type = static_cast<std::uint16_t>(ns_get16(begin + size));
+    return ns_get16(begin + size + 2) == kInternet ? DnsCode::NoError : DnsCode::Refused;
 }
 
 }  // namespace
 
 std::optional<DnsQuery> parse_dns_query(std::span<const std::uint8_t> bytes) {
-    DnsReader reader{bytes};
-    DnsQuery query;
-    query.id = reader.take16();
-    const std::uint16_t flags = reader.take16();
-    const std::uint16_t questions = reader.take16();
-    const int records = reader.take16() + reader.take16() + reader.take16();
-    constexpr unsigned kIsAnswer = 0x8000;
-    constexpr unsigned kRecursion = 0x0100;
-    if (!reader.is_ok || (flags & kIsAnswer) != 0) {
+    // A malformed query gets an answer too, so this reads the header without ns_initparse().
+    constexpr unsigned kIsAnswer = 0x80;
+    if (bytes.size() < kHeaderBytes || (bytes[2] & kIsAnswer) != 0) {
         return std::nullopt;
     }
-    query.opcode = static_cast<std::uint8_t>(flags >> 11U & 15U);
-    query.wants_recursion = (flags & kRecursion) != 0;
-    if (query.opcode != 0 || questions != 1) {
-        query.code = query.opcode != 0 ? DnsCode::NotImplemented : DnsCode::FormatError;
-        return query;
+    DnsQuery query;
+    query.id = static_cast<std::uint16_t>(ns_get16(bytes.data()));
+    query.opcode = static_cast<std::uint8_t>(bytes[2] >> 3U & 15U);
+    query.wants_recursion = (bytes[2] & 1U) != 0;
+    query.code = DnsCode::FormatError;
+    if (ns_msg message; ns_initparse(bytes.data(), static_cast<int>(bytes.size()), &message) == 0) {
+        const DnsCode of_edns = read_edns(message, query);
+        const DnsCode of_question = read_question(message, query);
+        query.code = of_edns == DnsCode::NoError ? of_question : of_edns;
     }
-    query.name = read_name(reader);
-    query.type = reader.take16();
-    const std::uint16_t class_asked = reader.take16();
-    if (!reader.is_ok) {
-        query.name.clear();
-        query.code = DnsCode::FormatError;
-        return query;
-    }
-    const auto question = bytes.subspan(kHeaderBytes, reader.at - kHeaderBytes);
-    query.question.assign(question.begin(), question.end());
-    if (class_asked != kInternet) {
-        query.code = DnsCode::Refused;
-    }
-    read_edns(reader, records, query);
+    query.code = query.opcode == ns_o_query ? query.code : DnsCode::NotImplemented;
     return query;
 }
 
@@ -269,7 +231,7 @@ DnsBytes DnsAnswer::finish() {
         bytes_.push_back(0);
         put16(kOpt);
         put16(kUdpLengthMax);
-        put32((code >> 4U) << 24U);
+        put32((code >> 4U) << 24U | (query_.is_dnssec_ok ? kDnssecOk : 0));
         put16(0);
         ++additional_;
     }

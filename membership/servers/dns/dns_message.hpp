@@ -1,6 +1,9 @@
 // Reads DNS queries and writes answers (RFC 1035, 2782 and 6891), as far as a small authoritative
 // server needs it.
 //
+// The C library parses the queries. It has no functions that write an answer, and ldns can't
+// truncate one, is over 20 times slower, and would add 2 MiB to each agent.
+//
 // Safe on any input. No answer exceeds the caller's size limit.
 #pragma once
 
@@ -49,6 +52,7 @@ struct DnsQuery {
     std::uint16_t type = 0;
     DnsBytes question;                        // as it was asked, to be repeated in the answer
     std::optional<std::uint16_t> udp_length;  // if it has EDNS: the longest answer over UDP
+    bool is_dnssec_ok = false;                // the DO bit, which the answer repeats (RFC 3225)
 };
 
 // Returns nothing for a message that the server must ignore: one that is too short, or a response.

@@ -546,5 +546,34 @@ TEST(Dns, SaysWhatIsWrongWithAQuery) {
     EXPECT_EQ(ask(zone, query).code, 1);
 }
 
+TEST(Dns, RefusesACutOrDoubledOptRecord) {
+    const DnsZone zone = zone_of({member_at("ash", "192.0.2.1:1")});
+    const DnsBytes good = query_for("ash.member.prod", dns_type::kA, true);
+    EXPECT_EQ(ask(zone, DnsBytes(good.begin(), good.end() - 4)).code, 1);
+    DnsBytes doubled = good;
+    doubled[11] = 2;
+    doubled.insert(doubled.end(), good.end() - 11, good.end());
+    EXPECT_EQ(ask(zone, doubled).code, 1);
+}
+
+TEST(Dns, RepeatsTheDoBitAlsoForAnUnknownOpcode) {
+    const DnsZone zone = zone_of({member_at("ash", "192.0.2.1:1")});
+    DnsBytes query = query_for("ash.member.prod", dns_type::kA, true);
+    EXPECT_EQ(ask(zone, query).bytes.end()[-4], 0);
+    query.end()[-4] = 0x80;
+    EXPECT_EQ(ask(zone, query).bytes.end()[-4], 0x80);
+    query[2] = 0x28;  // an update
+    EXPECT_EQ(ask(zone, query).code, 4);
+    EXPECT_EQ(ask(zone, query).bytes.end()[-4], 0x80);
+}
+
+TEST(Dns, RepeatsAQuestionWithACompressionPointerInFull) {
+    // The name points at the id and the flags, which read as the label "A".
+    const auto query =
+        parse_dns_query(DnsBytes{1, 'A', 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0xc0, 0, 0, 1, 0, 1});
+    EXPECT_EQ(query.value().name, DnsName{"a"});
+    EXPECT_EQ(query.value().question, (DnsBytes{1, 'A', 0, 0, 1, 0, 1}));
+}
+
 }  // namespace
 }  // namespace memberd
