@@ -21,11 +21,15 @@
 namespace memberd {
 namespace {
 
-// The time limit of a TCP connection. Clients beyond kTcpClientsMax wait in the listen backlog.
-constexpr int kTcpSecondsMax = 5;
+constexpr timeval kTcpIdleMax{5, 0};
+// Further clients wait in the listen backlog. If no connection ends within kTcpFullMax, the server
+// closes the one that has been idle longest (RFC 7766, section 6.2.3).
 constexpr std::size_t kTcpClientsMax = 16;
+constexpr timeval kTcpFullMax{0, 100'000};
 constexpr std::size_t kUdpBytesMin = 512;   // what every client accepts
 constexpr std::size_t kUdpBytesMax = 1232;  // what passes every network in one piece
+// Loopback loses no fragments, and no other host can forge its addresses to amplify an attack.
+constexpr std::size_t kLoopbackUdpBytesMax = 65507;
 constexpr std::size_t kTcpBytesMax = 65535;
 constexpr std::size_t kQueryBytesMax = 1024;
 constexpr timeval kSyncPoll{0, 10'000};
@@ -164,7 +168,11 @@ bool DnsServer::listen(OwnedFd tcp) {
     sync_timer_ = event_new(
         base_, -1, 0,
         [](int, short, void* self) { static_cast<DnsServer*>(self)->open_after_sync(); }, this);
-    if (has_datagram_ == nullptr || must_stop_ == nullptr || sync_timer_ == nullptr) {
+    full_timer_ = event_new(
+        base_, -1, 0,
+        [](int, short, void* self) { static_cast<DnsServer*>(self)->end_longest_idle(); }, this);
+    if (has_datagram_ == nullptr || must_stop_ == nullptr || sync_timer_ == nullptr ||
+        full_timer_ == nullptr) {
         return false;
     }
     open_after_sync();
@@ -188,7 +196,7 @@ DnsServer::~DnsServer() {
     while (!clients_.empty()) {
         end(clients_.begin()->first);
     }
-    for (event* const each : {has_datagram_, must_stop_, sync_timer_}) {
+    for (event* const each : {has_datagram_, must_stop_, sync_timer_, full_timer_}) {
         if (each != nullptr) {
             event_free(each);
         }
@@ -222,9 +230,10 @@ void DnsServer::accept(int fd) {
         const OwnedFd refused(fd);
         return;
     }
-    clients_[client] = os_now() + std::chrono::seconds(kTcpSecondsMax);
+    clients_[client] = os_now();
     if (clients_.size() == kTcpClientsMax) {
         evconnlistener_disable(tcp_);
+        event_add(full_timer_, &kTcpFullMax);
     }
     const auto serve = [](bufferevent* from, void* self) {
         static_cast<DnsServer*>(self)->serve_tcp(from);
@@ -235,9 +244,8 @@ void DnsServer::accept(int fd) {
             static_cast<DnsServer*>(self)->end(from);
         }
     };
-    const timeval timeout{kTcpSecondsMax, 0};
     bufferevent_setcb(client, serve, serve, has_ended, this);
-    bufferevent_set_timeouts(client, &timeout, &timeout);
+    bufferevent_set_timeouts(client, &kTcpIdleMax, &kTcpIdleMax);
     bufferevent_setwatermark(client, EV_READ, 0, 2 + kQueryBytesMax);
     bufferevent_enable(client, EV_READ);
 }
@@ -245,7 +253,13 @@ void DnsServer::accept(int fd) {
 void DnsServer::end(bufferevent* client) {
     clients_.erase(client);
     bufferevent_free(client);
+    event_del(full_timer_);
     evconnlistener_enable(tcp_);
+}
+
+void DnsServer::end_longest_idle() {
+    const auto is_earlier = [](const auto& a, const auto& b) { return a.second < b.second; };
+    end(std::min_element(clients_.begin(), clients_.end(), is_earlier)->first);
 }
 
 // Over TCP, a two-byte length precedes each message. A client may pipeline queries, but the next is
@@ -258,13 +272,14 @@ void DnsServer::serve_tcp(bufferevent* client) {
     std::array<std::uint8_t, 2> head{};
     evbuffer_copyout(input, head.data(), head.size());
     const std::size_t size = std::size_t{head[0]} * 256 + head[1];
-    const bool is_valid = size <= kQueryBytesMax && os_now() < clients_[client];
+    const bool is_valid = size <= kQueryBytesMax;
     const bool is_whole = evbuffer_get_length(input) >= 2 + size;
     if (is_valid && !is_whole && (bufferevent_get_enabled(client) & EV_READ) != 0) {
         return;  // Wait for the rest of the query.
     }
     DnsBytes bytes;
     if (is_valid && is_whole) {
+        clients_[client] = os_now();
         std::vector<std::uint8_t> question(2 + size);
         evbuffer_remove(input, question.data(), question.size());
         bytes = answer(std::span(question).subspan(2), peer_of(bufferevent_getfd(client)), false);
@@ -298,7 +313,9 @@ DnsBytes DnsServer::answer(std::span<const std::uint8_t> query,
     std::size_t bytes_max = kTcpBytesMax;
     if (is_udp) {
         const std::size_t accepted = parsed ? parsed->udp_length.value_or(kUdpBytesMin) : 0;
-        bytes_max = std::clamp(accepted, kUdpBytesMin, kUdpBytesMax);
+        const bool is_loopback = client && client->is_loopback();
+        bytes_max =
+            std::clamp(accepted, kUdpBytesMin, is_loopback ? kLoopbackUdpBytesMax : kUdpBytesMax);
     }
     const bool wants_all =
         client && parsed && followers_.detect_follower(os_now(), *client, *parsed);

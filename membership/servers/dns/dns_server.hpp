@@ -52,6 +52,7 @@ class DnsServer {
     void accept(int fd);
     void serve_tcp(bufferevent* client);
     void end(bufferevent* client);
+    void end_longest_idle();
     DnsBytes answer(std::span<const std::uint8_t> query,
                     const std::optional<Endpoint>& client,
                     bool is_udp);
@@ -69,8 +70,10 @@ class DnsServer {
     event* has_datagram_ = nullptr;
     event* must_stop_ = nullptr;
     event* sync_timer_ = nullptr;
+    event* full_timer_ = nullptr;  // Pending while no further TCP client is accepted.
     evconnlistener* tcp_ = nullptr;
-    std::map<bufferevent*, Instant> clients_;  // TCP connections, each with its deadline
+    // TCP connections, each with the time of its last query, or else of its start.
+    std::map<bufferevent*, Instant> clients_;
     Thread thread_;
 };
 

@@ -336,7 +336,7 @@ class Among2000Members(unittest.TestCase):
 
     def step_a_dns_answer_fills_its_datagram_and_says_that_it_is_truncated(self):
         question = b"\4node\7service\6consul\0" + struct.pack("!HH", 1, 1)
-        for accepted, limit in (None, 512), (800, 800), (4096, 1232):
+        for accepted, limit in (None, 512), (800, 800), (4096, 4096):
             edns = [struct.pack("!BHHIH", 0, 41, accepted, 0, 0)] if accepted else []
             with socket.socket(type=socket.SOCK_DGRAM) as client:
                 client.settimeout(PATIENCE_S)
