@@ -11,13 +11,7 @@
 #include "membership/servers/consul/consul_checks.hpp"
 
 namespace memberd::consul {
-namespace {
-
-std::string host_text(const Endpoint& address) {
-    return split_host_port(to_string(address)).value_or(HostPort()).host;
-}
-
-}  // namespace
+namespace {}  // namespace
 
 Status settle_address(Document& registration, const std::string& node_address) {
     const bool is_external = registration.contains("Node");
@@ -33,14 +27,14 @@ Status settle_address(Document& registration, const std::string& node_address) {
     }
     // Keep the current address if the name still has it: resolvers vary the order.
     const auto known = std::find_if(found->begin(), found->end(), [&](const Endpoint& one) {
-        return registration["Address"] == host_text(one);
+        return registration["Address"] == ip_text(one);
     });
     const Endpoint& address = known == found->end() ? found->front() : *known;
     const bool is_here = address.is_loopback() || is_own_address(address);
     registration["Written"] = written;
-    registration["Address"] = is_here && !is_external ? "" : host_text(address);
+    registration["Address"] = is_here && !is_external ? "" : ip_text(address);
     // Clients of Consul get the name back, and resolve it themselves.
-    if (name != host_text(address) && (is_external || !is_here)) {
+    if (name != ip_text(address) && (is_external || !is_here)) {
         registration["More"]["Address"] = name;
     } else if (registration.contains("More")) {
         registration["More"].erase("Address");

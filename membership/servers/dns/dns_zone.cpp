@@ -205,19 +205,14 @@ std::optional<Endpoint> address_in_reverse_name(const DnsName& name) {
     std::string text;
     if (family == "in-addr" && parts == kBytesOfIpv4) {
         for (std::size_t i = parts; i > 0; --i) {
-            text += name[i - 1] + (i > 1 ? "." : ":1");
+            text += name[i - 1] + (i > 1 ? "." : "");
         }
     } else if (family == "ip6" && parts == kDigitsOfIpv6) {
         for (std::size_t i = parts; i > 0; --i) {
             text += name[i - 1] + ((i - 1) % 4 == 0 && i > 1 ? ":" : "");
         }
-        text = "[" + text + "]:1";
     }
-    auto address = parse_endpoint(text);
-    if (address) {
-        address->port = 0;
-    }
-    return address;
+    return parse_ip(text);
 }
 
 // What one member adds to the zone, by the keys of DnsZone's maps.

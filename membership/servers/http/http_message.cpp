@@ -44,8 +44,7 @@ bool is_local_host(std::string_view authority) {
     const std::string_view end = authority.starts_with('[') ? "]" : ":";
     authority.remove_prefix(authority.starts_with('[') ? 1 : 0);
     const std::string host = lower_case(take_until(authority, end));
-    return host.empty() || host == "localhost" || host.ends_with(".localhost") ||
-           parse_endpoint(fmt::format("{}:1", host)) || parse_endpoint(fmt::format("[{}]:1", host));
+    return host.empty() || host == "localhost" || host.ends_with(".localhost") || parse_ip(host);
 }
 
 }  // namespace

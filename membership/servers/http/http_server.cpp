@@ -45,8 +45,7 @@ bool is_from_here(evhttp_request* request) {
     char* address = nullptr;
     std::uint16_t port = 0;
     evhttp_connection_get_peer(evhttp_request_get_connection(request), &address, &port);
-    const std::string host = address == nullptr ? "" : address;
-    const auto peer = parse_endpoint(!host.contains(':') ? host + ":1" : '[' + host + "]:1");
+    const auto peer = parse_ip(address == nullptr ? "" : address);
     return peer && peer->is_loopback();
 }
 
