@@ -63,7 +63,9 @@ Result<std::string> read_seed(const std::string& text,
     const bool lacks_brackets = text.contains(':') && !text.starts_with('[');
     const std::string seed =
         fmt::format("{}:{}", lacks_brackets ? '[' + text + ']' : text, default_port);
-    if (!is_host(split_host_port(seed).value_or(HostPort()).host)) {
+    // fd00::7:7747 is an address too, but its last part was surely meant as a port.
+    const bool is_ambiguous = text.ends_with(":7747") || text.ends_with(":7748");
+    if (is_ambiguous || !is_host(split_host_port(seed).value_or(HostPort()).host)) {
         return wrong_seed(text);
     }
     if (default_port == 0) {

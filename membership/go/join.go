@@ -175,7 +175,9 @@ func (o *JoinOptions) completePorts() (reserved *os.File, err error) {
 	}
 	o.Seeds = splitSeeds(o.Seeds)
 	for i, seed := range o.Seeds {
-		if strings.Contains(seed, ":") && net.ParseIP(seed) != nil {
+		// The last part of fd00::7:7748 was surely meant as a port, so the agent refuses that seed.
+		isAmbiguous := strings.HasSuffix(seed, ":7747") || strings.HasSuffix(seed, ":7748")
+		if strings.Contains(seed, ":") && net.ParseIP(seed) != nil && !isAmbiguous {
 			seed = "[" + seed + "]"
 		}
 		if isOnlyHost(seed) {

@@ -53,6 +53,7 @@ class SeedSpellings(unittest.TestCase):
     def test_an_ipv6_address(self):
         with self.node("birch", 7748, "--join", "::1") as node:
             wait_until(lambda: node.ask("info")["seeds"][0]["resolved"] == ["[::1]:7747"], "it has the default port")
+            self.assertEqual(node.ask("info")["seeds"][0]["address"], "[::1]:7747")
 
     def test_the_setting_as_an_array_and_after_a_reload_as_a_string(self):
         for name, port, text, seeds in self.each_spelling():
