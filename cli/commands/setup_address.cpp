@@ -97,8 +97,7 @@ Result<Endpoint> address_to_listen_at(std::span<const Endpoint> seeds,
                      "this machine has no address that others can reach: name one with --bind"};
     }
     const OwnAddress& chosen = way ? *way : networks.front();
-    const Endpoint all =
-        with_port(*parse_endpoint(chosen.address.is_ipv4() ? "0.0.0.0:1" : "[::]:1"), port);
+    const Endpoint all = *parse_ip(chosen.address.is_ipv4() ? "0.0.0.0" : "::", port);
     const bool is_closed = networks.size() == 1 ||
                            std::all_of(networks.begin(), networks.end(),
                                        [](const auto& each) { return is_private(each.address); });

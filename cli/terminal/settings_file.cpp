@@ -31,9 +31,9 @@ Lines lines_of(std::string_view text) {
 }
 
 // True if the line is such a setting behind a '#', as in the example file.
-bool is_commented_out(const std::string& line, std::string_view name) {
-    const auto setting = parse_toml(line.starts_with('#') ? line.substr(1) : "", "");
-    return setting && setting->size() == 1 && setting_name(setting->begin()->first) == name;
+bool is_commented_out(std::string_view line, std::string_view name) {
+    return line.starts_with('#') && line.contains('=') &&
+           setting_name(toml::key(trimmed(line.substr(1, line.find('=') - 1)))) == name;
 }
 
 std::string text_of(std::span<const std::string> lines) {

@@ -16,7 +16,6 @@
 #include "membership/config/seed_spelling.hpp"
 #include "membership/config/setting_table.hpp"
 #include "membership/config/toml_file.hpp"
-#include "membership/config/url.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/os/own_addresses.hpp"
 #include "membership/os/resolver.hpp"
@@ -36,10 +35,24 @@ void warn(AgentConfig& config, const std::string& sentence) {
     config.warning += (config.warning.empty() ? "" : "; ") + sentence;
 }
 
-// True for SCHEME://USER:PASSWORD@HOST.
-bool names_password(const std::string& url) {
-    const std::size_t at = end_of_user(url);
-    return at != std::string::npos && url.find(':', url.find("://") + 3) < at;
+// True for USER:PASSWORD@HOST, also in a URL within the query, such as a bucket's endpoint. Any
+// other '@' in the query belongs to a value, such as a file's name.
+bool names_password(std::string_view address) {
+    while (!address.empty()) {
+        const std::size_t next = std::min(address.find("://"), address.size());
+        const std::string_view rest = address.substr(0, next);
+        const std::string_view head = rest.substr(0, rest.find_first_of("?&"));
+        // A password with '?' or '&' ends the head early, and leaves USER:TEXT instead of
+        // HOST:PORT.
+        const std::string_view hosts = head.substr(0, head.find('/'));
+        const std::string_view last = hosts.substr(hosts.rfind(',') + 1);
+        const bool is_cut = last.contains(':') && !last.ends_with(']') && !split_host_port(last);
+        if (head.contains('@') ? head.find(':') < head.rfind('@') : is_cut && rest.contains('@')) {
+            return true;
+        }
+        address.remove_prefix(std::min(next + 3, address.size()));
+    }
+    return false;
 }
 
 // The wildcard address for "all interfaces". A listener for IPv6 takes IPv4 too, but the member
@@ -47,9 +60,9 @@ bool names_password(const std::string& url) {
 // machine without IPv4.
 std::string all_interfaces(const SystemDefaults& machine) {
     const auto leads_there = [&machine](std::string_view wildcard) {
-        return global_address(machine.interface_addresses, *parse_endpoint(wildcard)).has_value();
+        return global_address(machine.interface_addresses, *parse_ip(wildcard, 1)).has_value();
     };
-    return !leads_there("0.0.0.0:1") && leads_there("[::]:1") ? "::" : "0.0.0.0";
+    return !leads_there("0.0.0.0") && leads_there("::") ? "::" : "0.0.0.0";
 }
 
 // Reads HOST:PORT. The host is an address or a name; "" and "*" mean all interfaces. If the name

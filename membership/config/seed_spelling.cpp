@@ -18,14 +18,13 @@ namespace {
 constexpr std::size_t kHostLabelBytesMax = 63;  // RFC 1035 §2.3.4
 constexpr std::size_t kShownSeedBytesMax = 256;
 
-// Only what can be a name counts. So a path, or an invitation with its secret, is refused and never
-// sent to a name server. A hosts file may have names beyond ASCII.
+// Only what can be a name in DNS counts. So a path, or an invitation with its secret, is refused
+// and never sent to a name server.
 bool is_host_name(std::string_view text) {
     std::size_t label_bytes = 0;
     for (const char c : text) {
         const bool is_allowed = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-                                (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.' ||
-                                (c & 0x80) != 0;
+                                (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
         label_bytes = c == '.' ? 0 : label_bytes + 1;
         if (!is_allowed || label_bytes > kHostLabelBytesMax) {
             return false;

@@ -40,20 +40,17 @@ constexpr std::size_t kSocketsReadMax = 16'384;
 // The kernel writes each 32 bits of an address as one number, in the byte order of the machine.
 std::optional<Endpoint> address_in_table(std::string_view hexadecimal) {
     const std::size_t colon = hexadecimal.find(':');
-    Endpoint address;
-    std::size_t at = 0;
-    if (colon == 8) {
-        address.ip[10] = address.ip[11] = 0xff;
-        at = 12;
-    } else if (colon != 32) {
+    if (colon != 8 && colon != 32) {
         return std::nullopt;
     }
-    for (std::size_t i = 0; i < colon; i += 8, at += 4) {
+    std::array<std::uint8_t, 16> ip{};
+    for (std::size_t i = 0; i < colon; i += 8) {
         const auto word = leading_number<std::uint32_t>(hexadecimal.substr(i, 8), 16).value_or(0);
-        std::memcpy(address.ip.data() + at, &word, sizeof word);
+        std::memcpy(ip.data() + i / 2, &word, sizeof word);
     }
-    address.port = leading_number<std::uint16_t>(hexadecimal.substr(colon + 1), 16).value_or(0);
-    return address;
+    return endpoint_at_ip(
+        std::span(ip).first(colon / 2),
+        leading_number<std::uint16_t>(hexadecimal.substr(colon + 1), 16).value_or(0));
 }
 
 // An IPv6 socket that takes no IPv4.

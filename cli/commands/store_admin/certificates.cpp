@@ -1,6 +1,5 @@
 #include "cli/commands/store_admin/certificates.hpp"
 
-#include <arpa/inet.h>
 #include <memory>
 #include <openssl/bio.h>
 #include <openssl/bn.h>
@@ -13,6 +12,7 @@
 
 #include <fmt/format.h>
 
+#include "gossip/wire/endpoint.hpp"
 #include "membership/addons/keys/files/key_file_access.hpp"
 
 namespace memberd::store {
@@ -101,9 +101,7 @@ std::string pem_of(EVP_PKEY* key) {
 std::string alternative_names(const std::vector<std::string>& addresses) {
     std::string result;
     for (const std::string& address : addresses) {
-        in6_addr ignored{};
-        const bool is_ip = inet_pton(AF_INET, address.c_str(), &ignored) == 1 ||
-                           inet_pton(AF_INET6, address.c_str(), &ignored) == 1;
+        const bool is_ip = parse_ip(address).has_value();
         result += fmt::format("{}{}:{}", result.empty() ? "" : ",", is_ip ? "IP" : "DNS", address);
     }
     return result;

@@ -11,7 +11,6 @@
 #include "membership/servers/consul/consul_checks.hpp"
 
 namespace memberd::consul {
-namespace {}  // namespace
 
 Status settle_address(Document& registration, const std::string& node_address) {
     const bool is_external = registration.contains("Node");

@@ -211,8 +211,12 @@ TEST(Config, EveryErrorNamesItsSetting) {
                 HasSubstr("password"));
     EXPECT_EQ(with(&AgentOptions::store, std::string("etcd://a@h:2379?password=/x")), "accepted");
     EXPECT_EQ(with(&AgentOptions::store, std::string("etcd://h:2379?key=/a@b")), "accepted");
-    EXPECT_THAT(with(&AgentOptions::store, std::string("etcd://a:b?c@h?ca=/x")),
-                HasSubstr("password"));
+    for (const char* store : {"etcd://a:b?ca=c@h", "etcd://a:b&c@h:1", "a:b@h", "etcd://a:b/c@h",
+                              "s3://b/f?region=r&endpoint=http://u:secret@h:9000"}) {
+        EXPECT_THAT(with(&AgentOptions::store, std::string(store)), HasSubstr("password")) << store;
+    }
+    EXPECT_EQ(with(&AgentOptions::store, std::string("s3://b?endpoint=http://h:1&keys=/a@b")),
+              "accepted");
     EXPECT_THAT(with(&AgentOptions::runtime_dir, std::string(100, 'x')), HasSubstr("107"));
     EXPECT_THAT(with(&AgentOptions::restart_grace_s, 0.0), HasSubstr("restart_grace"));
     EXPECT_THAT(with(&AgentOptions::restart_grace_s, 3601.0), HasSubstr("restart_grace"));

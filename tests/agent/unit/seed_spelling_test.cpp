@@ -32,11 +32,12 @@ TEST(SeedSpelling, BlanksAndEmptyPlacesDoNotCount) {
 }
 
 TEST(SeedSpelling, RefusesWhatCannotWork) {
-    for (const char* text : {"",           " , ",          "ash birch",   "ash\nbirch",
-                             "ash;birch",  "ash:1;birch",  "ash;birch:1", "7747",
-                             "ash:",       "ash:0",        ":1",          "ash:65536",
-                             "10.0.0.256", "10.0.0.7/24",  "tcp://ash:1", "[ash,birch]",
-                             "fd00:::7",   "fd00::7:7747", "-ash",        "ash..example"}) {
+    for (const char* text : {"",           " , ",         "ash birch",   "ash\nbirch",
+                             "ash;birch",  "ash:1;birch", "ash;birch:1", "7747",
+                             "ash:",       "ash:0",       ":1",          "ash:65536",
+                             "10.0.0.256", "10.0.0.7/24", "tcp://ash:1", "[ash,birch]",
+                             "fd00:::7",   "ash，birch",  "“ash”",       "fd00::7:7747",
+                             "-ash",       "ash..example"}) {
         EXPECT_EQ(spelt_out(text), "refused") << text;
     }
     EXPECT_EQ(spelt_out("memberd_" + std::string(80, 'A') + ":1"), "refused");

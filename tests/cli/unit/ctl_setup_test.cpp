@@ -51,6 +51,12 @@ TEST(SettingsFile, TakesNoLineOfAStringForASettingOrATable) {
     EXPECT_EQ(without_setting(file, "zone"), file);
 }
 
+TEST(SettingsFile, ACommentNeedNotBeToml) {
+    const std::string comments = "# [::1]:7747 is loopback\n# Überwachung\n";
+
+    EXPECT_EQ(with_setting(comments + "#zone = eu-1\n", "zone", "1"), comments + "zone = 1\n");
+}
+
 TEST(SettingsFile, WritesWhatTheAgentReads) {
     const std::string name = "a \"b\" \\c]#";
     std::string file = with_setting("", "name", toml_text(name));

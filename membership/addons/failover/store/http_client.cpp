@@ -1,6 +1,5 @@
 #include "membership/addons/failover/store/http_client.hpp"
 
-#include <arpa/inet.h>
 #include <chrono>
 #include <condition_variable>
 #include <map>
@@ -26,8 +25,7 @@ constexpr std::chrono::seconds kAskAgain{1};  // at most this often
 
 // True for an IP literal, which needs no DNS lookup. A link-local one may end with "%interface".
 bool is_numeric_host(const std::string& host) {
-    in_addr v4{};
-    return host.contains(':') || ::inet_pton(AF_INET, host.c_str(), &v4) == 1;
+    return host.contains(':') || parse_ip(host);
 }
 
 }  // namespace

@@ -5,8 +5,6 @@
 #include <sstream>
 #include <utility>
 
-#include "membership/config/url.hpp"
-
 namespace memberd::failover {
 namespace {
 
@@ -105,7 +103,7 @@ Result<StoreAddress> parse_store_address(const std::string& text) {
         return wrong("");
     }
     std::string rest = text.substr(scheme + 3);
-    if (const std::size_t at = end_of_user(rest); at != std::string::npos) {
+    if (const std::size_t at = rest.rfind('@', rest.find('?')); at != std::string::npos) {
         result.user = rest.substr(0, at);
         rest.erase(0, at + 1);
         if (result.user.contains(':')) {

@@ -27,9 +27,8 @@ std::string label_of(const std::string& member) {
 
 // Empty if there is no route.
 std::string own_host_towards(const Address& peer) {
-    const auto endpoint = parse_endpoint((is_ipv6(peer) ? '[' + peer.host + ']' : peer.host) + ':' +
-                                         std::to_string(peer.port));
-    const auto own = endpoint ? address_towards(*endpoint) : std::nullopt;
+    const auto endpoint = parse_ip(peer.host, peer.port);
+    const auto own = endpoint && peer.port != 0 ? address_towards(*endpoint) : std::nullopt;
     return own ? ip_text(*own) : "";
 }
 
