@@ -1,6 +1,6 @@
 // Reads the fields and list elements of messages. All decoders of gossip/ share these.
 //
-// If the bytes break a limit of messages.hpp, the reader fails. Nothing here allocates.
+// If the bytes break a limit of messages.hpp, the reader fails.
 #pragma once
 
 #include <cstdint>

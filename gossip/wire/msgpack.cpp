@@ -102,10 +102,14 @@ struct ShortestHeader {
     }
 };
 
+// The parser allocates a few bytes for each level that it enters.
 struct DepthLimit : msgpack::null_visitor {
+    std::size_t count_max = 0;  // Each value takes a byte or more.
     int depth = 0;
 
-    bool start_array(std::uint32_t count) { return ++depth <= kDepthMax || count == 0; }
+    bool start_array(std::uint32_t count) {
+        return (++depth <= kDepthMax || count == 0) && count <= count_max;
+    }
 
     bool start_map(std::uint32_t count) { return start_array(count); }
 
@@ -175,7 +179,7 @@ bool Reader::nil() {
 
 Bytes Reader::skip() {
     const std::size_t start = position_;
-    DepthLimit limit;
+    DepthLimit limit{{}, bytes_.size() - position_};
     ok_ = ok_ && msgpack::parse(reinterpret_cast<const char*>(bytes_.data()), bytes_.size(),
                                 position_, limit);
     return ok_ ? since(start) : Bytes{};

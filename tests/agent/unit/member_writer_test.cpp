@@ -72,11 +72,11 @@ TEST(MsgpackTree, HasTheValuesAndTypesOfEachForm) {
         all.push_back(std::uint64_t{2} << bits);
         all.push_back(-(std::int64_t{1} << bits));
     }
-    // Long forms of short values, a positive number in a signed form, and a repeated key.
+    // Long forms of short values, a number in a signed form, and a repeated key.
     const std::vector<local::MessageBytes> messages{
         Document::to_msgpack(all),
         {0xdd, 0, 0, 0, 1, 0xd9, 1, 'a'},
-        {0xd1, 0, 5},
+        {0xd1, 0xff, 5},
         {0xdf, 0, 0, 0, 3, 0xa1, 'k', 1, 0xa0, 2, 0xa1, 'k', 3}};
 
     for (const local::MessageBytes& bytes : messages) {

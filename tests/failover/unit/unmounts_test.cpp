@@ -23,7 +23,8 @@ class Unmounts : public ::testing::Test {
         std::filesystem::create_directory(folder);
         std::filesystem::create_symlink(program, folder + "/exe");
         std::ofstream(folder + "/stat")
-            << fmt::format("{0} ({1}) S {2} {0} {3} 0 -1\n", pid, name, parent, session);
+            << fmt::format("{0} ({1}) S {2} {0} {3} 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 4711 0\n", pid,
+                           name, parent, session);
         processes_.push_back(pid);
     }
 
