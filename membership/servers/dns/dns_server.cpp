@@ -16,7 +16,6 @@
 #include "detector/base/owned_fd.hpp"
 #include "gossip/zmq/socket_address.hpp"
 #include "membership/os/os_clock.hpp"
-#include "membership/os/own_addresses.hpp"
 
 namespace memberd {
 namespace {
@@ -78,24 +77,6 @@ void ask_for_destinations(int udp) {
     if (setsockopt(udp, IPPROTO_IPV6, IPV6_RECVPKTINFO, &on, sizeof on) != 0) {
         setsockopt(udp, IPPROTO_IP, IP_PKTINFO, &on, sizeof on);
     }
-}
-
-// The source address from which this client would connect to an instance.
-std::optional<DnsSource> source_of(const std::optional<Endpoint>& client, const Endpoint& to) {
-    const auto address = client && is_own_address(*client) ? address_towards(to) : client;
-    if (!address) {
-        return std::nullopt;
-    }
-    DnsSource source{*address};
-    OwnAddress other{*address};
-    for (const OwnAddress& own : own_addresses()) {
-        other.interface = own.interface;
-        other.network_bits = own.network_bits;
-        if (own.shares_network(other)) {
-            source.network_bits = std::max(source.network_bits, own.network_bits);
-        }
-    }
-    return source;
 }
 
 }  // namespace
@@ -319,7 +300,9 @@ DnsBytes DnsServer::answer(std::span<const std::uint8_t> query,
     }
     const bool wants_all =
         client && parsed && followers_.detect_follower(os_now(), *client, *parsed);
-    const auto source = [&client](const Endpoint& to) { return source_of(client, to); };
+    const auto source = [&](const Endpoint& to) {
+        return client ? sources_.find(os_now(), *client, to) : std::nullopt;
+    };
     return zone_->answer(query, bytes_max, wants_all ? DnsClient() : source, random_);
 }
 

@@ -16,6 +16,7 @@
 #include "membership/base/thread.hpp"
 #include "membership/os/bound_socket.hpp"
 #include "membership/servers/dns/dns_followers.hpp"
+#include "membership/servers/dns/dns_sources.hpp"
 #include "membership/servers/dns/dns_zone.hpp"
 
 struct bufferevent;
@@ -65,6 +66,7 @@ class DnsServer {
     Random random_;
     std::unique_ptr<DnsZone> zone_;
     DnsFollowers followers_;
+    DnsSources sources_{DnsSources::Network()};
 
     event_base* base_;
     event* has_datagram_ = nullptr;
