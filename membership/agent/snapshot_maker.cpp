@@ -197,6 +197,7 @@ void SnapshotMaker::show(Document info) {
     snapshot->observations = observations_of(core_.engine, core_.now);
     snapshot->events = events_;
     snapshot->service_uses = core_.service_uses;
+    snapshot->rings = core_.rings;
     snapshot->initial_sync = initial_sync_;
     snapshot->is_list_partial = core_.engine.list_progress().is_partial;
     if (servers_->show(std::move(snapshot))) {

@@ -83,10 +83,11 @@ class ConsulClients {
     consul::Api api_{board_, "prod", "member-0", false};
 };
 
-std::size_t owners_of_key(const Snapshot& snapshot) {
+std::size_t owners_of_key(Snapshot snapshot) {
     HttpRequest request;
     read_target("/v1/owners?service=service-0&key=a&copies=3", request);
-    const HttpResponse response = KeyOwners().answer(snapshot, request);
+    snapshot.rings = std::make_shared<RingCache>();
+    const HttpResponse response = answer_key_owners(snapshot, request);
     return response.status == 200 ? response.body->size() : 0;
 }
 

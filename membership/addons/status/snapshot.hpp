@@ -22,6 +22,7 @@
 #include "membership/local_protocol.hpp"
 #include "membership/member/bootstrap/initial_sync_state.hpp"
 #include "membership/member/core/event_recorder.hpp"
+#include "membership/member/core/ring_cache.hpp"
 #include "membership/member/core/service_uses.hpp"
 #include "membership/member/core/shared_view.hpp"
 #include "membership/ring/ring.hpp"
@@ -98,6 +99,8 @@ struct Snapshot {
     std::vector<EventBatch> events = {};
     // Servers note here which services their clients ask for.
     std::shared_ptr<ServiceUses> service_uses = std::make_shared<ServiceUses>();
+    // The same cache as for requests on the local socket.
+    std::shared_ptr<RingCache> rings = std::make_shared<RingCache>();
     InitialSyncState initial_sync = InitialSyncState::Done;
     // See AgentCore::streamed_at.
     std::shared_ptr<std::atomic<Instant>> streamed_at = std::make_shared<std::atomic<Instant>>();

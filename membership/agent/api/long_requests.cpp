@@ -10,7 +10,6 @@
 #include "membership/addons/status/status.hpp"
 #include "membership/agent/state/documents.hpp"
 #include "membership/member/core/arguments.hpp"
-#include "membership/service_ring.hpp"
 
 namespace memberd {
 namespace {
@@ -129,9 +128,8 @@ void LongRequests::serve_ring(const Requester& requester, const local::Request& 
     Arguments arguments(request.arguments);
     std::function<Ring()> ring = [ring = core_.recorder.ring()] { return ring; };
     if (request.arguments.contains("service")) {
-        ring = [view = core_.recorder.shared_view(), service = arguments.text("service")] {
-            return service_ring(*view, service);
-        };
+        ring = [rings = core_.rings, view = core_.recorder.shared_view(),
+                service = arguments.text("service")] { return rings->of_service(view, service); };
     }
     Question question;
     if (request.op == "ring") {

@@ -28,6 +28,7 @@
 #include "membership/member/core/event_recorder.hpp"
 #include "membership/member/core/owner_floor.hpp"
 #include "membership/member/core/replies.hpp"
+#include "membership/member/core/ring_cache.hpp"
 #include "membership/member/core/saved_state.hpp"
 #include "membership/member/core/service_uses.hpp"
 #include "membership/os/os_clock.hpp"
@@ -130,6 +131,7 @@ struct AgentCore {
     Reach reach = Reach::Good;
     // Shared with the threads that answer programs.
     const std::shared_ptr<ServiceUses> service_uses = std::make_shared<ServiceUses>();
+    const std::shared_ptr<RingCache> rings = std::make_shared<RingCache>();
 
     // The address on which this agent listens, if the machine has lost it.
     std::string lost_address;

@@ -3,18 +3,15 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include <nlohmann/json.hpp>
 
 #include "membership/member_info.hpp"
-#include "membership/service_ring.hpp"
 
 namespace memberd {
 namespace {
-
-// The cache of hash rings is bounded, because any HTTP client may ask for any service's ring.
-constexpr std::size_t kRingsMax = 100;
 
 // False if the key isn't valid UTF-8, which JSON requires.
 bool is_text(const std::string& key) {
@@ -26,37 +23,20 @@ bool is_text(const std::string& key) {
     }
 }
 
-}  // namespace
-
-// The loop may put off the update of its own ring while no subscriber reads it. Until then, the
-// members' ring is cached here like that of a service.
-Ring KeyOwners::ring_of(const Snapshot& snapshot, const std::optional<std::string>& service) {
-    if (!service && !snapshot.is_ring_old) {
-        const std::lock_guard lock(mutex_);
-        rings_.erase(service);
-        return snapshot.ring;
+Ring ring_to_ask(const Snapshot& snapshot, const std::optional<std::string>& service) {
+    if (service) {
+        return snapshot.rings->of_service(snapshot.view, *service);
     }
-    KnownRing known{{}, service ? Ring() : snapshot.ring};
-    {
-        const std::lock_guard lock(mutex_);
-        if (const auto found = rings_.find(service); found != rings_.end()) {
-            known = found->second;
-        }
+    if (snapshot.is_ring_old) {
+        return snapshot.rings->of_members(snapshot.view, snapshot.ring);
     }
-    if (known.view.lock() == snapshot.view) {
-        return known.ring;
-    }
-    known = {snapshot.view, service ? service_ring(*snapshot.view, *service, known.ring)
-                                    : members_ring(*snapshot.view, known.ring)};
-    const std::lock_guard lock(mutex_);
-    if (rings_.size() >= kRingsMax && !rings_.contains(service)) {
-        rings_.clear();
-    }
-    rings_.insert_or_assign(service, known);
-    return known.ring;
+    snapshot.rings->forget_members();
+    return snapshot.ring;
 }
 
-HttpResponse KeyOwners::answer(const Snapshot& snapshot, const HttpRequest& request) {
+}  // namespace
+
+HttpResponse answer_key_owners(const Snapshot& snapshot, const HttpRequest& request) {
     std::optional<std::string> service;
     if (const auto named = request.query.find("service"); named != request.query.end()) {
         service = named->second;
@@ -66,7 +46,7 @@ HttpResponse KeyOwners::answer(const Snapshot& snapshot, const HttpRequest& requ
     if (first == last) {
         return http_error(400, "ask for /v1/owners?key=KEY, or /v1/owners?service=NAME&key=KEY");
     }
-    const Ring ring = ring_of(snapshot, service);
+    const Ring ring = ring_to_ask(snapshot, service);
     Document owners = Document::object();
     for (auto key = first; key != last; ++key) {
         if (!is_text(key->second)) {

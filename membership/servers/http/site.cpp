@@ -16,6 +16,7 @@
 #include "membership/local_protocol.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/servers/http/json_text.hpp"
+#include "membership/servers/http/key_owners.hpp"
 #include "membership/servers/http/metrics.hpp"
 #include "membership/servers/http/parameters.hpp"
 #include "membership/servers/http/prometheus_targets.hpp"
@@ -200,7 +201,6 @@ Site::Site(const SnapshotBoard& board, const Settings& settings)
     : board_(board),
       questions_(std::make_shared<LoopbackClient>(settings.runtime_dir)),
       stream_(std::make_shared<EventStream>()),
-      owners_(std::make_shared<KeyOwners>()),
       counter_(std::make_shared<StatusCounter>()),
       address_(settings.address),
       is_public_(settings.is_public) {}
@@ -269,8 +269,7 @@ HttpReply Site::answer_document(const HttpRequest& request,
             [snapshot, counter = counter_] { return metrics_page(*snapshot, *counter); });
     }
     if (request.path == "/v1/owners") {
-        return HttpWork(
-            [snapshot, request, owners = owners_] { return owners->answer(*snapshot, request); });
+        return HttpWork([snapshot, request] { return answer_key_owners(*snapshot, request); });
     }
     const auto* const page =
         std::find_if(kPages.begin(), kPages.end(),

@@ -16,7 +16,6 @@
 #include "membership/agent/api/loopback_client.hpp"
 #include "membership/servers/http/event_stream.hpp"
 #include "membership/servers/http/http_server.hpp"
-#include "membership/servers/http/key_owners.hpp"
 
 namespace memberd {
 
@@ -45,7 +44,6 @@ class Site {
     const SnapshotBoard& board_;
     std::shared_ptr<LoopbackClient> questions_;  // shared with the threads that wait for answers
     std::shared_ptr<EventStream> stream_;        // shared with the requests that follow it
-    std::shared_ptr<KeyOwners> owners_;          // shared with the threads that look up owners
     std::shared_ptr<StatusCounter> counter_;     // shared with the threads that write metrics
     Endpoint address_;
     bool is_public_;

@@ -27,11 +27,13 @@ Snapshot snapshot_of_names(std::initializer_list<const char*> names) {
     return snapshot;
 }
 
-HttpResponse ask_owners(const Snapshot& snapshot, const std::string& query) {
-    static KeyOwners owners;  // No answer may depend on earlier ones.
+HttpResponse ask_owners(Snapshot snapshot, const std::string& query) {
+    static const auto rings =
+        std::make_shared<RingCache>();  // No answer may depend on earlier ones.
+    snapshot.rings = rings;
     HttpRequest request;
     EXPECT_TRUE(read_target("/v1/owners?" + query, request));
-    return owners.answer(snapshot, request);
+    return answer_key_owners(snapshot, request);
 }
 
 Document owners_answer(const Snapshot& snapshot, const std::string& query) {
@@ -52,6 +54,25 @@ TEST(KeyOwners, AnswersForTheMembersOfTheViewWhileTheLoopsRingIsOld) {
     EXPECT_EQ(repeated, first);
     EXPECT_EQ(later, owners_answer(snapshot_of_names({"fir"}), "key=a&copies=3"));
     EXPECT_NE(later, first);
+}
+
+TEST(RingCache, BuildsAServicesRingOnceForEachView) {
+    const auto view_with = [](const char* name) {
+        MemberInfo member = sample_member(name, {});
+        member.services.emplace_back().service = "web";
+        return std::make_shared<const SharedView>(View(1, 1, "", Members{{name, member}}));
+    };
+    const auto earlier = view_with("ash");
+    const auto later = view_with("birch");
+    RingCache cache;
+
+    const Ring first = cache.of_service(earlier, "web");
+    const Ring second = cache.of_service(earlier, "web");
+    EXPECT_EQ(first.preference(0, 1).at(0), second.preference(0, 1).at(0));  // the same object
+
+    for (const auto& view : {later, earlier}) {  // A snapshot may lag behind the socket's view.
+        EXPECT_EQ(cache.of_service(view, "web").digest(), service_ring(*view, "web").digest());
+    }
 }
 
 TEST(KeyOwners, AKeyHasNoOwnerOnAnEmptyRing) {
