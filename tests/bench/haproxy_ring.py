@@ -4,15 +4,17 @@
     tests/bench/haproxy_ring.py
 
 It uses the configuration of SERVICES.md. The instances have no server: HAProxy answers once it has found the owner.
-Times are HAProxy's CPU time, so other load changes them little.
+Times are CPU time, so other load changes them little.
 """
 
 import contextlib
 import http.client
+import mmap
 import pathlib
 import runpy
 import subprocess
 import tempfile
+import time
 
 from tests.support import SOURCES
 from tests.support.page_steps import blocks
@@ -32,9 +34,12 @@ def cpu_s(process: subprocess.Popen[bytes]) -> float:
 
 def measure(folder: pathlib.Path, count: int) -> str:
     members = {f"m{number}": {"services": [{"port": 10_000 + number}]} for number in range(count)}
-    lines = EXAMPLE["map_lines"](memberd.Service.fixed("web", members).ring())
+    ring = memberd.Service.fixed("web", members).ring()
+    began = time.process_time()
+    lines = EXAMPLE["tree_lines"](ring)
     ring_map = EXAMPLE["Map"](f"{folder}/admin.sock", f"{folder}/web.map")
     ring_map.save(lines)
+    made_ms = (time.process_time() - began) * 1e3
     port = free_ports(1)[0]
     config = blocks("SERVICES.md", "haproxy")[0].replace(":8000", f"127.0.0.1:{port}")
     config = config.replace("/run/haproxy", str(folder)).replace("/etc/haproxy", str(folder))
@@ -51,13 +56,20 @@ def measure(folder: pathlib.Path, count: int) -> str:
             reply = connection.getresponse()
             assert (reply.status, reply.read()) == (200, b"")
         served = cpu_s(haproxy)
+        memory_mib = int(pathlib.Path(f"/proc/{haproxy.pid}/statm").read_text().split()[1]) * mmap.PAGESIZE / 2**20
+        began = time.process_time()
         ring_map.load(lines)
+        made_ms += (time.process_time() - began) * 1e3
         request_us, change_ms = (served - begin) / REQUESTS * 1e6, (cpu_s(haproxy) - served) * 1e3
-        return f"| {count:,} | {len(lines):,} | {request_us:,.0f} µs | {change_ms:,.0f} ms |"
+        costs = f"{request_us:,.0f} µs | {change_ms:,.0f} ms | {made_ms:,.0f} ms | {memory_mib:.0f} MiB"
+        return f"| {count:,} | {len(lines):,} | {costs} |"
 
 
 def main() -> None:
-    print("| instances | ranges | CPU time for a request | for a change of the ring |\n|---|---|---|---|")
+    print(
+        "| instances | prefixes | a request | a change of the ring | that change in `haproxy-ring` | HAProxy's memory |"
+    )
+    print("|---|---|---|---|---|---|")
     for count in 1, 10, 50, 200, 1000:
         with tempfile.TemporaryDirectory(prefix="memberd-haproxy-") as folder:
             print(measure(pathlib.Path(folder), count), flush=True)

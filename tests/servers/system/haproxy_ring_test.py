@@ -9,6 +9,8 @@ import contextlib
 import http.client
 import os
 import pathlib
+import re
+import runpy
 import signal
 import sys
 import tempfile
@@ -22,19 +24,27 @@ from tests.support.instances import owners, serve, start
 from tests.support.page_steps import blocks
 from tests.support.waits import wait_until
 
+import memberd
+
 MEMBERD, MEMBERCTL = sys.argv.pop(1), sys.argv.pop(1)
 KEYS = [*(f"user:{number}" for number in range(150)), "schlüssel", "a b&c=d/e+f", "k" * 300]
 LIMIT_S = 90
+EXAMPLE = runpy.run_path(str(SOURCES / "cli/packaging/examples/haproxy-ring"))
+# The lookup in SERVICES.md of 0.13.0.
+BY_RANGES = """\
+    http-request set-var(txn.hash) url_param(key),url_dec(1),xxh3(7882826992158139394),div(2),add(4611686018427387904)
+    http-request set-var(txn.owner) var(txn.hash),map_int(/etc/haproxy/web.map)
+"""
 
 
 class Proxy:
     """HAProxy and haproxy-ring, with a folder of their own in place of /run/haproxy and /etc/haproxy."""
 
-    def __init__(self, stack, node, folder):
+    def __init__(self, stack, node, folder, change=str):
         self.stack, self.node, self.folder, self.port = stack, node, folder, free_ports(1)[0]
         self.log = folder / "log"
         folder.mkdir()
-        (folder / "haproxy.cfg").write_text(self.localized(blocks("SERVICES.md", "haproxy")[0]))
+        (folder / "haproxy.cfg").write_text(self.localized(change(blocks("SERVICES.md", "haproxy")[0])))
 
     def localized(self, text):
         for written, here in (
@@ -61,8 +71,8 @@ class Proxy:
         self.haproxy.kill()
         self.haproxy.wait()
 
-    def start(self):
-        self.start_follower()
+    def start(self, change=str):
+        self.start_follower(change)
         self.says("HAProxy doesn't answer")
         self.start_haproxy()
         self.says("HAProxy has the ring")
@@ -178,12 +188,50 @@ class HaproxyRing(unittest.TestCase):
             time.sleep(0.1)
         wait_until(lambda: proxy.routes(["a"]) == {"a": 503}, "the map follows the agent in the end", LIMIT_S)
 
-    def test_the_example_reports_a_map_that_haproxy_lacks_and_one_beyond_the_limit(self):
-        web = [serve(self.stack, self.ash, "web", weight=25) for _ in range(2)]
-        proxy = Proxy(self.stack, self.ash, self.folder / "proxy").start()
-        web += [serve(self.stack, self.birch, "web", weight=25) for _ in range(2)]
-        proxy.says("makes every request slow")
+    def test_the_command_line_and_the_configuration_of_the_last_release_still_work(self):
+        web = [serve(self.stack, self.ash, "web") for _ in range(3)]
+        proxy = Proxy(
+            self.stack, self.ash, self.folder / "proxy", lambda text: re.sub(r"(.* set-var.*\n)+", BY_RANGES, text)
+        ).start(lambda command: command.replace("--tree", ""))
         self.expect_owners([proxy], web)
+
+    def test_a_large_ring_has_the_right_owners_also_at_its_points_and_while_the_next_one_loads(self):
+        # HAProxy takes the key as its hash, so that the test can choose hashes. It answers with the owner's address.
+        def by_hash(text):
+            answer = "http-request return status 200 content-type text/plain lf-string %[var(txn.owner)]"
+            return re.sub(r",xxh3\(\d+\)", ",add(0)", text) + f"    {answer}\n"
+
+        def ring_of(count):
+            members = {f"m{number}": {"services": [{"port": 10_000 + number}]} for number in range(count)}
+            return memberd.Service.fixed("web", members).ring()
+
+        def expect(ring):
+            points = sorted(ring.hashes)
+            near = [point + step for point in (*points[:: len(points) // 150], points[-1]) for step in (-1, 0, 1)]
+            hashes = [*near, *range(0, 2**64, 2**56), *range(2**56 - 1, 2**64, 2**56)]
+            targets = EXAMPLE["targets_of"](ring)
+            wanted = {str(one if one < 2**63 else one - 2**64): targets[ring.owner(one)] for one in hashes}
+            self.assertEqual(proxy.routes(list(wanted)), wanted)
+
+        proxy = Proxy(self.stack, self.ash, self.folder / "proxy", by_hash)
+        ring_map = EXAMPLE["Map"](f"{proxy.folder}/admin.sock", f"{proxy.folder}/web.map")
+        loaded = ring_of(1)
+        ring_map.save(EXAMPLE["tree_lines"](loaded))
+        proxy.start_haproxy()
+        tell = ring_map.tell
+
+        def check_before_commit(command):
+            if command.startswith("commit"):
+                expect(loaded)
+            tell(command)
+
+        ring_map.tell = check_before_commit
+        for ring in ring_of(1000), ring_of(3):
+            ring_map.load(EXAMPLE["tree_lines"](ring))
+            expect(loaded := ring)
+
+    def test_the_example_reports_a_map_that_haproxy_lacks(self):
+        proxy = Proxy(self.stack, self.ash, self.folder / "proxy").start()
 
         proxy.start_follower(lambda command: command.replace("web.map", "other.map"))
         proxy.says("HAProxy refuses the map")
