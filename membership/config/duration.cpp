@@ -1,7 +1,8 @@
 #include "membership/config/duration.hpp"
 
 #include <algorithm>
-#include <map>
+#include <array>
+#include <utility>
 
 #include "detector/base/number.hpp"
 
@@ -10,9 +11,15 @@ namespace {
 
 std::optional<double> seconds_of_duration(std::string_view text) {
     // Go accepts both the micro sign and the Greek letter mu.
-    static const std::map<std::string_view, double> kUnits{
-        {"ns", 1e-9}, {"us", 1e-6}, {"\u00b5s", 1e-6}, {"\u03bcs", 1e-6}, {"ms", 0.001},
-        {"s", 1},     {"m", 60},    {"h", 3600},       {"d", 86400}};
+    constexpr std::array<std::pair<std::string_view, double>, 9> kUnits{{{"ns", 1e-9},
+                                                                         {"us", 1e-6},
+                                                                         {"\u00b5s", 1e-6},
+                                                                         {"\u03bcs", 1e-6},
+                                                                         {"ms", 0.001},
+                                                                         {"s", 1},
+                                                                         {"m", 60},
+                                                                         {"h", 3600},
+                                                                         {"d", 86400}}};
     text.remove_prefix(text.starts_with('+') ? 1 : 0);
     if (text == "0") {
         return 0;
@@ -20,12 +27,14 @@ std::optional<double> seconds_of_duration(std::string_view text) {
     double sum = 0;
     do {
         const double number = take_number<double>(text).value_or(-1);
-        const auto unit = kUnits.find(text.substr(0, text.find_first_of("0123456789.")));
+        const std::string_view name = text.substr(0, text.find_first_of("0123456789."));
+        const auto* const unit = std::find_if(
+            kUnits.begin(), kUnits.end(), [name](const auto& one) { return one.first == name; });
         if (!(number >= 0) || unit == kUnits.end()) {
             return std::nullopt;
         }
         sum += number * unit->second;
-        text.remove_prefix(unit->first.size());
+        text.remove_prefix(name.size());
     } while (!text.empty());
     return sum;
 }
