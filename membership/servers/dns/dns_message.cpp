@@ -60,6 +60,17 @@ DnsCode read_question(const ns_msg& message, DnsQuery& query) {
     return ns_get16(begin + size + 2) == kInternet ? DnsCode::NoError : DnsCode::Refused;
 }
 
+// The size without the padding that some clients append, which ns_initparse() would refuse.
+int unpadded_size(std::span<const std::uint8_t> bytes) {
+    int size = kHeaderBytes;
+    for (const ns_sect section : {ns_s_qd, ns_s_an, ns_s_ns, ns_s_ar}) {
+        const auto count = static_cast<int>(ns_get16(&bytes[4 + 2 * std::size_t{section}]));
+        size += std::max(
+            0, ns_skiprr(bytes.data() + size, bytes.data() + bytes.size(), section, count));
+    }
+    return size;
+}
+
 }  // namespace
 
 std::optional<DnsQuery> parse_dns_query(std::span<const std::uint8_t> bytes) {
@@ -73,7 +84,7 @@ std::optional<DnsQuery> parse_dns_query(std::span<const std::uint8_t> bytes) {
     query.opcode = static_cast<std::uint8_t>(bytes[2] >> 3U & 15U);
     query.wants_recursion = (bytes[2] & 1U) != 0;
     query.code = DnsCode::FormatError;
-    if (ns_msg message; ns_initparse(bytes.data(), static_cast<int>(bytes.size()), &message) == 0) {
+    if (ns_msg message; ns_initparse(bytes.data(), unpadded_size(bytes), &message) == 0) {
         const DnsCode of_edns = read_edns(message, query);
         const DnsCode of_question = read_question(message, query);
         query.code = of_edns == DnsCode::NoError ? of_question : of_edns;

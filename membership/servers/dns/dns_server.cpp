@@ -7,6 +7,7 @@
 #include <event2/event.h>
 #include <event2/listener.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -21,7 +22,7 @@ namespace memberd {
 namespace {
 
 constexpr timeval kTcpIdleMax{5, 0};
-// Further clients wait in the listen backlog. If no connection ends within kTcpFullMax, the server
+// Further clients wait in the listen backlog. If one still waits after kTcpFullMax, the server
 // closes the one that has been idle longest (RFC 7766, section 6.2.3).
 constexpr std::size_t kTcpClientsMax = 16;
 constexpr timeval kTcpFullMax{0, 100'000};
@@ -150,8 +151,8 @@ bool DnsServer::listen(OwnedFd tcp) {
         base_, -1, 0,
         [](int, short, void* self) { static_cast<DnsServer*>(self)->open_after_sync(); }, this);
     full_timer_ = event_new(
-        base_, -1, 0,
-        [](int, short, void* self) { static_cast<DnsServer*>(self)->end_longest_idle(); }, this);
+        base_, -1, 0, [](int, short, void* self) { static_cast<DnsServer*>(self)->make_room(); },
+        this);
     if (has_datagram_ == nullptr || must_stop_ == nullptr || sync_timer_ == nullptr ||
         full_timer_ == nullptr) {
         return false;
@@ -238,7 +239,12 @@ void DnsServer::end(bufferevent* client) {
     evconnlistener_enable(tcp_);
 }
 
-void DnsServer::end_longest_idle() {
+void DnsServer::make_room() {
+    pollfd waiting{evconnlistener_get_fd(tcp_), POLLIN, 0};
+    if (::poll(&waiting, 1, 0) != 1) {
+        event_add(full_timer_, &kTcpFullMax);
+        return;
+    }
     const auto is_earlier = [](const auto& a, const auto& b) { return a.second < b.second; };
     end(std::min_element(clients_.begin(), clients_.end(), is_earlier)->first);
 }

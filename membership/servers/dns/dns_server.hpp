@@ -53,7 +53,7 @@ class DnsServer {
     void accept(int fd);
     void serve_tcp(bufferevent* client);
     void end(bufferevent* client);
-    void end_longest_idle();
+    void make_room();
     DnsBytes answer(std::span<const std::uint8_t> query,
                     const std::optional<Endpoint>& client,
                     bool is_udp);

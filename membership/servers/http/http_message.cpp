@@ -10,6 +10,7 @@
 
 #include "detector/base/number.hpp"
 #include "gossip/wire/endpoint.hpp"
+#include "membership/os/text_lines.hpp"
 
 namespace memberd {
 namespace {
@@ -41,6 +42,7 @@ std::string_view text_or_empty(const char* text) {
 
 // `authority` is a host, with or without a port.
 bool is_local_host(std::string_view authority) {
+    authority = trimmed(authority);
     const std::string_view end = authority.starts_with('[') ? "]" : ":";
     authority.remove_prefix(authority.starts_with('[') ? 1 : 0);
     const std::string host = lower_case(take_until(authority, end));

@@ -252,7 +252,7 @@ void HttpServer::on_request(evhttp_request* request) {
     parsed.body = body_of(request);
     parsed.is_from_here = is_from_here(request);
     if (!read_target(evhttp_request_get_uri(request), parsed)) {
-        reply_to(request, http_error(400, "this is not a path"));
+        reply_to(request, http_error(400, "this is not a path, or has a # that isn't written %23"));
         return;
     }
     dispatch(request, parsed);

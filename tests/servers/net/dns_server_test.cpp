@@ -104,6 +104,15 @@ TEST_F(DnsServerTest, IdleConnectionsMakeRoomForANewClientAndABusyOneStays) {
     EXPECT_FALSE(is_answered_over_tcp(idle.front()));
 }
 
+TEST_F(DnsServerTest, AllConnectionsStayWhileNoClientWaits) {
+    std::vector<OwnedFd> clients(16);
+    for (OwnedFd& client : clients) {
+        client = connected(SOCK_STREAM);
+    }
+    std::this_thread::sleep_for(400ms);
+    EXPECT_TRUE(std::all_of(clients.begin(), clients.end(), is_answered_over_tcp));
+}
+
 TEST_F(DnsServerTest, EachClientOfABurstGetsItsAnswer) {
     std::vector<OwnedFd> clients(40);
     for (OwnedFd& client : clients) {

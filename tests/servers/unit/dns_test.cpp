@@ -546,6 +546,14 @@ TEST(Dns, SaysWhatIsWrongWithAQuery) {
     EXPECT_EQ(ask(zone, query).code, 1);
 }
 
+TEST(Dns, AnswersAQueryWithPadding) {
+    const DnsZone zone = zone_of({member_at("ash", "192.0.2.1:1")});
+    DnsBytes query = query_for("ash.member.prod", dns_type::kA, true);
+    const DnsBytes answer = ask(zone, query).bytes;
+    query.resize(query.size() + 7);
+    EXPECT_EQ(ask(zone, query).bytes, answer);
+}
+
 TEST(Dns, RefusesACutOrDoubledOptRecord) {
     const DnsZone zone = zone_of({member_at("ash", "192.0.2.1:1")});
     const DnsBytes good = query_for("ash.member.prod", dns_type::kA, true);

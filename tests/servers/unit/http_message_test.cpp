@@ -58,6 +58,7 @@ TEST(HttpMessage, OnlyAddressesAndLocalhostAreLocalNames) {
         EXPECT_TRUE(is_local(host)) << host;
         EXPECT_TRUE(is_local(host, "http://" + host + "/")) << host;
     }
+    EXPECT_TRUE(is_local("\tlocalhost "));
     for (const std::string host :
          {"example.org:80", "127.0.0.1.example.org", "notlocalhost", "1.2.3"}) {
         EXPECT_FALSE(is_local(host)) << host;
