@@ -35,22 +35,18 @@ void warn(AgentConfig& config, const std::string& sentence) {
     config.warning += (config.warning.empty() ? "" : "; ") + sentence;
 }
 
-// True for USER:PASSWORD@HOST, also in a URL within the query, such as a bucket's endpoint. Any
-// other '@' in the query belongs to a value, such as a file's name.
-bool names_password(std::string_view address) {
-    while (!address.empty()) {
-        const std::size_t next = std::min(address.find("://"), address.size());
-        const std::string_view rest = address.substr(0, next);
-        const std::string_view head = rest.substr(0, rest.find_first_of("?&"));
-        // A password with '?' or '&' ends the head early, and leaves USER:TEXT instead of
-        // HOST:PORT.
-        const std::string_view hosts = head.substr(0, head.find('/'));
-        const std::string_view last = hosts.substr(hosts.rfind(',') + 1);
-        const bool is_cut = last.contains(':') && !last.ends_with(']') && !split_host_port(last);
-        if (head.contains('@') ? head.find(':') < head.rfind('@') : is_cut && rest.contains('@')) {
+// True for USER:PASSWORD@HOST, also in a bucket's endpoint. A password may contain anything, so
+// only an '@' in the name of a file, or in a prefix, is known to be harmless.
+bool names_password(std::string_view url) {
+    constexpr std::array kHarmless{"ca=", "cert=", "key=", "keys=", "password=", "prefix="};
+    const std::size_t colon = url.find(':', url.find("://") + 3);
+    for (std::size_t at = url.find('@', colon); at != std::string::npos;
+         at = url.find('@', at + 1)) {
+        const std::string_view part = url.substr(url.find_last_of("?&", at) + 1);
+        if (std::ranges::none_of(kHarmless,
+                                 [part](const char* name) { return part.starts_with(name); })) {
             return true;
         }
-        address.remove_prefix(std::min(next + 3, address.size()));
     }
     return false;
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -175,9 +176,7 @@ func (o *JoinOptions) completePorts() (reserved *os.File, err error) {
 	}
 	o.Seeds = splitSeeds(o.Seeds)
 	for i, seed := range o.Seeds {
-		// The last part of fd00::7:7748 was surely meant as a port, so the agent refuses that seed.
-		isAmbiguous := strings.HasSuffix(seed, ":7747") || strings.HasSuffix(seed, ":7748")
-		if strings.Contains(seed, ":") && net.ParseIP(seed) != nil && !isAmbiguous {
+		if strings.Contains(seed, ":") && net.ParseIP(seed) != nil && !mayEndWithPort.MatchString(seed) {
 			seed = "[" + seed + "]"
 		}
 		if isOnlyHost(seed) {
@@ -195,6 +194,9 @@ func (o *JoinOptions) completePorts() (reserved *os.File, err error) {
 	o.Listen = net.JoinHostPort(host, strconv.Itoa(chosen))
 	return reserved, err
 }
+
+// mayEndWithPort matches an IPv6 address such as fd00::7:7748, which the agent refuses as ambiguous.
+var mayEndWithPort = regexp.MustCompile(`::.*:[0-9]{4}$`)
 
 // splitSeeds returns a new slice, in which "ash, birch" is two seeds. A text without any seed, as
 // from a variable that isn't set, stays for the agent to refuse.

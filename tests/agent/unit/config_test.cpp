@@ -210,8 +210,10 @@ TEST(Config, EveryErrorNamesItsSetting) {
                 HasSubstr("password"));
     EXPECT_EQ(with(&AgentOptions::store, std::string("etcd://a@h:2379?password=/x")), "accepted");
     EXPECT_EQ(with(&AgentOptions::store, std::string("etcd://h:2379?key=/a@b")), "accepted");
-    for (const char* store : {"etcd://a:b?ca=c@h", "etcd://a:b&c@h:1", "a:b@h", "etcd://a:b/c@h",
-                              "s3://b/f?region=r&endpoint=http://u:secret@h:9000"}) {
+    for (const char* store :
+         {"etcd://a:7?c=d@h", "etcd://me@corp:b&c@h", "s3://b?endpoint=u:secret@h",
+          "etcd://a:b&c@h:1", "user:b@h", "etcd://a:b/c@h",
+          "s3://b/f?region=r&endpoint=http://u:secret@h:9000"}) {
         EXPECT_THAT(with(&AgentOptions::store, std::string(store)), HasSubstr("password")) << store;
     }
     EXPECT_EQ(with(&AgentOptions::store, std::string("s3://b?endpoint=http://h:1&keys=/a@b")),
