@@ -18,7 +18,8 @@ from tests.support.conda import install_from_conda_forge
 BUILD = SOURCES / "build/toolchain"
 # The sysroot's glibc may not be newer than this machine's, on which the programs run.
 PACKAGES = """gxx cmake ninja pkg-config sysroot_linux-64=2.34 zeromq>=4.3.5 cppzmq msgpack-cxx fmt spdlog>=1.15
-    tomlplusplus xxhash openssl libevent libcurl zlib libsystemd0 libhiredis lz4-c cli11 nlohmann_json gtest gmock""".split()
+    tomlplusplus xxhash openssl libevent libcurl zlib libsystemd0 libhiredis lz4-c
+    cli11 nlohmann_json gtest gmock""".split()
 
 
 def add_systemd_headers(prefix: pathlib.Path) -> None:
