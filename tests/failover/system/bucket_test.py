@@ -12,7 +12,7 @@ import unittest
 
 from tests.support.ports import free_port
 from tests.support.run_case import wait_until
-from tests.support.storage import EMPTY, SECRET, Storage
+from tests.support.storage import EMPTY, REGION, SECRET, Storage
 from tests.support.two_machines import TwoMachines
 
 STORE = "s3://bucket/office"
@@ -55,6 +55,19 @@ class Setup(Bucket):
         self.start_agent("ash", *self.ports)
         code, text = self.memberctl("ash", "lock", "job", "--wait", "20s", "--", "echo", "done")
         self.assertEqual((code, text), (0, "done\n"))
+
+    def test_it_searches_no_home_folder_for_keys(self):
+        (self.folder / ".aws").mkdir()
+        names = "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"
+        keys = self.folder / ".aws/credentials"
+        keys.write_text("[default]\n" + "".join(f"{name.lower()} = {self.environment.pop(name)}\n" for name in names))
+        code, text = self.setup_store(STORE)
+        self.assertNotEqual(code, 0)
+        self.assertIn("keys=FILE", text)
+        code, text = self.setup_store(
+            f"{STORE}?keys={keys}&endpoint=http://127.0.0.1:{self.storage.port}&region={REGION}"
+        )
+        self.assertEqual(code, 0, text)
 
     def test_it_refuses_a_storage_that_ignores_conditions(self):
         self.storage.has_conditions = False
