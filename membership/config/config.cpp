@@ -42,9 +42,10 @@ bool names_password(std::string_view url) {
     const std::size_t colon = url.find(':', url.find("://") + 3);
     for (std::size_t at = url.find('@', colon); at != std::string::npos;
          at = url.find('@', at + 1)) {
-        const std::string_view part = url.substr(url.find_last_of("?&", at) + 1);
-        if (std::ranges::none_of(kHarmless,
-                                 [part](const char* name) { return part.starts_with(name); })) {
+        const std::size_t begin = url.find_last_of("?&", at) + 1;
+        const std::string_view part = url.substr(begin, at - begin);
+        const auto is_name = [part](const char* name) { return part.starts_with(name); };
+        if (part.contains(':') || std::ranges::none_of(kHarmless, is_name)) {
             return true;
         }
     }

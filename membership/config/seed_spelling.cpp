@@ -8,7 +8,6 @@
 
 #include <fmt/format.h>
 
-#include "detector/base/number.hpp"
 #include "gossip/wire/endpoint.hpp"
 #include "gossip/wire/msgpack.hpp"
 #include "membership/os/text_lines.hpp"
@@ -63,11 +62,9 @@ Result<std::string> read_seed(const std::string& text,
     const bool lacks_brackets = text.contains(':') && !text.starts_with('[');
     const std::string seed =
         fmt::format("{}:{}", lacks_brackets ? '[' + text + ']' : text, default_port);
-    // fd00::7:7747 is an address too, but its last part may be meant as a port.
-    const std::size_t colon = text.rfind(':');
-    const bool is_ambiguous = lacks_brackets && text.size() - colon == 5 &&
-                              text.substr(0, colon).contains("::") &&
-                              parse_number<std::uint16_t>(text.substr(colon + 1));
+    // fd00::7:7747 is an address too, but a default port at its end was surely meant as a port.
+    const bool is_ambiguous = (text.ends_with(":7747") || text.ends_with(":7748")) &&
+                              text.substr(0, text.rfind(':')).contains("::");
     if (is_ambiguous || !is_host(split_host_port(seed).value_or(HostPort()).host)) {
         return wrong_seed(text);
     }

@@ -196,7 +196,7 @@ func (o *JoinOptions) completePorts() (reserved *os.File, err error) {
 }
 
 // mayEndWithPort matches an IPv6 address such as fd00::7:7748, which the agent refuses as ambiguous.
-var mayEndWithPort = regexp.MustCompile(`::.*:[0-9]{4}$`)
+var mayEndWithPort = regexp.MustCompile(`::.*:774[78]$`)
 
 // splitSeeds returns a new slice, in which "ash, birch" is two seeds. A text without any seed, as
 // from a variable that isn't set, stays for the agent to refuse.

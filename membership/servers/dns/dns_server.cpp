@@ -22,10 +22,11 @@ namespace memberd {
 namespace {
 
 constexpr timeval kTcpIdleMax{5, 0};
-// Further clients wait in the listen backlog. If one still waits after kTcpFullMax, the server
-// closes the one that has been idle longest (RFC 7766, section 6.2.3).
+// Further clients wait in the listen backlog. For each of them, the server closes the connection
+// that has been idle longest, once that is kTcpIdleMin (RFC 7766, section 6.2.3).
 constexpr std::size_t kTcpClientsMax = 16;
-constexpr timeval kTcpFullMax{0, 100'000};
+constexpr Duration kTcpIdleMin = std::chrono::milliseconds(500);
+constexpr timeval kTcpFullPoll{0, 50'000};
 constexpr std::size_t kUdpBytesMin = 512;   // what every client accepts
 constexpr std::size_t kUdpBytesMax = 1232;  // what passes every network in one piece
 // Loopback loses no fragments, and no other host can forge its addresses to amplify an attack.
@@ -215,7 +216,7 @@ void DnsServer::accept(int fd) {
     clients_[client] = os_now();
     if (clients_.size() == kTcpClientsMax) {
         evconnlistener_disable(tcp_);
-        event_add(full_timer_, &kTcpFullMax);
+        event_active(full_timer_, EV_TIMEOUT, 0);
     }
     const auto serve = [](bufferevent* from, void* self) {
         static_cast<DnsServer*>(self)->serve_tcp(from);
@@ -240,13 +241,15 @@ void DnsServer::end(bufferevent* client) {
 }
 
 void DnsServer::make_room() {
-    pollfd waiting{evconnlistener_get_fd(tcp_), POLLIN, 0};
-    if (::poll(&waiting, 1, 0) != 1) {
-        event_add(full_timer_, &kTcpFullMax);
-        return;
-    }
     const auto is_earlier = [](const auto& a, const auto& b) { return a.second < b.second; };
-    end(std::min_element(clients_.begin(), clients_.end(), is_earlier)->first);
+    const auto [client, idle_since] =
+        *std::min_element(clients_.begin(), clients_.end(), is_earlier);
+    pollfd waiting{evconnlistener_get_fd(tcp_), POLLIN, 0};
+    if (os_now() >= idle_since + kTcpIdleMin && ::poll(&waiting, 1, 0) == 1) {
+        end(client);
+    } else {
+        event_add(full_timer_, &kTcpFullPoll);
+    }
 }
 
 // Over TCP, a two-byte length precedes each message. A client may pipeline queries, but the next is

@@ -212,8 +212,8 @@ TEST(Config, EveryErrorNamesItsSetting) {
     EXPECT_EQ(with(&AgentOptions::store, std::string("etcd://h:2379?key=/a@b")), "accepted");
     for (const char* store :
          {"etcd://a:7?c=d@h", "etcd://me@corp:b&c@h", "s3://b?endpoint=u:secret@h",
-          "etcd://a:b&c@h:1", "user:b@h", "etcd://a:b/c@h",
-          "s3://b/f?region=r&endpoint=http://u:secret@h:9000"}) {
+          "etcd://a:b&c@h:1", "user:b@h", "s3://b?keys=/k;endpoint=http://u:secret@h",
+          "etcd://a:b/c@h", "s3://b/f?region=r&endpoint=http://u:secret@h:9000"}) {
         EXPECT_THAT(with(&AgentOptions::store, std::string(store)), HasSubstr("password")) << store;
     }
     EXPECT_EQ(with(&AgentOptions::store, std::string("s3://b?endpoint=http://h:1&keys=/a@b")),

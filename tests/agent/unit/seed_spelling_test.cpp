@@ -17,8 +17,8 @@ std::string spelt_out(const std::string& text, SeedSource source = SeedSource::T
 
 TEST(SeedSpelling, EachSeedGetsAPort) {
     EXPECT_EQ(spelt_out("ASH.example.org."), "ASH.example.org.:7750");
-    EXPECT_EQ(spelt_out("fd00::7747,fd00::1:a747,[fd00::7:7000]"),
-              "[fd00::7747]:7750 [fd00::1:a747]:7750 [fd00::7:7000]:7750");
+    EXPECT_EQ(spelt_out("fd00::7747,fd00::1:3456,[fd00::7:7747]"),
+              "[fd00::7747]:7750 [fd00::1:3456]:7750 [fd00::7:7747]:7750");
     EXPECT_EQ(spelt_out("ash:1, birch"), "ash:1 birch:7750");
     EXPECT_EQ(spelt_out("fd00::7,[fd00::8],[fd00::9]:1"),
               "[fd00::7]:7750 [fd00::8]:7750 [fd00::9]:1");
@@ -38,7 +38,7 @@ TEST(SeedSpelling, RefusesWhatCannotWork) {
                              "ash;birch",  "ash:1;birch", "ash;birch:1", "7747",
                              "ash:",       "ash:0",       ":1",          "ash:65536",
                              "10.0.0.256", "10.0.0.7/24", "tcp://ash:1", "[ash,birch]",
-                             "fd00:::7",   "ash，birch",  "“ash”",       "fd00::7:7000",
+                             "fd00:::7",   "ash，birch",  "“ash”",       "fd00::7:7747",
                              "-ash",       "ash..example"}) {
         EXPECT_EQ(spelt_out(text), "refused") << text;
     }

@@ -109,7 +109,7 @@ TEST_F(DnsServerTest, AllConnectionsStayWhileNoClientWaits) {
     for (OwnedFd& client : clients) {
         client = connected(SOCK_STREAM);
     }
-    std::this_thread::sleep_for(400ms);
+    std::this_thread::sleep_for(800ms);
     EXPECT_TRUE(std::all_of(clients.begin(), clients.end(), is_answered_over_tcp));
 }
 

@@ -38,7 +38,7 @@ def split_seeds(text: str) -> list[str]:
 
 def seed_with_port(seed: str, own_port: str) -> str:
     """A malformed seed, such as a mere number or fd00::7:7748, stays as it is, for the agent to refuse."""
-    if re.fullmatch(r"[0-9A-Fa-f.]*(:[0-9A-Fa-f.]*){2,}", seed) and not re.search(r"::.*:[0-9]{4}$", seed):
+    if re.fullmatch(r"[0-9A-Fa-f.]*(:[0-9A-Fa-f.]*){2,}", seed) and not re.search(r"::.*:774[78]$", seed):
         seed = f"[{seed}]"
     if seed.isdigit() or not re.fullmatch(r"\[.*\]|(?!-)[^:, ]+", seed):
         return seed
