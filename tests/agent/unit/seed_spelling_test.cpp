@@ -26,9 +26,7 @@ TEST(SeedSpelling, EachSeedGetsAPort) {
 }
 
 TEST(SeedSpelling, BlanksAndEmptyPlacesDoNotCount) {
-    for (const char* text : {" ash", "ash\r\n", "\tash ,", ",ash,,",
-                             "\xef\xbb\xbf"
-                             "ash\xc2\xa0"}) {
+    for (const char* text : {" ash", "ash\r\n", "\tash ,", ",ash,,", "\ufeffash\u00a0"}) {
         EXPECT_EQ(spelt_out(text), "ash:7750") << text;
     }
 }
