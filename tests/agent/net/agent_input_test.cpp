@@ -57,8 +57,8 @@ TEST_F(AgentInput, AnUnknownFlagIsAUsageError) {
 TEST_F(AgentInput, AFlagKeepsAnEmptyValueAndBrackets) {
     EXPECT_EQ(run({"--check-config", "--keys", ""}), 2);
     EXPECT_THAT(errors_, HasSubstr("--keys must not be empty"));
-    EXPECT_EQ(run({"--check-config", "--join", "[ash]"}), 2);
-    EXPECT_THAT(errors_, HasSubstr("not \"[ash]\""));
+    EXPECT_EQ(run({"--check-config", "--join", "[ash,birch]"}), 2);
+    EXPECT_THAT(errors_, HasSubstr("not \"[ash\""));
 }
 
 TEST_F(AgentInput, AnUnknownKeyInTheFileIsReportedWithItsLine) {

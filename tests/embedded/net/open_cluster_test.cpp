@@ -206,7 +206,9 @@ TEST(Join, ErrorsNameItsOptionsAndQuoteTheirValuesUnchanged) {
     const std::string rule = " must be HOST:PORT (IPv6 as [HOST]:PORT), not ";
 
     EXPECT_EQ(refusal_of({.listen = "this agent --x"}), "listen" + rule + "\"this agent --x\"");
-    EXPECT_EQ(refusal_of({.seeds = {"--join"}, .insecure = true}), "seeds" + rule + "\"--join\"");
+    EXPECT_EQ(refusal_of({.seeds = {"--join"}, .insecure = true}),
+              "a seed must be HOST or HOST:PORT (IPv6 as [HOST]:PORT), with commas between "
+              "several, not \"--join\"");
 }
 
 TEST(Join, TheLogAndTheProblemSpeakOfAProgramAndLeaveNamesUnchanged) {
