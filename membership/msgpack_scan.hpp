@@ -19,7 +19,8 @@ inline constexpr std::uint32_t kMapEntriesMax = 256;
 using MessageView = std::span<const std::uint8_t>;
 
 // True if the bytes are exactly one value within the limits of LOCAL_API.md section 1: size,
-// nesting depth, entries of a map, allowed types, string keys, valid UTF-8. O(bytes).
+// nesting depth, entries of a map, allowed types, string keys, valid UTF-8. O(bytes), without
+// allocation or recursion.
 [[nodiscard]] bool is_acceptable(MessageView bytes);
 
 // Strict UTF-8 (RFC 3629): shortest forms, no surrogates, nothing above U+10FFFF.

@@ -12,7 +12,6 @@
 #include "detector/base/check.hpp"
 #include "membership/client/subscription/client_internals.hpp"
 #include "membership/local_api/msgpack_tree.hpp"
-#include "membership/local_api/value_reader.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::ctl {

@@ -68,11 +68,10 @@ std::string_view to_string(ReplyStatus status) {
 }
 
 Result<Document> decode_document(MessageView bytes) {
-    std::optional<Document> tree = tree_if_acceptable(bytes);
-    if (!tree) {
+    if (!is_acceptable(bytes)) {
         return bad("not one MessagePack value within the limits of the local API");
     }
-    return *std::move(tree);
+    return tree_of_acceptable(bytes);
 }
 
 MessageBytes encode(const Request& request) {

@@ -1,162 +1,134 @@
 #include "membership/local_api/msgpack_tree.hpp"
 
+#include <algorithm>
+#include <bit>
 #include <cstdint>
-#include <functional>
-#include <numeric>
 #include <string>
 #include <string_view>
-#include <utility>
-#include <vector>
 
 #include <nlohmann/json.hpp>
 
-#include "gossip/members/utf8.hpp"
-
 namespace memberd::local {
-namespace {
 
-// A SAX handler that refuses what LOCAL_API.md section 1 doesn't allow.
-struct SaxCheck {
-    // Each value takes a byte or more. So counts that add up to more than the message's size are
-    // refused before any memory is reserved for them.
-    std::size_t values_left = 0;
-    std::size_t levels_left = kDepthMax;
-    std::size_t map_entries_max = kMapEntriesMax;
+bool ValueReader::is_array() const {
+    return (rest_.front() & 0xf0U) == 0x90 || rest_.front() == 0xdc || rest_.front() == 0xdd;
+}
 
-    bool null() { return true; }
+bool ValueReader::is_map() const {
+    return (rest_.front() & 0xf0U) == 0x80 || rest_.front() == 0xde || rest_.front() == 0xdf;
+}
 
-    bool boolean(bool) { return true; }
+bool ValueReader::is_text() const {
+    return (rest_.front() & 0xe0U) == 0xa0 || (rest_.front() >= 0xd9 && rest_.front() <= 0xdb);
+}
 
-    bool number_integer(std::int64_t) { return true; }
+std::uint64_t ValueReader::enter() {
+    const std::uint64_t head = number(1);
+    return head < 0xa0 ? head & 0x0f : number(head % 2 == 0 ? 2 : 4);
+}
 
-    bool number_unsigned(std::uint64_t) { return true; }
-
-    bool number_float(double, const std::string&) { return true; }
-
-    // The JSON library would throw when it prints invalid UTF-8.
-    bool string(const std::string& text) {
-        return is_utf8({reinterpret_cast<const std::uint8_t*>(text.data()), text.size()});
-    }
-
-    bool key(const std::string& text) { return string(text); }
-
-    bool binary(const Document::binary_t&) { return false; }
-
-    bool start_array(std::size_t count) {
-        const bool fits = count <= values_left && levels_left > 0;
-        values_left -= count;
-        --levels_left;
-        return fits;
-    }
-
-    bool start_object(std::size_t count) { return count <= map_entries_max && start_array(count); }
-
-    bool end_array() { return ++levels_left > 0; }
-
-    bool end_object() { return end_array(); }
-
-    bool parse_error(std::size_t, const std::string&, const Document::exception&) { return false; }
-};
-
-// Builds the document as well.
-class SaxTree : public SaxCheck {
-  public:
-    // The root must outlive this object.
-    SaxTree(const SaxCheck& limits, Document& root) : SaxCheck(limits), slot_(&root) {}
-
-    bool null() { return put(nullptr); }
-
-    bool boolean(bool value) { return put(value); }
-
-    bool number_integer(std::int64_t value) {
-        return value < 0 ? put(value) : put(static_cast<std::uint64_t>(value));
-    }
-
-    bool number_unsigned(std::uint64_t value) { return put(value); }
-
-    bool number_float(double value, const std::string&) { return put(value); }
-
-    bool string(std::string& text) { return SaxCheck::string(text) && put(std::move(text)); }
-
-    bool key(const std::string& text) {
-        slot_ = &(*open_.back())[text];
-        return SaxCheck::key(text);
-    }
-
-    bool start_array(std::size_t count) {
-        return SaxCheck::start_array(count) && enter<Document::array_t>(count);
-    }
-
-    bool start_object(std::size_t count) {
-        return SaxCheck::start_object(count) && enter<Document::object_t>(count);
-    }
-
-    bool end_array() {
-        open_.pop_back();
-        return SaxCheck::end_array();
-    }
-
-    bool end_object() { return end_array(); }
-
-  private:
-    bool put(Document value) {
-        if (!open_.empty() && open_.back()->is_array()) {
-            slot_ = &open_.back()->emplace_back();
+MessageView ValueReader::skip(std::uint64_t count) {
+    const MessageView before = rest_;
+    for (; count > 0; --count) {
+        if (is_text()) {
+            text();
+        } else if (is_map()) {
+            count += 2 * enter();
+        } else if (is_array()) {
+            count += enter();
+        } else if (const std::uint64_t head = number(1); head >= 0xca && head <= 0xd3) {
+            pop_bytes(std::size_t{1} << (head & 3U));  // The low bits give a number's size.
         }
-        *slot_ = std::move(value);
-        return true;
     }
-
-    template <typename Container>
-    bool enter(std::size_t count) {
-        put(Container());
-        open_.emplace_back(slot_)->template get_ref<Container&>().reserve(count);
-        return true;
-    }
-
-    std::vector<Document*> open_;  // the arrays and maps around the next value
-    Document* slot_;
-};
-
-template <typename Handler>
-bool parse_msgpack(MessageView bytes, Handler handler) {
-    return Document::sax_parse(bytes.data(), bytes.data() + bytes.size(), &handler,
-                               Document::input_format_t::msgpack);
+    return before.first(before.size() - rest_.size());
 }
 
-}  // namespace
-
-bool is_utf8(MessageView text) {
-    if (std::accumulate(text.begin(), text.end(), 0U, std::bit_or<>()) < 0x80) {
-        return true;  // Most text is ASCII, and this loop has no branch for each byte.
+// NOLINTBEGIN(misc-no-recursion): a message is at most kDepthMax deep
+Document ValueReader::value() {
+    if (is_text()) {
+        return std::string(text());
     }
-    std::string_view rest(reinterpret_cast<const char*>(text.data()), text.size());
-    while (!rest.empty()) {
-        const std::size_t length = utf8_length(rest);
-        if (length == 0) {
-            return false;
+    return is_map() ? map(enter()) : is_array() ? array(enter()) : scalar(number(1));
+}
+
+Document ValueReader::scalar(std::uint64_t head) {
+    if (head < 0x80) {
+        return head;
+    }
+    if (head >= 0xe0) {
+        return static_cast<std::int64_t>(head) - 0x100;
+    }
+    if (head >= 0xd0) {
+        const std::size_t size = std::size_t{1} << (head - 0xd0);
+        const std::size_t unused_bits = 64 - 8 * size;
+        const auto value = static_cast<std::int64_t>(number(size) << unused_bits) >> unused_bits;
+        // Some libraries write positive numbers in a signed form. All callers expect them unsigned.
+        return value < 0 ? Document(value) : Document(static_cast<std::uint64_t>(value));
+    }
+    if (head >= 0xcc) {
+        return number(std::size_t{1} << (head - 0xcc));
+    }
+    if (head == 0xcb) {
+        return std::bit_cast<double>(number(8));
+    }
+    if (head == 0xca) {
+        return static_cast<double>(std::bit_cast<float>(static_cast<std::uint32_t>(number(4))));
+    }
+    return head == 0xc0 ? Document() : Document(head == 0xc3);
+}
+
+Document ValueReader::array(std::uint64_t count) {
+    Document result(Document::value_t::array);
+    auto& elements = result.get_ref<Document::array_t&>();
+    elements.reserve(count);
+    while (elements.size() < count) {
+        elements.push_back(value());
+    }
+    return result;
+}
+
+Document ValueReader::map(std::uint64_t count) {
+    Document result(Document::value_t::object);
+    auto& entries = result.get_ref<Document::object_t&>();
+    entries.reserve(count);
+    for (; count > 0; --count) {
+        const std::string_view key = text();
+        const auto same = std::find_if(entries.begin(), entries.end(),
+                                       [key](const auto& each) { return each.first == key; });
+        if (same == entries.end()) {
+            entries.emplace_back(key, value());
+        } else {
+            same->second = value();
         }
-        rest.remove_prefix(length);
     }
-    return true;
+    return result;
 }
 
-bool is_acceptable(MessageView bytes) {
-    return bytes.size() <= kMessageBytesMax && parse_msgpack(bytes, SaxCheck{bytes.size()});
+// NOLINTEND(misc-no-recursion)
+
+std::string_view ValueReader::text() {
+    const std::uint64_t head = number(1);
+    const MessageView bytes =
+        pop_bytes(head < 0xc0 ? head & 0x1f : number(std::size_t{1} << (head - 0xd9)));
+    return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
-std::optional<Document> tree_if_acceptable(MessageView bytes) {
-    std::optional<Document> tree(std::in_place);
-    if (bytes.size() > kMessageBytesMax || !parse_msgpack(bytes, SaxTree({bytes.size()}, *tree))) {
-        tree.reset();
+std::uint64_t ValueReader::number(std::size_t size) {
+    std::uint64_t result = 0;
+    for (const std::uint8_t byte : pop_bytes(size)) {
+        result = result << 8U | byte;
     }
-    return tree;
+    return result;
+}
+
+MessageView ValueReader::pop_bytes(std::size_t size) {
+    const MessageView bytes = rest_.first(size);
+    rest_ = rest_.subspan(size);
+    return bytes;
 }
 
 Document tree_of_acceptable(MessageView bytes) {
-    Document tree;
-    parse_msgpack(bytes, SaxTree({bytes.size(), SIZE_MAX, SIZE_MAX}, tree));
-    return tree;
+    return ValueReader(bytes).value();
 }
 
 }  // namespace memberd::local

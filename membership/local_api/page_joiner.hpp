@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "membership/local_api/value_reader.hpp"
+#include "membership/local_api/msgpack_tree.hpp"
 #include "membership/local_protocol.hpp"
 
 namespace memberd::local {

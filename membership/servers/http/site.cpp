@@ -12,7 +12,7 @@
 #include "membership/addons/status/status.hpp"
 #include "membership/base/wall_time.hpp"
 #include "membership/instance.hpp"
-#include "membership/local_api/value_reader.hpp"
+#include "membership/local_api/msgpack_tree.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/servers/http/json_text.hpp"
