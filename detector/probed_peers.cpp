@@ -122,15 +122,29 @@ Duration ProbedPeers::usual_silence(const Peer& peer) const {
     return std::max(timing_.silence_min + spare_time(peer), timeout(peer) * 2);
 }
 
-Duration ProbedPeers::extra_time(Instant now, const Peer& peer) const {
+// The connection of the first unanswered ping doesn't count: the machine may have lost its power
+// just after accepting it. The one that replaces it, after `reconnect_after`, does.
+bool ProbedPeers::is_machine_up(const Peer& peer) const {
+    return !peer.pings.empty() &&
+           peer.accepted_at > peer.silent_since() + timing_.reconnect_after / 2;
+}
+
+// The silence that the peer's pauses have earned, at the default threshold.
+Duration ProbedPeers::learned_silence(Instant now, const Peer& peer) const {
     // A pause doesn't fade during a silence, so that the deadline stays where its timer is.
     const Duration deviation =
         pauses_.of(peer.member).deviation(std::min(now, peer.silent_since()));
-    const Duration learned =
-        std::min(silence_for_phi(kPhiThresholdDefault, peer.round_trips.mean(), deviation),
-                 timeouts_.silence_max);
+    return std::min(silence_for_phi(kPhiThresholdDefault, peer.round_trips.mean(), deviation),
+                    timeouts_.silence_max);
+}
+
+Duration ProbedPeers::extra_time(Instant now, const Peer& peer) const {
+    // A stalled process gets the most that phi could give it, so no bound on a death changes. The
+    // profile `pair` promises a quick takeover instead (DETECTION.md, "A stalled process").
+    const bool is_stalled = is_machine_up(peer) && !is_quick_pair_;
+    const Duration earned = is_stalled ? timeouts_.silence_max : learned_silence(now, peer);
     const Duration usual = usual_silence(peer);
-    return std::max(at_threshold(timing_, std::max(learned, usual)) - usual, Duration::zero());
+    return std::max(at_threshold(timing_, std::max(earned, usual)) - usual, Duration::zero());
 }
 
 // Estimates the time to connect to a peer from its fastest round trip: loss inflates the mean, and
@@ -235,8 +249,9 @@ RequiredSilence ProbedPeers::required_of(Instant now, MemberId member) const {
     if (peer == nullptr || !peer->is_subject) {
         return {steady};
     }
+    // The time for a stalled process is left out: it ends with the silence, and every peer gets it.
     const Duration usual = usual_silence(*peer);
-    const Duration total = usual + extra_time(now, *peer);
+    const Duration total = at_threshold(timing_, std::max(learned_silence(now, *peer), usual));
     if (total > std::max(usual, at_threshold(timing_, usual))) {
         return {total, total - steady, pauses_.of(member).length};
     }

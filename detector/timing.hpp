@@ -109,10 +109,12 @@ struct Timing {
     // The lower bound of Timeouts::ack_limit, which in turn is the longest probe timeout.
     Duration probe_timeout_max{};
     // The base silence: the least silence before a death (2.8 s). Raising it delays the death of
-    // each frozen or unreachable member by as much. Lowering it turns shorter pauses, such as a
-    // garbage collection or the migration of a virtual machine, into deaths, which move keys.
+    // each unreachable member by as much. Lowering it turns shorter outages, such as the migration
+    // of a virtual machine, into deaths, which move keys.
     Duration silence_min{};
-    Duration silence_max{};  // phi lengthens the silence before a death up to this
+    // Phi lengthens the silence before a death up to this, and a peer whose machine accepts
+    // connections gets all of it (6 s).
+    Duration silence_max{};
     // Load lengthens the silence before a death up to this (15 s). Raising it lets a loaded cluster
     // send requests to a dead member for longer. Lowering it makes members declare healthy peers
     // dead at a lighter load, and the handshakes that follow add to that load.

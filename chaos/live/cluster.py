@@ -149,6 +149,23 @@ class Network:
             add rule bridge cut forward ip saddr {far} ip daddr {side} counter drop
             """)
 
+    def prepare_unplugging(self):
+        """Call it once before unplug(), which then needs no new rule and so is quick."""
+        run("nft", "-f", "-", given="""
+            add table bridge unplugged
+            add set bridge unplugged hosts { type ipv4_addr; }
+            add chain bridge unplugged forward { type filter hook forward priority 1; }
+            add rule bridge unplugged forward ip saddr @hosts drop
+            add rule bridge unplugged forward ip daddr @hosts drop
+            """)
+
+    def unplug(self, name):
+        """Drops all IP packets of this agent until plug(), whatever cut or loss there is besides."""
+        run("nft", "add", "element", "bridge", "unplugged", "hosts", f"{{ {self.addresses[name]} }}")
+
+    def plug(self, name):
+        run("nft", "delete", "element", "bridge", "unplugged", "hosts", f"{{ {self.addresses[name]} }}")
+
     def lose(self, percent):
         """Drops this share of all IP packets, at random."""
         run("nft", "-f", "-", given=f"""

@@ -63,8 +63,8 @@ def text(x: float, y: float, content: str, attributes: str = "") -> str:
     return f'<text x="{x:.1f}" y="{y:.1f}" {attributes}>{content}</text>'
 
 
-def draw_axes(axes: Axes) -> Iterator[str]:
-    yield text(8, 22, "Five members in the same noise: lower left is better", 'font-weight="bold"')
+def draw_axes(axes: Axes, title: str) -> Iterator[str]:
+    yield text(8, 22, f"{title}: lower left is better", 'font-weight="bold"')
     yield text(8, TOP - 16, "time to detect a power loss")
     for seconds in axes.seconds:
         yield f'<path d="M{LEFT} {axes.y(seconds):.1f}H{RIGHT}" stroke="#e4e7eb"/>'
@@ -94,7 +94,7 @@ def draw_point(point: Point, axes: Axes, label_y: float) -> Iterator[str]:
     yield text(LABELS_LEFT, label_y + 15, figures)
 
 
-def picture_of(points: list[Point]) -> str:
+def picture_of(points: list[Point], title: str) -> str:
     axes = axes_of(points)
     points = sorted(points, key=lambda point: -statistics.mean(drawn_times(point)))
     label_heights = spread([axes.y(statistics.mean(drawn_times(point))) + 4 for point in points])
@@ -103,7 +103,7 @@ def picture_of(points: list[Point]) -> str:
         "<title>The time to detect a power loss against the wrong deaths, for memberd and memberlist</title>",
         "<style>text { font-size: 13px; font-family: Arial, Helvetica, sans-serif; fill: #1f2328 }</style>",
         f'<rect width="{WIDTH}" height="{HEIGHT}" fill="white"/>',
-        *draw_axes(axes),
+        *draw_axes(axes, title),
         *(line for point, label_y in zip(points, label_heights) for line in draw_point(point, axes, label_y)),
         "</svg>",
     ]

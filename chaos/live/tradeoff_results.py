@@ -5,10 +5,19 @@ from __future__ import annotations
 import dataclasses
 import math
 import statistics
+from typing import NamedTuple
 
 from views import AVOIDED, DEAD, Change, Period, shown_since, wrong_periods
 
 LIMIT_S = 75  # for the detection of the power loss
+
+
+class Stop(NamedTuple):
+    """A pause of a member, as it was planned."""
+
+    member: str
+    begin: float
+    end: float
 
 
 @dataclasses.dataclass
@@ -24,9 +33,14 @@ class Round:
     end: float
     lateness: float  # the most by which a pause has begun or ended after its time
     changes: list[Change]
+    stops: list[Stop]
 
     def __post_init__(self) -> None:
         self.changes = [Change(*change) for change in self.changes]  # JSON has lists.
+        self.stops = [Stop(*stop) for stop in self.stops]
+
+    def was_running(self, member: str, at: float) -> bool:
+        return not any(one.member == member and one.begin <= at <= one.end + self.lateness for one in self.stops)
 
     def seconds_until(self, states: tuple[str, ...]) -> float:
         """From the power loss until the last survivor shows the victim so. Infinite if one never does."""
@@ -48,7 +62,7 @@ class Point:
     deaths_in_pauses: int
     deaths_in_loss: int
     dead_seconds: float  # of all wrong deaths. A system that delays returns has fewer deaths, but longer ones.
-    wrong_avoidances: int  # of members that still ran. It is the price of a short time in `avoidances`.
+    wrong_avoidances: int  # that began while the member was running. It is the price of a short time in `avoidances`.
 
     @property
     def deaths(self) -> int:
@@ -66,7 +80,9 @@ def point_of(name: str, rounds: list[Round]) -> Point:
         deaths_in_pauses=len(deaths) - in_loss,
         deaths_in_loss=in_loss,
         dead_seconds=sum(min(death.end, one.end) - death.begin for one, death in deaths),
-        wrong_avoidances=sum(len(one.wrongly(AVOIDED)) for one in rounds),
+        wrong_avoidances=sum(
+            one.was_running(period.member, period.begin) for one in rounds for period in one.wrongly(AVOIDED)
+        ),
     )
 
 

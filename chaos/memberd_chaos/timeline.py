@@ -15,9 +15,9 @@ from .system import Failed, now
 from .view import DAMPED_TAG, MEMBERS_RING, STORE_SERVICE, View
 
 ABSENT_POLL_S = 1  # The status, which names the absent members, costs the agent more than the list of members.
-# A live member refutes a suspicion sooner. The death may come much later: a watcher that has lost most of its peers
-# first doubts itself.
-LASTING_SUSPICION_S = 3
+# A live member ends a suspicion sooner, even in the longest stall that causes no death. The death may come much later:
+# a watcher that has lost most of its peers first doubts itself.
+LASTING_SUSPICION_S = 5
 STATE_OF_EVIDENCE = {"suspected": "suspect", "declared-dead": "dead", "heard-dead": "dead", "returned": "alive"}
 
 

@@ -23,6 +23,7 @@ void steady(Trial& trial) {
 
 constexpr std::array kCrashSettings{
     Setting{"power", 0, 1, "1: the machines are switched off too, so nothing refuses connections"},
+    Setting{"frozen", 0, 1, "1: the processes are only stopped, so their machines still answer"},
     Setting{"victims", 1, 10'000, "number of members killed at the same time"},
     Setting{"share", 0, 0.9, "share of members killed instead, 0 to 0.9"},
 };
@@ -35,7 +36,11 @@ void crash(Trial& trial) {
                  std::size_t{1}));
     const Instant ended = trial->now();
     for (const Member victim : victims) {
-        trial.number("power") > 0 ? trial->power_off(victim) : trial->kill(victim);
+        if (trial.number("frozen") > 0) {
+            trial->pause(victim);
+        } else {
+            trial.number("power") > 0 ? trial->power_off(victim) : trial->kill(victim);
+        }
     }
     trial.expect_whole("all_know_s", detection_limit(trial->options(), victims.size()));
     trial.add_deaths(victims, ended);
@@ -92,9 +97,9 @@ void erratic(Trial& trial) {
     int fatal_count = 0;
     for (std::size_t i = 0; i < trial.count("repeats"); ++i) {
         const std::size_t before = trial->deaths().size();
-        trial->pause(1);
+        trial->pause_machine(1);
         trial.run_for(trial.duration("pause_s"));
-        trial->resume(1);
+        trial->resume_machine(1);
         trial.run_for(trial.duration("gap_s") + 370ms);  // not a multiple of the probe period
         fatal_count += trial->deaths().size() > before ? 1 : 0;
     }

@@ -197,6 +197,11 @@ void Cluster::kill(Member member) {
     world_.kill(member);
 }
 
+void Cluster::kill_behind_proxy(Member member) {
+    kill(member);
+    world_.leave_to_proxy(members_[member].address);
+}
+
 void Cluster::power_off(Member member) {
     note_fault("end of " + name(member), nullptr);
     world_.power_off(member);
@@ -210,6 +215,16 @@ void Cluster::pause(Member member) {
 void Cluster::pause_for(Member member, Duration length) {
     pause(member);
     world_.at(now() + length, [this, member] { resume(member); });
+}
+
+void Cluster::pause_machine(Member member) {
+    world_.pause(member);  // No message reaches the process, so only the partition has an effect.
+    partition({{member}});
+}
+
+void Cluster::resume_machine(Member member) {
+    heal();
+    resume(member);
 }
 
 void Cluster::block(Member member, Blocking what) {

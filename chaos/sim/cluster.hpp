@@ -89,12 +89,19 @@ class Cluster {
     // Prepares a member that restart() will start later.
     Member reserve(const NewMember& wanted);
     void kill(Member member);
+    // Kills a member behind a TCP proxy, which then accepts each connection, and closes it.
+    void kill_behind_proxy(Member member);
     void power_off(Member member);
+    // Like SIGSTOP: the member's machine still accepts connections.
     void pause(Member member);
 
     void resume(Member member) { world_.resume(member); }
 
     void pause_for(Member member, Duration length);
+    // Like a hypervisor's pause: the member's machine drops all packets too. These two replace any
+    // partition, and resume_machine() includes heal().
+    void pause_machine(Member member);
+    void resume_machine(Member member);
     void block(Member member, Blocking what = Blocking::Both);
 
     void unblock(Member member) { world_.block(member, Blocking::Nothing); }

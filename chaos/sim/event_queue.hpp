@@ -17,6 +17,7 @@ enum class EventKind : std::uint8_t {
     ConnectionTimer,  // subject: path; version: its connection. Time to retry or to finish a step
     ResendRequests,   // the same: the request's data is sent again
     ResendReplies,    // the same: the reply's data is sent again
+    Accepted,         // subject: path; version: its connection
     Refused,          // subject: path; version: its connection
     Closed,           // subject: path; version: its connection
     Action,           // subject: slot of a scheduled action

@@ -77,9 +77,16 @@ class Network {
     // The process has ended: its connections are closed and its address refuses new ones. If the
     // machine is off too, nothing answers at all.
     void end(Instant now, ProcessId process, bool machine_is_off);
-    // Pauses a process, which then completes no handshake. thaw() completes those that wait.
+
+    // Until a process listens at the address again, a proxy accepts connections and closes them.
+    void leave_to_proxy(AddressId address) { host(address).has_proxy = true; }
+
+    // Pauses a process. Its kernel still accepts connections, but their handshakes wait for thaw().
     void freeze(ProcessId process);
     void thaw(Instant now, ProcessId process);
+
+    [[nodiscard]] bool is_frozen(ProcessId process) const { return parties_[process].is_frozen; }
+
     // Closes all connections that the process has opened.
     void forget_all(ProcessId process);
 
@@ -172,6 +179,7 @@ class Network {
     struct Host {
         ProcessId listener = kNone;
         bool is_off = false;
+        bool has_proxy = false;
     };
 
     // A process.
@@ -215,6 +223,7 @@ class Network {
     void give_up(PathId path);
     void drop(Flow& flow);
     Arrival end_link(Instant now, PathId path, LinkState state);
+    [[nodiscard]] Arrival report(PathId path, LinkState state) const;
     Arrival refuse(PathId path);
     void reset(Instant now, PathId path, ProcessId server, std::uint32_t version, Duration after);
     void send_close(Instant now, PathId path);

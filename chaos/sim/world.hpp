@@ -256,6 +256,8 @@ class World {
 
     [[nodiscard]] const Network& network() const { return network_; }
 
+    void leave_to_proxy(AddressId address) { network_.leave_to_proxy(address); }
+
     [[nodiscard]] const History& history() const { return history_; }
 
     [[nodiscard]] const std::vector<Violation>& violations() const;

@@ -64,6 +64,9 @@ std::string failure_words(Cause cause, const Findings& found, bool is_new_run) {
                 "partitioned or overloaded",
                 names_text(found.cut_off), found.cut_off.size() == 1 ? "was itself" : "were");
         case Cause::NoAnswer:
+            if (found.is_machine_up) {
+                return "its machine answered, but its agent didn't: frozen or overloaded";
+            }
             if (found.observers.empty()) {
                 return "it didn't answer: frozen, overloaded or partitioned";
             }

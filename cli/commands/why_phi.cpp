@@ -49,6 +49,18 @@ std::string lower_observers_text(const Document& why, const Timing& timing) {
                                        names_text(names), names.size() == 1 ? "has" : "have");
 }
 
+// The longest silence that causes no death and empties no cache. A stalled process gets the longest
+// silence, less a probe period to answer in, but the sole peer of a `pair` doesn't give it that.
+Duration tolerated_silence(const Timing& timing, const Findings& found) {
+    if (!found.is_machine_up || timing.pair_skips_wait) {
+        return longest_tolerated_pause(timing);
+    }
+    Timing most_patient = timing;
+    most_patient.phi_threshold = kPhiThresholdMax;
+    return std::min(at_threshold(timing, timing.silence_max) - timing.period,
+                    longest_tolerated_pause(most_patient));
+}
+
 }  // namespace
 
 std::string lower_threshold_text(const Document& why, const Document& info) {
@@ -117,12 +129,12 @@ std::string threshold_advice(std::span<const SourcedEvidence> evidence,
             : observed_silence(evidence.subspan(incident.first, incident.end - incident.first));
     // Either measurement can begin up to a probe period after the silence.
     Timing timing = timing_of(*profile);
+    const Duration harmless = tolerated_silence(timing, found);
     while (timing.phi_threshold < kPhiThresholdMax &&
-           longest_tolerated_pause(timing) < silence + timing.period / 2) {
+           tolerated_silence(timing, found) < silence + timing.period / 2) {
         ++timing.phi_threshold;
     }
-    if (silence <= timing.harmless_pause ||
-        silence > longest_tolerated_pause(timing) + timing.period / 4) {
+    if (silence <= harmless || silence > tolerated_silence(timing, found) + timing.period / 4) {
         return "";
     }
     // If this agent's threshold suffices, lower_threshold_text() names the observers.

@@ -10,11 +10,13 @@ namespace memberd {
 
 std::string_view to_string(EvidenceKind kind) {
     static constexpr std::array kNames{
-        "ping-unanswered",    "helper-asked",  "helper-alive", "helper-nack",       "suspected",
-        "suspected-by",       "answered",      "withdrawn",    "declared-dead",     "heard-dead",
-        "death-not-believed", "returned",      "link-lost",    "link-broken",       "link-mended",
-        "held-back",          "accuser-named", "stood-still",  "restart-announced", "requests-fail",
-        "timeouts-stretched", "cut-off",       "rebooted",     "relocated"};
+        "ping-unanswered",    "helper-asked", "helper-alive",       "helper-nack",
+        "suspected",          "suspected-by", "answered",           "withdrawn",
+        "declared-dead",      "heard-dead",   "death-not-believed", "returned",
+        "link-lost",          "link-broken",  "link-mended",        "held-back",
+        "accuser-named",      "stood-still",  "restart-announced",  "requests-fail",
+        "timeouts-stretched", "cut-off",      "rebooted",           "relocated",
+        "machine-answered"};
     static_assert(kNames.size() == kEvidenceKindCount);
     const auto index = static_cast<std::size_t>(kind);
     return index < kNames.size() ? kNames[index] : "unknown";

@@ -42,9 +42,10 @@ enum class EvidenceKind : std::uint8_t {
     CutOff,              // this member ran on time, but few or no members answered it
     Rebooted,            // it is back at its address, with another boot of the kernel
     Relocated,  // it is back at another address, with another boot: perhaps on another machine
+    MachineAnswered,  // after a silence of `age`, its machine still accepts connections
 };
 
-inline constexpr std::uint32_t kEvidenceKindCount = 24;
+inline constexpr std::uint32_t kEvidenceKindCount = 25;
 
 std::string_view to_string(EvidenceKind kind);
 

@@ -135,6 +135,7 @@ class Detection {
     void remember_asker(const Asker& asker);
     [[nodiscard]] Row subject_of(std::string_view name, std::uint64_t instance) const;
     void note_ack(Row member, Instant sent);
+    void on_link_lost(const LinkEvent& event);
     void probe_links();
     void watch_ping(Row member);
     void check_inbound();

@@ -161,6 +161,8 @@ Findings findings_of(std::span<const SourcedEvidence> evidence, const Incident& 
             found.lost.insert(source);
         } else if (kind == Kind::TimeoutsStretched) {
             found.stretched_by = std::max(found.stretched_by, entry.age);
+        } else if (kind == Kind::MachineAnswered) {
+            found.is_machine_up = true;
         } else if (kind == Kind::HelperAlive) {
             found.defenders.insert(entry.other);
         } else if (kind == Kind::Answered) {

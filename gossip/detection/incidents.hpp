@@ -63,6 +63,7 @@ struct Findings {
     Duration stood_still{};          // how long the member was paused, by its own report
     Duration stretched_by{};         // the most that load has added to an accuser's wait
     bool was_partitioned = false;    // the member reports that it ran, but reached no peer
+    bool is_machine_up = false;      // its machine accepted connections while it was silent
     bool is_restart = false;         // it announced a restart
     bool has_returned = false;
     bool has_died = false;

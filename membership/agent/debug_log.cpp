@@ -1,5 +1,6 @@
 #include "membership/agent/debug_log.hpp"
 
+#include <array>
 #include <utility>
 #include <variant>
 
@@ -10,10 +11,11 @@ namespace memberd {
 
 void DebugLog::on_link(const LinkEvent& event) const {
     if (is_on()) {
+        // One text for each LinkState, in the same order.
+        constexpr std::array kTexts{"is up", "was closed", "was refused", "was accepted",
+                                    "was closed before any answer"};
         core_.log->debug("the connection to {} {}", to_string(event.peer),
-                         event.state == LinkState::Up       ? "is up"
-                         : event.state == LinkState::Closed ? "was closed"
-                                                            : "was refused");
+                         kTexts.at(static_cast<std::size_t>(event.state)));
     }
 }
 

@@ -37,7 +37,7 @@ func (d takeoverDocument) after(isHung, isPair bool) time.Duration {
 	if isHung && isPair {
 		seconds = cmp.Or(d.HungInPair, 15)
 	} else if isHung {
-		seconds = cmp.Or(d.Hung, 7)
+		seconds = cmp.Or(d.Hung, 8)
 	}
 	return time.Duration(seconds * float64(time.Second))
 }

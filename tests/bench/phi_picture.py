@@ -1,10 +1,14 @@
 """Draws docs/images/phi.svg: the phi that real agents show of a steady and of an erratic member.
 
+A stopped member's port drops all packets too, as that of a paused machine does. The script needs nftables for that,
+and runs in a network namespace of its own.
+
 tests/python tests/bench/phi_picture.py MEMBERD > docs/images/phi.svg
 """
 
 import contextlib
 import signal
+import subprocess
 import sys
 import time
 from typing import Any
@@ -13,15 +17,16 @@ import msgpack
 import zmq
 
 from tests.support.agents import Node, agent_command, agent_folder, free_ports
+from tests.support.machines import enter_own_world
 
 END_S, SETTLE_S, THRESHOLD = 56, 15, 8
 # Each member's title, and the seconds between which it is stopped.
 PANELS = {
     "cedar": (
-        "Erratic: pauses three times for 4.5 s, and then freezes",
+        "Erratic: its machine pauses three times for 4.5 s, and then loses power",
         [(2, 6.5), (13, 17.5), (24, 28.5), (46, END_S)],
     ),
-    "birch": ("Steady: freezes", [(36, END_S)]),
+    "birch": ("Steady: loses power", [(36, END_S)]),
 }
 HEAD = """<svg xmlns="http://www.w3.org/2000/svg" width="800" height="370" viewBox="0 0 800 370">
 <title>Phi of an erratic and of a steady member</title>
@@ -40,6 +45,12 @@ def members_at(node: Node) -> list[dict[str, Any]]:
         return msgpack.unpackb(control.recv())[3]
 
 
+def drop_packets_of(ports: list[int]) -> None:
+    rules = "".join(f"tcp dport {port} drop; tcp sport {port} drop; " for port in ports)
+    table = f"table ip paused {{ chain input {{ type filter hook input priority 0; {rules}}}; }}"
+    subprocess.run(["nft", f"flush ruleset; {table}"], check=True)
+
+
 def record(memberd: str) -> dict[str, Samples]:
     samples: dict[str, Samples] = {name: [] for name in PANELS}
     with agent_folder() as root, contextlib.ExitStack() as stack:
@@ -48,9 +59,12 @@ def record(memberd: str) -> dict[str, Samples]:
             command = agent_command(memberd, root, name, port, ports[0])
             nodes[name] = stack.enter_context(Node(name, f"{root}/{name}", command))
         time.sleep(SETTLE_S)
-        began = time.monotonic()
+        began, silent = time.monotonic(), []
         while (now := time.monotonic() - began) < END_S:
             stopped = [name for name in PANELS if any(begin <= now < end for begin, end in PANELS[name][1])]
+            if stopped != silent:
+                silent = stopped
+                drop_packets_of([port for name, port in zip(nodes, ports) if name in silent])
             for name in PANELS:
                 nodes[name].agent.send_signal(signal.SIGSTOP if name in stopped else signal.SIGCONT)
             listed = [member for name in nodes if name not in stopped for member in members_at(nodes[name])]
@@ -85,6 +99,7 @@ def draw(name: str, samples: Samples, floor: int) -> None:
 
 
 def main() -> None:
+    enter_own_world()
     print(HEAD)
     for floor, (name, samples) in zip((155, 330), record(sys.argv[1]).items()):
         draw(name, samples, floor)

@@ -101,6 +101,9 @@ std::string text_of(const EvidenceEntry& entry, const Pronouns& w) {
         case EvidenceKind::TimeoutsStretched:
             return fmt::format("{} {} {:.1f} s longer for {}, because of late acks or timers",
                                w.who, w.verb("wait", "waits"), age, name);
+        case EvidenceKind::MachineAnswered:
+            return fmt::format("the machine of {} accepted {} connection, but its agent was silent",
+                               name, w.whose);
         case EvidenceKind::CutOff:
             return fmt::format("{} kept running, but few or no members answered {}", w.who,
                                w.verb("us", "it"));

@@ -28,7 +28,7 @@ namespace memberd {
 // in its snapshot; the defaults are those of the profile `lan`.
 struct TakeoverTimes {
     std::chrono::milliseconds ended{6000};          // its port refuses connections
-    std::chrono::milliseconds hung{7000};           // its port still accepts them
+    std::chrono::milliseconds hung{8000};           // its port still accepts them
     std::chrono::milliseconds hung_in_pair{15000};  // the same with a single peer
 
     static TakeoverTimes from_snapshot(const Document& fields);

@@ -238,6 +238,11 @@ void World::Network::Node::request(const Endpoint& to, Bytes bytes, bool fresh) 
         });
         return;
     }
+    if (fresh && receiver->frozen_at) {  // The kernel of a stopped process accepts connections.
+        network.later(*receiver, index, [to](Node& self) {
+            self.events.push_back({to, LinkState::Accepted});
+        });
+    }
     Endpoint from = address;
     from.port = 0;
     network.later(*this, receiver->index,

@@ -1,5 +1,5 @@
-// Agents that are stopped with SIGSTOP and then continue. For others, this looks like a suspended
-// or overloaded machine.
+// Agents that are stopped with SIGSTOP and then continue. For others, this looks like a starved
+// or swapping process: its machine still accepts connections.
 #include <atomic>
 #include <csignal>
 #include <string>
@@ -15,16 +15,16 @@ namespace {
 
 using namespace std::chrono_literals;
 
-TEST(AgentPause, APauseOfTwoSecondsCausesNoDeath) {
+TEST(AgentPause, APauseOfFourSecondsCausesNoDeath) {
     TestCluster cluster(5);
     ASSERT_TRUE(cluster.start_all());
     EventLog other(cluster[0].runtime_dir());
     EventLog stopped(cluster[3].runtime_dir());
 
     cluster[3].process().signal(SIGSTOP);
-    std::this_thread::sleep_for(2s);
+    std::this_thread::sleep_for(4s);
     cluster[3].process().signal(SIGCONT);
-    std::this_thread::sleep_for(3s);  // Longer than a death takes.
+    std::this_thread::sleep_for(3s);  // Longer than the rest of a death would take.
 
     EXPECT_EQ(other.count(EventType::Dead), 0);
     EXPECT_EQ(stopped.count(EventType::Dead), 0);
@@ -41,6 +41,8 @@ TEST(AgentPause, AMemberThatDiesOfItReturnsAndAccusesNobody) {
     ASSERT_TRUE(eventually(30s, [&] { return other.count(EventType::Dead, "a3") == 1; }));
     const int dead_of_all = other.count(EventType::Dead);
     EXPECT_EQ(dead_of_all, 1);
+    // 6 s of silence, a probe period before its first ping, and the age of the last heartbeat.
+    EXPECT_EQ(cluster[0].ask("snapshot")["takeover"]["hung_s"], 8.0);
 
     EventLog third(cluster[1].runtime_dir());
     cluster[3].process().signal(SIGCONT);

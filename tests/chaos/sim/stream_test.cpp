@@ -43,9 +43,10 @@ TEST(Streams, OpenWithAHandshakeAndAreUpAfterTheFirstAnswer) {
 
     rig.run_for(1s);
 
-    ASSERT_EQ(rig.seen.size(), 2U);
-    EXPECT_EQ(rig.seen[0].at, Instant(1000s) + 7ms) << "TCP's round trip, two of ZMTP, one way";
-    EXPECT_EQ(rig.seen[1].link, LinkState::Up);
+    ASSERT_EQ(rig.seen.size(), 3U);
+    EXPECT_EQ(rig.seen[0].at, Instant(1000s) + 2ms) << "TCP's round trip";
+    EXPECT_EQ(rig.seen[1].at, Instant(1000s) + 7ms) << "two more of ZMTP, and one way";
+    EXPECT_THAT(rig.links(0), ElementsAre(LinkState::Accepted, LinkState::Up));
     EXPECT_EQ(rig.network.counters().connections, 1U);
 }
 
@@ -117,7 +118,7 @@ TEST(Streams, DropRepliesOnClosedConnections) {
     WireRig rig(TransportKind::Stream);
     rig.send(0, 1, 1);
     rig.run_for(100ms);
-    const ReplyToken token = rig.seen.front().token;
+    const ReplyToken token = rig.seen.back().token;
     rig.send(0, 1, 2, true);
     rig.answer(1, token, 3);
 
@@ -190,6 +191,31 @@ TEST(Streams, ReachAPausedProcessOnlyIfTheyWereOpen) {
     rig.network.thaw(rig.now, 1);
     rig.run_for(1s);
     EXPECT_THAT(rig.numbers(1), ElementsAre(1, 2));
+}
+
+TEST(Streams, AreAcceptedForAPausedProcessAndAbortedWhenItIsKilled) {
+    WireRig rig(TransportKind::Stream);
+    rig.network.freeze(1);
+    rig.send(0, 1, 1);
+    rig.run_for(100ms);
+    EXPECT_THAT(rig.links(0), ElementsAre(LinkState::Accepted));
+
+    rig.network.end(rig.now, 1, false);
+    rig.run_for(100ms);
+
+    EXPECT_THAT(rig.links(0),
+                ElementsAre(LinkState::Accepted, LinkState::Aborted, LinkState::Refused));
+}
+
+TEST(Streams, AreAcceptedAndAbortedByAProxyWithoutItsProcess) {
+    WireRig rig(TransportKind::Stream);
+    rig.network.end(rig.now, 1, false);
+    rig.network.leave_to_proxy(1);
+
+    rig.send(0, 1, 1);
+    rig.run_for(1s);
+
+    EXPECT_THAT(rig.links(0), ElementsAre(LinkState::Accepted, LinkState::Aborted));
 }
 
 TEST(Streams, KeepThirtyTwoMessagesUntilTheyOpen) {

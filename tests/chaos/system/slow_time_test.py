@@ -98,12 +98,12 @@ class SlowTime(unittest.TestCase):
         return [float(re.search(rf"\| one {fault} \| (\S+) s", report)[1]) for fault in ("killed", "frozen")]
 
     def test_a_small_cluster_detects_failures_as_fast_as_in_real_time(self):
-        """Timers make these times about 1.1 s and 3.5 s. A wrong dilation would change them fivefold."""
+        """Timers make these times about 1.1 s and 6.5 s. A wrong dilation would change them fivefold."""
         for options in (), ("--slow", "5"):
             killed_s, frozen_s = self.detection_times(*options)
 
             self.assertGreater(killed_s, 0.6)
-            self.assertTrue(2 < frozen_s < 14, frozen_s)
+            self.assertTrue(5 < frozen_s < 17, frozen_s)
 
 
 unittest.main()

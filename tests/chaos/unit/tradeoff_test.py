@@ -24,8 +24,8 @@ DETECTED = [(103, "ash", "cedar", "dead"), (104, "birch", "cedar", "dead")]
 
 
 def round_with(*changes):
-    """The pauses begin at second 50, and cedar loses power at second 100."""
-    return Round(["ash", "birch", "cedar"], "cedar", True, 3, 50, 100, 110, 0, sorted(changes))
+    """The pauses begin at second 50, birch pauses from 70 to 75, and cedar loses power at second 100."""
+    return Round(["ash", "birch", "cedar"], "cedar", True, 3, 50, 100, 110, 0, sorted(changes), [("birch", 70, 75)])
 
 
 def point_with(*changes):
@@ -94,6 +94,14 @@ class Counting(unittest.TestCase):
         point = point_with(*DETECTED, (60, "ash", "birch", "suspect"), (62, "ash", "birch", "alive"))
         self.assertEqual((point.wrong_avoidances, point.deaths), (1, 0))
 
+    def test_avoiding_a_paused_member_is_right_but_its_death_is_wrong(self):
+        paused = [(72, "ash", "birch", "suspect"), (73, "ash", "birch", "dead"), (76, "ash", "birch", "alive")]
+        point = point_with(*DETECTED, *paused)
+        self.assertEqual((point.wrong_avoidances, point.deaths), (0, 1))
+
+        running = [(72, "birch", "ash", "suspect"), (75.5, "cedar", "birch", "suspect")]
+        self.assertEqual(point_with(*DETECTED, *running).wrong_avoidances, 2)
+
     def test_a_power_loss_that_one_survivor_misses_has_no_time(self):
         point = point_of("memberd", [round_with(DETECTED[0]), round_with(*DETECTED)])
         self.assertEqual(point.detections, [math.inf, 4])
@@ -104,7 +112,7 @@ class Picture(unittest.TestCase):
     def test_the_labels_of_points_that_coincide_are_apart_and_inside(self):
         for seconds, deaths in (0, 0), (2, 1), (4.9, 300), (math.inf, 0):
             points = [Point(f"memberd {number}", [seconds], [], [], deaths, 0, 0, 0) for number in range(8)]
-            texts = ElementTree.fromstring(picture_of(points)).findall("{*}text")
+            texts = ElementTree.fromstring(picture_of(points, "A pause")).findall("{*}text")
             heights = sorted(float(text.get("y")) for text in texts if float(text.get("x")) == LABELS_LEFT)
             self.assertEqual(len(heights), 16)
             for above, below in zip([22, *heights], [*heights, HEIGHT]):
@@ -115,11 +123,13 @@ class SavedResults(unittest.TestCase):
     def redraw(self, rounds):
         with tempfile.TemporaryDirectory() as folder:
             results, picture = pathlib.Path(folder, "results.json"), pathlib.Path(folder, "picture.svg")
-            results.write_text(json.dumps({"version": "memberd 1", "seconds": 100, "busy": 0.1, "rounds": rounds}))
+            saved = {"version": "memberd 1", "seconds": 100, "busy": 0.1, "rounds": rounds}
+            results.write_text(json.dumps({"process": saved, "machine": saved}))
             options = ["--redraw", "--results", results, "--picture", picture]
             command = [sys.executable, SOURCES / "chaos/live/tradeoff", *options]
             done = subprocess.run(command, capture_output=True, text=True, check=False)
             self.assertIn("memberlist lan", picture.read_text())
+            self.assertIn("the whole machine", picture.with_name("picture-machine.svg").read_text())
         return done
 
     def test_a_round_that_has_failed_for_one_system_is_left_out_for_all(self):

@@ -39,7 +39,7 @@ TEST_F(DetectorLearning, PostponesTheDeathButNotTheAccusation) {
 
     detector.on_accusation(at(8800ms - 1ns), 2, 1, 2s);
     EXPECT_EQ(times(Kind::PostponeDeath), Times{});
-    detector.on_accusation(at(8800ms), 2, 1, 2s);
+    at(8800ms);
     EXPECT_EQ(times(Kind::PostponeDeath), Times{8800});
     EXPECT_EQ(last(Kind::PostponeDeath).accusers, (Members{kThisMember, 2}));
     EXPECT_EQ(times(Kind::Accuse).at(3), 6000 + 1680);

@@ -72,6 +72,8 @@ inline std::string text_of_action(const detector::Action& action) {
             return "trust " + subject;
         case detector::ActionKind::SuspicionOpened:
             return "open " + subject;
+        case detector::ActionKind::MachineAnswered:
+            return "machine up " + subject;
         case detector::ActionKind::SuspicionAnswered:
             return "answered " + subject;
         case detector::ActionKind::SuspicionWithdrawn:

@@ -234,7 +234,7 @@ TEST_F(JoinTest, AgentsSeeHowAProgramEnds) {
     program = start("program", port);  // back within a second or two
     ASSERT_TRUE(eventually(5s, [&] { return state("program") == "alive"; }));
     program->signal(SIGSTOP);
-    ASSERT_TRUE(eventually(10s, [&] { return state("program") == "dead"; }));
+    ASSERT_TRUE(eventually(13s, [&] { return state("program") == "dead"; }));
     program->signal(SIGCONT);
     ASSERT_TRUE(eventually(10s, [&] { return state("program") == "alive"; }));
 }

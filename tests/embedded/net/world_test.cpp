@@ -348,8 +348,8 @@ TEST_F(WorldTest, AFrozenMemberIsHeldDeadAndReturns) {
     world.freeze("m4");
 
     const auto state = [&] { return clusters.at("m0").view().find("m4")->state; };
-    EXPECT_FALSE(world.run_until([&] { return state() == MemberState::Dead; }, 2s));
-    EXPECT_TRUE(world.run_until([&] { return state() == MemberState::Dead; }, 5s));
+    EXPECT_FALSE(world.run_until([&] { return state() == MemberState::Dead; }, 5s));
+    EXPECT_TRUE(world.run_until([&] { return state() == MemberState::Dead; }, 2500ms));
     EXPECT_THROW(static_cast<void>(clusters.at("m4").serve("cache", 7000)), ClusterError);
     EXPECT_EQ(clusters.at("m4").view().members().size(), 5U) << "as it was";
 

@@ -94,7 +94,8 @@ TEST_F(KeptConnection, CarriesGossipUntilItWasIdleForAMinute) {
     EXPECT_FALSE(node_.transport().is_connected(address_));
     EXPECT_EQ(counters().opened, 1U);
     EXPECT_EQ(counters().expired_unanswered, 0U);
-    EXPECT_TRUE(node_.events.empty()) << "a handshake is no answer";
+    EXPECT_EQ(node_.event_count(address_, LinkState::Accepted), 1U);
+    EXPECT_EQ(node_.events.size(), 1U) << "a handshake is no answer";
 }
 
 TEST_F(KeptEncryptedConnection, NeedsOneHandshakeForAllGossip) {

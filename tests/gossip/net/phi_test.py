@@ -90,12 +90,11 @@ class Phi(unittest.TestCase):
         self.assertEqual(ash.ask("info")["phi"]["silence_max_s"], 6)
 
     def test_why_names_a_threshold_and_the_time_gained_after_a_wrong_death(self) -> None:
-        ash, birch, _ = nodes = self.start(3)
+        ash, birch, cedar = nodes = self.start(3)
         time.sleep(SETTLE_S)
 
         birch.agent.send_signal(signal.SIGSTOP)
-        wait_until(lambda: "member birch: dead" in ash.log.read_text(), "the death")
-        time.sleep(1)
+        wait_until(lambda: all("member birch: dead" in node.log.read_text() for node in (ash, cedar)), "the death")
         birch.agent.send_signal(signal.SIGCONT)
         wait_until(lambda: all_alive(nodes), "the return")
 

@@ -122,6 +122,25 @@ TEST(TransportFault, ADeadPeerIsNoticedWithoutSendingAnything) {
     EXPECT_EQ(node.transport().connection_count(), 0U);
 }
 
+TEST(TransportFault, AStoppedPeerAcceptsConnectionsWhichOnlyItsEndAborts) {
+    const Endpoint peer = loopback(free_port());
+    TransportNode node = make_node();
+    PeerProcess process(peer.port);
+    ASSERT_TRUE(exchange(node, peer, "before"));
+    node.events.clear();
+    process.stop();
+
+    for (std::size_t count = 1; count <= 3; ++count) {
+        node.send(peer, "hello", true);
+        ASSERT_TRUE(run_until(
+            {&node}, [&] { return node.event_count(peer, LinkState::Accepted) == count; }));
+    }
+    EXPECT_EQ(node.events.size(), 3U) << "replacing a connection doesn't abort it";
+    process.kill();
+
+    EXPECT_TRUE(run_until({&node}, [&] { return node.event_count(peer, LinkState::Aborted) > 0; }));
+}
+
 TEST(TransportFault, ARefusedConnectionIsReportedAndLeavesNothingBehind) {
     TransportNode node = make_node();
     const Endpoint nobody = loopback(free_port());

@@ -37,7 +37,8 @@ TEST(Transport, AnswersUseTheConnectionOfTheirRequest) {
 
     EXPECT_EQ(b.transport().connection_count(), 0U) << "an answer opens no connection";
     EXPECT_EQ(a.event_count(b.endpoint(), LinkState::Up), 1U);
-    EXPECT_EQ(a.events.size(), 1U);
+    EXPECT_EQ(a.event_count(b.endpoint(), LinkState::Accepted), 1U);
+    EXPECT_EQ(a.events.size(), 2U);
 }
 
 TEST(Transport, BothSidesCanConnectAtTheSameTime) {

@@ -41,7 +41,8 @@ TEST_P(Failure, IsNotDeclaredForAPauseOfTwoSeconds) {
     CheckedCluster cluster(options_of(GetParam()));
     cluster.run_for(15s);
     for (int i = 0; i < 10; ++i) {
-        cluster.pause_for(1, 2s);
+        cluster.pause_machine(1);
+        cluster.world().at(cluster.now() + 2s, [&] { cluster.resume_machine(1); });
         cluster.run_for(7300ms);
     }
 
@@ -59,8 +60,11 @@ TEST(Pauses, ThatAProfileCallsHarmlessCauseNoDeath) {
         cluster.run_for(15s);
         for (int i = 0; i < 40; ++i) {
             // With a little more, as a busy machine takes to run the process again.
-            cluster.pause_for(static_cast<Member>(i % 5), pause + 100ms);
-            cluster.run_for(pause + 3013ms);
+            const auto member = static_cast<Member>(i % 5);
+            cluster.pause_machine(member);
+            cluster.run_for(pause + 100ms);
+            cluster.resume_machine(member);
+            cluster.run_for(2913ms);
         }
 
         EXPECT_TRUE(cluster.deaths().empty()) << to_string(profile) << cluster.explain();

@@ -123,11 +123,9 @@ TEST(Links, NoneIsCalledBrokenAfterAMachinesPause) {
         cluster.run_for(15s);
 
         for (Duration length = 1500ms; length <= 4500ms; length += 250ms) {
-            cluster.pause(1);
-            cluster.partition({{1}});
+            cluster.pause_machine(1);
             cluster.run_for(length);
-            cluster.heal();
-            cluster.resume(1);
+            cluster.resume_machine(1);
             cluster.run_for(10370ms);  // not a multiple of the probe period
 
             ASSERT_EQ(cluster.history().links_called_broken, 0U)

@@ -70,11 +70,12 @@ void restart_as_announced(Cluster& cluster, Member member, Duration away) {
     cluster.restart(member);
 }
 
-// Dense around the base silence and the survivor's wait of a pair.
-std::vector<Duration> outage_lengths(std::size_t size) {
+// Dense around the silence before a death, and the survivor's wait of a pair.
+std::vector<Duration> outage_lengths(std::size_t size, OutageKind kind) {
+    const bool gets_more_time = kind == OutageKind::Pause && size > 2;
     std::vector<Duration> lengths{7s, 30s};
     for (Duration more = 0s; more < 3500ms; more += 250ms) {
-        lengths.push_back(1500ms + more);
+        lengths.push_back((gets_more_time ? 4700ms : 1500ms) + more);
         if (size == 2) {
             lengths.push_back(10500ms + more);
         }
@@ -91,7 +92,7 @@ class OwnAbsenceBy : public ::testing::TestWithParam<OutageKind> {
         ClusterOptions options = options_of(size);
         options.timing = timing_of(profile);
         std::size_t deaths = 0;
-        for (const Duration length : outage_lengths(size)) {
+        for (const Duration length : outage_lengths(size, GetParam())) {
             SCOPED_TRACE(::testing::Message() << size << " members, " << to_string(profile) << ", "
                                               << seconds(length) << " s");
             ++options.seed;

@@ -1,4 +1,5 @@
 // Phi in a cluster: what observers learn from a member's pauses, and when they declare it dead.
+// Each pause stops a whole machine, because a stopped process gets more time without learning.
 #include <algorithm>
 #include <string>
 #include <vector>
@@ -30,9 +31,9 @@ std::string deaths_in_pauses(Cluster& cluster, int count, Duration length, Durat
     std::string letters;
     for (int i = 0; i < count; ++i) {
         const std::size_t before = cluster.deaths().size();
-        cluster.pause(kErratic);
+        cluster.pause_machine(kErratic);
         cluster.run_for(length);
-        cluster.resume(kErratic);
+        cluster.resume_machine(kErratic);
         cluster.run_for(gap + 370ms);  // not a multiple of the probe period
         letters += cluster.deaths().size() > before ? 'D' : '.';
     }
@@ -152,9 +153,9 @@ TEST(PhiLearning, HoldsIfABackupPausesOneMemberRightAfterAnother) {
     for (int round = 0; round < 7; ++round) {
         early_deaths = round == 3 ? cluster.deaths().size() : early_deaths;
         for (const Member member : {1U, 2U}) {
-            cluster.pause(member);
+            cluster.pause_machine(member);
             cluster.run_for(4s);
-            cluster.resume(member);
+            cluster.resume_machine(member);
         }
         cluster.run_for(20370ms);
     }
@@ -261,7 +262,7 @@ ClusterOptions threshold_options(std::size_t n, TimingProfile profile, double th
 void expect_avoided_only_in_pauses(Cluster& cluster, Duration length) {
     const std::size_t deaths = cluster.deaths().size();
     for (int i = 0; i < 3; ++i) {
-        cluster.pause(kErratic);
+        cluster.pause_machine(kErratic);
         cluster.run_for(4500ms);
         for (const Member member : cluster.up()) {
             EXPECT_TRUE(member == kErratic ||
@@ -269,7 +270,7 @@ void expect_avoided_only_in_pauses(Cluster& cluster, Duration length) {
                 << member;
         }
         cluster.run_for(length - 4500ms);
-        cluster.resume(kErratic);
+        cluster.resume_machine(kErratic);
         EXPECT_TRUE(cluster.expect_everywhere(kErratic, MemberState::Alive, 2s));
         cluster.run_for(10370ms);
     }
@@ -326,7 +327,7 @@ TEST_P(HighThreshold, DelaysTheDeathInProportionButNotTheSuspicion) {
     CheckedCluster cluster(threshold_options(GetParam(), TimingProfile::Pair, 32));
     cluster.run_for(15s);
     const Instant lost = cluster.now();
-    cluster.pause(1);
+    cluster.pause_machine(1);
 
     EXPECT_LE(seconds_until_any_shows(cluster, 1, MemberState::Suspect), 2.75);
     EXPECT_NEAR(phi_at_death(cluster, 1), 32, 0.1);

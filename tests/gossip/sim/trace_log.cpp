@@ -63,6 +63,16 @@ bool has_heard_no_news(const EngineCall& call) {
     return message.updates.count > 0 && call.out.changes.empty();
 }
 
+// An accepted connection is news only if the peer's process is paused.
+bool is_routine_link_event(const EngineCall& call) {
+    const auto is_paused_peer = [&call](const Ghost& ghost) {
+        return ghost.endpoint == call.link->peer && call.network.is_frozen(ghost.process);
+    };
+    return call.link->state == LinkState::Up ||
+           (call.link->state == LinkState::Accepted &&
+            std::ranges::none_of(call.ghosts.all(), is_paused_peer));
+}
+
 // Rounds with integers, so that no compiler or C library can change a digit.
 std::string trace_time(Duration time) {
     const auto hundredths = (time + std::chrono::milliseconds(5)) / std::chrono::milliseconds(10);
@@ -138,7 +148,7 @@ void TraceLog::add_verdict(Instant now, const std::string& member, std::string t
 
 void TraceLog::add_call(const EngineCall& call) {
     const std::optional<std::size_t> cause = note_arrival(call);
-    if (call.link != nullptr && call.link->state != LinkState::Up) {
+    if (call.link != nullptr && !is_routine_link_event(call)) {
         const std::string peer = member_at(call.ghosts, call.link->peer);
         Entry& entry = add_entry(call.now, call.ghost.name, describe(*call.link, peer));
         entry.is_chosen = shown_members_.contains(call.ghost.name);

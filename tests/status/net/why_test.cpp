@@ -29,7 +29,7 @@ class Why : public ::testing::Test {
   protected:
     Why() : cluster(kAgents) {}
 
-    // Like a machine that hangs: connections stay open and nothing is refused.
+    // Like a process that hangs: connections stay open and nothing is refused.
     [[nodiscard]] bool stop_victim() {
         stopped_at = rfc3339(os_wall_time());
         cluster[kVictim].process().signal(SIGSTOP);
@@ -116,7 +116,7 @@ TEST_F(Why, ShowsAccusersAndPingsAtAnAgentThatObservedNothing) {
     const std::string answer_text = memberctl(agent, {"why", "a5"});
     std::cout << "asked at a" << agent << ":\n" << answer_text;
     EXPECT_THAT(answer_text, HasSubstr("a5 has been dead since "));
-    EXPECT_THAT(answer_text, HasSubstr("no connection closed: frozen"));
+    EXPECT_THAT(answer_text, HasSubstr("its machine answered, but its agent didn't"));
     EXPECT_THAT(answer_text, HasSubstr("declared dead by "));
     const std::string text = memberctl(agent, {"why", "a5", "--verbose"});
     for (const std::string& source : pinging) {

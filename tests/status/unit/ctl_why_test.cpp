@@ -217,6 +217,23 @@ TEST_F(CtlWhy, NamesTheThresholdThatWouldHaveToleratedAShortSilence) {
     EXPECT_EQ(advice("link-lost", 0), "");
 }
 
+TEST_F(CtlWhy, TellsAStalledAgentFromALostMachineAndNamesALowerThresholdForIt) {
+    Case about = oak("dead", {{"10.300", "ash", "ping-unanswered", "", 300},
+                              {"11.700", "ash", "machine-answered", "", 1700},
+                              {"16.000", "ash", "declared-dead", "elm", 6000}});
+    EXPECT_NE(text(about).find("Cause   its machine answered, but its agent didn't"),
+              std::string::npos)
+        << text(about);
+
+    about = oak("alive", {{"10.300", "ash", "ping-unanswered", "", 300},
+                          {"11.700", "ash", "machine-answered", "", 1700},
+                          {"16.000", "ash", "declared-dead", "elm", 6000},
+                          {"17.500", "oak", "stood-still", "", 7500},
+                          {"18.000", "ash", "returned"}});
+    about.overview["info"] = {{"profile", "lan"}, {"phi", {{"threshold", 8}}}};
+    EXPECT_NE(text(about).find("phi_threshold = 12"), std::string::npos) << text(about);
+}
+
 TEST_F(CtlWhy, NamesTheObserversThatWereLeftAtALowerThreshold) {
     Case about = oak("alive", {{"10.300", "ash", "ping-unanswered", "", 300},
                                {"12.800", "ash", "declared-dead", "elm", 2800},

@@ -17,7 +17,7 @@ from ..base.threads import close_inherited
 from .restarts import PAUSE_MIN_S, is_live
 
 # The agent states its own in the snapshot. These are those of the profile `lan`.
-TAKEOVER_TIMES = {"ended_s": 6.0, "hung_s": 7.0, "hung_in_pair_s": 15.0}
+TAKEOVER_TIMES = {"ended_s": 6.0, "hung_s": 8.0, "hung_in_pair_s": 15.0}
 PROBE_INTERVAL_S = PROBE_TIMEOUT_S = 1
 PROBED_OWNERS_MAX = 4  # of a ring in one round, however large the cluster is
 MEMBERS = ""  # stands for the members' ring among the names of services
