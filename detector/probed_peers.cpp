@@ -124,8 +124,11 @@ Duration ProbedPeers::usual_silence(const Peer& peer) const {
 
 // The connection of the first unanswered ping doesn't count: the machine may have lost its power
 // just after accepting it. The one that replaces it, after `reconnect_after`, does.
+//
+// A stalled process closes no connection. So once the other side has closed one, what accepts the
+// next ones is a proxy in front of a killed agent, until the peer proves to be alive.
 bool ProbedPeers::is_machine_up(const Peer& peer) const {
-    return !peer.pings.empty() &&
+    return !peer.pings.empty() && peer.closed_at <= peer.alive_at &&
            peer.accepted_at > peer.silent_since() + timing_.reconnect_after / 2;
 }
 

@@ -167,7 +167,7 @@ DETECTION = (
            ("detector/probed_peers.cpp", "is_machine_up(peer) && !is_quick_pair_;", "false;")),
     mutant("proxy-postpones-a-death", "an aborted connection withdraws the evidence that a machine is up",
            ("detector/failure_detector.cpp",
-            "        peer->accepted_at = Instant::min();\n        advance_suspicion",
+            "        peer->closed_at = now;\n        advance_suspicion",
             "        advance_suspicion")),
     mutant("suspicion-never-ends", "a suspicion ends if nobody repeats it",
            ("detector/accusations.cpp",

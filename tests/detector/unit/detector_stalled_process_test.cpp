@@ -87,6 +87,22 @@ TEST_F(DetectorStalledProcess, DropsTheEvidenceWhenTheConnectionIsClosed) {
     EXPECT_EQ(first(Kind::DeclareDead), Times{3800});
 }
 
+TEST_F(DetectorStalledProcess, IgnoresWhatAProxyAcceptsAfterItHasClosedAConnection) {
+    detector.on_disconnect(at(1100ms), 1, LinkEnd::Closed);
+    detector.on_accepted(at(2300ms), 1);
+    accuse_until(4s);
+
+    EXPECT_EQ(first(Kind::DeclareDead), Times{3800});
+}
+
+TEST_F(DetectorStalledProcess, ForgetsAClosedConnectionAtTheNextProofOfLife) {
+    detector.on_disconnect(at(1100ms), 1, LinkEnd::Closed);
+    detector.on_ack(at(2400ms), 1, now);
+    detector.on_accepted(at(4300ms), 1);
+
+    EXPECT_EQ(detector.peers().extra_time(now, *detector.peers().find(1)), 3200ms);
+}
+
 TEST_F(DetectorStalledProcess, IgnoresTheEvidenceWithTheProfilePairAndOnlyOnePeer) {
     timing.pair_skips_wait = true;
     detector.on_accepted(at(2300ms), 1);
