@@ -186,8 +186,8 @@ class Keeping : public Registration {
     // this before you stop the next instance.
     [[nodiscard]] bool is_settled() const;
 
-    // Hands off all keys, then ends the instance. Waits for the new owners, at most for
-    // KeepOptions::limit. If they fetch keys from this process, it must go on answering meanwhile.
+    // Hands off all keys, then ends the instance. Waits KeepOptions::limit for the new owners,
+    // or longer for a silent one. If they fetch keys from this process, it must go on answering.
     // If the cluster is driven, this returns at once, and turn() does the rest. Inside a hold or a
     // callback, this only begins the handoff, which runs when that has ended.
     void stop();

@@ -15,7 +15,8 @@ using namespace std::chrono_literals;
 constexpr Duration kLinger = 150ms;
 // A stopping member waits this long beyond the leave timeout, in case the engine never finishes.
 constexpr Duration kMargin = 1s;
-// The time limit for handoffs. It stays below the 10 s after which `docker stop` kills the agent.
+// The time for a program to flush its keys. It stays below the 10 s after which `docker stop` kills
+// the agent.
 constexpr Duration kHandoffMax = 6s;
 // systemd allows this much time for the leave, after the handoffs.
 constexpr Duration kLeaveAllowed = 15s;
@@ -55,7 +56,7 @@ void Departure::on_signal(int signal) {
         return;
     }
     if (keys_leave_by_ != kNever) {
-        keys_leave_by_ = core_.now;
+        is_hurried_ = true;
         return;
     }
     if (core_.is_stopping) {
@@ -108,6 +109,7 @@ void Departure::begin(Kind kind) {
                 longest = std::max(longest, time_limit_of(instance));
             }
             began_at_ = core_.now;
+            longest += latest_death(core_.timing);
             keys_leave_by_ = core_.now + longest;
             systemd_.notify("EXTEND_TIMEOUT_USEC=" +
                             std::to_string((longest + kLeaveAllowed) / 1us));
@@ -143,8 +145,13 @@ std::vector<ServiceInstance> Departure::handoff_instances() const {
 std::optional<Instant> Departure::handoffs_end_by() const {
     std::optional<Instant> end;
     for (const ServiceInstance& instance : handoff_instances()) {
-        if (core_.unfinished_handoffs.contains(instance_name("", instance))) {
-            end = std::max(end.value_or(began_at_), began_at_ + time_limit_of(instance));
+        const auto found = core_.unfinished_handoffs.find(instance_name("", instance));
+        if (found != core_.unfinished_handoffs.end()) {
+            // A new owner that has just frozen holds up the round until its death. The instance may
+            // have the only living copy of its keys, so that wait must not use up its time.
+            const Duration for_peers = found->second ? latest_death(core_.timing) : 0s;
+            end =
+                std::max(end.value_or(began_at_), began_at_ + time_limit_of(instance) + for_peers);
         }
     }
     return end;
@@ -168,7 +175,7 @@ void Departure::acknowledged(std::uint64_t count) {
 void Departure::advance() {
     if (keys_leave_by_ != kNever) {
         const std::optional<Instant> end = handoffs_end_by();
-        keys_leave_by_ = std::min(keys_leave_by_, end.value_or(kNever));
+        keys_leave_by_ = is_hurried_ ? core_.now : end.value_or(kNever);
         const bool is_late = end && core_.now >= keys_leave_by_;
         if (is_late) {
             core_.log->warn(

@@ -73,6 +73,7 @@ class Departure {
     Instant timeout_at_ = kNever;     // when to stop waiting for the other members
     Instant ends_ = kNever;
     std::optional<ExitCode> exit_code_;
+    bool is_hurried_ = false;  // A second signal has ended the wait for the handoffs.
     bool is_restart_ = false;
     bool starts_again_ = false;
     int last_signal_ = 0;

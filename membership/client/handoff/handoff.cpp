@@ -448,6 +448,13 @@ bool Handoff::has_handed_off() const {
            std::none_of(s_.moving.ranges.begin(), s_.moving.ranges.end(), must_stay);
 }
 
+bool Handoff::has_silent_owner() const {
+    return std::any_of(s_.peers.begin(), s_.peers.end(), [this](const auto& peer) {
+        return peer.second.is_late && peer.second.version != s_.version &&
+               s_.has_weight(peer.first);
+    });
+}
+
 bool Handoff::is_settled() const {
     return s_.step == Step::Evicted && !has_moving_keys() && !is_yielding() &&
            std::all_of(s_.peers.begin(), s_.peers.end(), [this](const auto& peer) {

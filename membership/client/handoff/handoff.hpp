@@ -106,6 +106,9 @@ class Handoff {
     // True if this instance owns no key, and no peer needs anything from it. It may then end.
     [[nodiscard]] bool has_handed_off() const;
 
+    // True if an owner hasn't answered this round in time. It is probably about to leave the ring.
+    [[nodiscard]] bool has_silent_owner() const;
+
     // True if all instances have all their keys.
     [[nodiscard]] bool is_settled() const;
 

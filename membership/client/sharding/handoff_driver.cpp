@@ -123,6 +123,7 @@ HandoffDriver::Milliseconds HandoffDriver::advance(Clock::time_point now) {
         failure_count_ = 0;
     }
     publish();
+    extend_stop(now);
     const bool is_busy =
         waits_for_keys_ || handoff_.has_moving_keys() || !handoff_.is_current(now, view.link);
     lock.unlock();
@@ -486,12 +487,21 @@ bool HandoffDriver::defer_weight(std::uint32_t weight_milli) {
     return waits_for_keys_;
 }
 
+// A new owner that has just frozen holds up the round until it leaves the ring. A stopping instance
+// may have the only living copy of its keys, so its limit counts from the end of that wait.
+void HandoffDriver::extend_stop(Clock::time_point now) {
+    if (stops_by_ && handoff_.has_silent_owner()) {
+        stops_by_ = std::min(now, stop_began_at_ + handoff::kSilentOwnerTimeout) + options_.limit;
+    }
+}
+
 void HandoffDriver::begin_stop() {
     if (!waits_for_keys_ && !stops_by_) {
         warnings_.report_closed_port(options_, handoff_.ring().table().ring());
     }
     waits_for_keys_ = false;
-    stops_by_ = core_->source->now() + options_.limit;
+    stop_began_at_ = core_->source->now();
+    stops_by_ = stop_began_at_ + options_.limit;
     weight_milli_ = 0;
     core_->registrar->offer_keys(*registered_, std::nullopt, 0);
 }

@@ -103,6 +103,7 @@ class HandoffDriver final : public ViewTask, public std::enable_shared_from_this
     void report(const handoff::Notice& notice);
     void ask_for_keys(const RingEpoch& ring, bool is_alone, Clock::time_point now);
     void begin_stop();
+    void extend_stop(Clock::time_point now);
     void remove_hold(std::uint64_t key_hash);
     bool detect_hold(std::thread::id thread, std::unique_lock<std::mutex>& lock);
     void end_if_done();
@@ -133,6 +134,7 @@ class HandoffDriver final : public ViewTask, public std::enable_shared_from_this
     KeyLocks locks_;              // of the requests that want a key as its owner
     std::uint32_t weight_milli_;  // that the program wants
     bool waits_for_keys_ = true;  // The instance announces weight 0 meanwhile.
+    Clock::time_point stop_began_at_;
     std::optional<Clock::time_point> stops_by_;
     std::thread::id caller_;  // of the callback that is running
 

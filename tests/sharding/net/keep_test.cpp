@@ -45,7 +45,8 @@ class Stores {
             store.cluster->keep("kv", 7000,
                                 {.take = [this, name](const Keys& keys) { take(name, keys); },
                                  .forget = [&store](const Keys& keys) { forget(store, keys); },
-                                 .copies = 2});
+                                 .copies = 2,
+                                 .limit = limit});
     }
 
     // Starts m0, m1 and so on, and counts each key once.
@@ -183,6 +184,7 @@ class Stores {
 
     static constexpr int kCounters = 40;
 
+    std::chrono::milliseconds limit = KeepOptions().limit;
     World world;
     std::map<std::string, Store> stores;
     std::map<std::string, char> sides;
@@ -354,6 +356,19 @@ TEST(Keep, AnInstanceThatWasCutOffWaitsForTheSuccessorsOfItsPeers) {
     cluster.split("");
     ASSERT_TRUE(cluster.world.run_until([&] { return cluster.are_settled(); }, 90s));
     EXPECT_EQ(cluster.count_all(), Stores::kCounters);
+}
+
+TEST(Keep, AStoppingInstanceWaitsBeyondItsLimitForAFrozenOwner) {
+    Stores cluster;
+    cluster.limit = 4s;
+    cluster.begin(3);
+
+    cluster.world.freeze("m2");
+    cluster.sides = {{"m0", 'a'}, {"m1", 'a'}, {"m2", 'b'}};
+    cluster.stores["m1"].me->stop();
+    cluster.world.run_for(10s);
+
+    EXPECT_EQ(cluster.count_on("m0"), Stores::kCounters);
 }
 
 void run_partitions_and_restarts(unsigned seed) {

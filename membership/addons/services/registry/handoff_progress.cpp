@@ -6,7 +6,7 @@ namespace memberd {
 
 void HandoffProgress::on_instance_changed(const ServiceInstance& instance) {
     const std::string name = instance_name("", instance);
-    core_.unfinished_handoffs.erase(name);
+    const auto earlier = core_.unfinished_handoffs.extract(name);
     if (instance.state == ServiceState::Ended || instance.keys.run == 0) {
         rings_with_keys_.erase(name);
         return;
@@ -15,9 +15,13 @@ void HandoffProgress::on_instance_changed(const ServiceInstance& instance) {
         rings_with_keys_[name] = instance.keys.ring;
     }
     const auto before = rings_with_keys_.find(name);
-    const bool is_stale = before != rings_with_keys_.end() && before->second == instance.keys.ring;
-    if (is_stale || !handoff::decode({instance.keys}).is_idle()) {
-        core_.unfinished_handoffs.insert(name);
+    const handoff::State state = handoff::decode({instance.keys});
+    if (before != rings_with_keys_.end() && before->second == instance.keys.ring) {
+        core_.unfinished_handoffs[name] = false;
+    } else if (!state.is_idle()) {
+        // A peer's death begins a new round, which takes the instance back to Draining.
+        core_.unfinished_handoffs[name] =
+            state.step != handoff::Step::Draining || (earlier && earlier.mapped());
     }
 }
 
