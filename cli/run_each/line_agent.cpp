@@ -1,5 +1,6 @@
 #include "cli/run_each/line_agent.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 
@@ -59,8 +60,11 @@ handoff::AgentLink LineAgent::link() const {
             absences_.return_count(), view().epoch()};
 }
 
+// The time for a hung agent counts from its last heartbeat. This one counts from a suspicion, which
+// comes at least a second later.
 Duration LineAgent::takeover_time() const {
-    return (client_ ? ClientInternals::takeover_times(*client_) : TakeoverTimes()).hung;
+    const auto times = client_ ? ClientInternals::takeover_times(*client_) : TakeoverTimes();
+    return std::max(times.ended, times.hung - std::chrono::seconds(1));
 }
 
 Instant LineAgent::wake_at(Instant now) const {
