@@ -1,5 +1,5 @@
 // Measures how long each iteration of the agent's loop takes, and on what. That matters because
-// other members declare this one dead after 3 s without answers. Use from one thread.
+// other members suspect this one after 2 s without answers. Use from one thread.
 #pragma once
 
 #include <cstdint>
