@@ -29,6 +29,24 @@ Duration time_limit_of(const ServiceInstance& instance) {
                : kHandoffMax;
 }
 
+// True if the instance has agreed on its round, and a peer in that round doesn't know that yet. The
+// leave could overtake the news, and that peer would wait for the silent owners of the ring before.
+bool is_agreement_missed(const ServiceInstance& own, const SharedMembers& members) {
+    const auto misses = [&own](const ServiceInstance& peer) {
+        return peer.service == own.service && peer.state != ServiceState::Ended &&
+               peer.keys.ring == own.keys.ring && peer.keys.agreed != own.keys.agreed;
+    };
+    if (own.keys.agreed != own.keys.ring) {
+        return false;
+    }
+    for (const auto& [name, member] : members) {
+        if (member.is_on_ring() && std::ranges::any_of(member.services, misses)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 }  // namespace
 
 ExitCode exit_code_of(const Error& error) {
@@ -146,12 +164,14 @@ std::optional<Instant> Departure::handoffs_end_by() const {
     std::optional<Instant> end;
     for (const ServiceInstance& instance : handoff_instances()) {
         const auto found = core_.unfinished_handoffs.find(instance_name("", instance));
-        if (found != core_.unfinished_handoffs.end()) {
+        const bool is_unfinished = found != core_.unfinished_handoffs.end();
+        if (is_unfinished || is_agreement_missed(instance, core_.recorder.view().members())) {
             // A new owner that has just frozen holds up the round until its death. The instance may
             // have the only living copy of its keys, so that wait must not use up its time.
-            const Duration for_peers = found->second ? latest_death(core_.timing) : 0s;
-            end =
-                std::max(end.value_or(began_at_), began_at_ + time_limit_of(instance) + for_peers);
+            const bool has_flushed = !is_unfinished || found->second;
+            const Duration limit =
+                time_limit_of(instance) + (has_flushed ? latest_death(core_.timing) : 0s);
+            end = std::max(end.value_or(began_at_), began_at_ + limit);
         }
     }
     return end;

@@ -443,8 +443,15 @@ bool Handoff::has_handed_off() const {
     const auto must_stay = [this](const MovingRange& range) {
         return range.is_pinned && range.has && s_.ring->has_owners();
     };
+    // An end can overtake this instance's confirmation. A guarded peer would then miss the
+    // agreement, and wait for the silent owners of the ring before.
+    const auto misses_agreement = [this](const auto& peer) {
+        return !peer.second.is_late && peer.second.version == s_.version &&
+               agreements_.latest() == s_.version && peer.second.agreed != s_.version;
+    };
     return s_.ring->table().ring().find(name_) != nullptr && !s_.has_weight(name_) &&
            s_.step == Step::Evicted && s_.own_pins.empty() &&
+           std::none_of(s_.peers.begin(), s_.peers.end(), misses_agreement) &&
            std::none_of(s_.moving.ranges.begin(), s_.moving.ranges.end(), must_stay);
 }
 

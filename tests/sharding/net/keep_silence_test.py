@@ -140,26 +140,23 @@ class GuardedKeep(Machines):
         call(low, "open_gate")
         self.assertEqual(step_all(low), {2})
 
-    def check_stop_beside_a_frozen_owner(self, stops_agent, freezes_agent, **options):
+    def check_stop_beside_a_frozen_owner(self, stops_agent, **options):
         """Some keys have their only living copy on the machine that stops."""
         survivor, stopping, frozen = programs = [self.start(number, copies=2, **options) for number in range(3)]
         settle(*programs)
         self.assertEqual(step_all(*programs), {1})
 
-        freeze(frozen, *[self.agents[2]] * freezes_agent)
+        freeze(frozen, self.agents[2])
         end(self.agents[1] if stops_agent else stopping, signal.SIGTERM)
         end(stopping)
 
         self.assertEqual(step_all(survivor), {2})
 
     def test_a_stopping_agent_waits_for_the_death_of_a_frozen_owner(self):
-        self.check_stop_beside_a_frozen_owner(stops_agent=True, freezes_agent=True)
-
-    def test_a_stopping_agent_waits_until_a_stopped_program_has_left_the_ring(self):
-        self.check_stop_beside_a_frozen_owner(stops_agent=True, freezes_agent=False)
+        self.check_stop_beside_a_frozen_owner(stops_agent=True)
 
     def test_a_stopping_program_waits_beyond_its_limit_for_a_frozen_owner(self):
-        self.check_stop_beside_a_frozen_owner(stops_agent=False, freezes_agent=True, limit=4)
+        self.check_stop_beside_a_frozen_owner(stops_agent=False, limit=4)
 
     def test_no_key_moves_while_an_owner_hangs(self):
         hanging, other = self.start_two(copies=2)

@@ -37,7 +37,7 @@ class HandoffCases : public testing::Test {
             member.name = std::string(1, name);
             ServiceInstance& instance = member.services.emplace_back();
             instance.service = "kv";
-            instance.weight_milli = handoff.is_stuck() ? 0 : weight_milli_;
+            instance.weight_milli = handoff.is_stuck() || name == stopping_ ? 0 : weight_milli_;
             members.emplace(member.name, member);
             const bool is_hidden = name == unshown_;
             WireState wire = is_hidden ? WireState() : handoff.wire_state();
@@ -50,7 +50,7 @@ class HandoffCases : public testing::Test {
         view.name = std::string(1, machine) + "/kv/1";
         view.link.contact = contact_;
         view.ring = std::make_shared<const RingEpoch>(
-            ServiceTable().updated(View(1, 1, "", std::move(members)), "kv"), sessions, 1);
+            ServiceTable().updated(View(1, 1, "", std::move(members)), "kv"), sessions, copies_);
         return view;
     }
 
@@ -96,8 +96,10 @@ class HandoffCases : public testing::Test {
 
     Time now_{1h};
     std::uint32_t weight_milli_ = 50;
+    std::size_t copies_ = 1;
     Contact contact_ = Contact::Current;
     char overdue_ = 0;   // Its callback is beyond the limit.
+    char stopping_ = 0;  // Its weight is 0.
     char unshown_ = 0;   // The agents list it without its handoff state.
     char unmarked_ = 0;  // Its peers see a report without the marks.
 
@@ -326,6 +328,25 @@ TEST_F(HandoffCases, APeerWithoutTheMarksConflictsLikeOneWithOtherCopies) {
     unmarked_ = 0;
     run("ab");
     EXPECT_EQ(on('b').refused_by(), "");
+}
+
+TEST_F(HandoffCases, AStoppingInstanceStaysUntilItsPeerKnowsOfTheAgreement) {
+    copies_ = 2;
+    for (const char machine : {'a', 'b'}) {
+        add(machine, {.copies = 2, .has_take = true, .is_guarded = true});
+    }
+    run("ab", 3s);
+    const auto agreed_on = [this](char machine) { return on(machine).wire_state().report.agreed; };
+
+    stopping_ = 'b';
+    for (const char machine : std::string("babababa")) {
+        while (advance(machine)) {
+            on(machine).on_work_done();
+        }
+        EXPECT_TRUE(!on('b').has_handed_off() || agreed_on('a') == agreed_on('b'));
+    }
+
+    EXPECT_TRUE(on('b').has_handed_off());
 }
 
 // As while all agents are being replaced.
