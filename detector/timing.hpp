@@ -219,9 +219,6 @@ Duration at_threshold(const Timing& timing, Duration silence);
 // The longest pause of a steady member that causes no death and empties no cache.
 Duration longest_tolerated_pause(const Timing& timing);
 
-// Without load, the peers of a member that stops answering have declared it dead after this time.
-Duration latest_death(const Timing& timing);
-
 // The longest silence that is worth learning: what phi can tolerate, and the time for a refutation.
 Duration longest_learned_pause(const Timing& timing);
 

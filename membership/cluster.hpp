@@ -187,7 +187,7 @@ class Keeping : public Registration {
     [[nodiscard]] bool is_settled() const;
 
     // Hands off all keys, then ends the instance. Waits KeepOptions::limit for the new owners,
-    // or longer for a silent one. If they fetch keys from this process, it must go on answering.
+    // and 30 s more for new replicas. If they fetch keys from this process, it must keep answering.
     // If the cluster is driven, this returns at once, and turn() does the rest. Inside a hold or a
     // callback, this only begins the handoff, which runs when that has ended.
     void stop();

@@ -10,6 +10,6 @@ namespace memberd::ctl {
 inline constexpr Duration kPingTakes = std::chrono::seconds{3};
 inline constexpr Duration kJoinTakes = std::chrono::seconds{9};
 inline constexpr Duration kSaveTakes = std::chrono::seconds{3};
-inline constexpr Duration kLeaveTakes = std::chrono::seconds{15};
+inline constexpr Duration kLeaveTakes = std::chrono::seconds{45};  // with 36 s of handoffs
 
 }  // namespace memberd::ctl

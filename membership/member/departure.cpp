@@ -15,9 +15,11 @@ using namespace std::chrono_literals;
 constexpr Duration kLinger = 150ms;
 // A stopping member waits this long beyond the leave timeout, in case the engine never finishes.
 constexpr Duration kMargin = 1s;
-// The time for a program to flush its keys. It stays below the 10 s after which `docker stop` kills
-// the agent.
+// The time limit for handoffs. It stays below the 10 s after which `docker stop` kills the agent.
 constexpr Duration kHandoffMax = 6s;
+// A replica that has flushed its keys gets this much more. It may have their only living copy until
+// its round ends, which a frozen owner delays until its death.
+constexpr Duration kNewReplicasMax = 30s;
 // systemd allows this much time for the leave, after the handoffs.
 constexpr Duration kLeaveAllowed = 15s;
 
@@ -127,7 +129,7 @@ void Departure::begin(Kind kind) {
                 longest = std::max(longest, time_limit_of(instance));
             }
             began_at_ = core_.now;
-            longest += latest_death(core_.timing);
+            longest += kNewReplicasMax;
             keys_leave_by_ = core_.now + longest;
             systemd_.notify("EXTEND_TIMEOUT_USEC=" +
                             std::to_string((longest + kLeaveAllowed) / 1us));
@@ -163,14 +165,11 @@ std::vector<ServiceInstance> Departure::handoff_instances() const {
 std::optional<Instant> Departure::handoffs_end_by() const {
     std::optional<Instant> end;
     for (const ServiceInstance& instance : handoff_instances()) {
-        const auto found = core_.unfinished_handoffs.find(instance_name("", instance));
-        const bool is_unfinished = found != core_.unfinished_handoffs.end();
-        if (is_unfinished || is_agreement_missed(instance, core_.recorder.view().members())) {
-            // A new owner that has just frozen holds up the round until its death. The instance may
-            // have the only living copy of its keys, so that wait must not use up its time.
-            const bool has_flushed = !is_unfinished || found->second;
-            const Duration limit =
-                time_limit_of(instance) + (has_flushed ? latest_death(core_.timing) : 0s);
+        const std::string name = instance_name("", instance);
+        const bool is_replica = core_.flushed_replicas.contains(name);
+        if (core_.unfinished_handoffs.contains(name) ||
+            (is_replica && is_agreement_missed(instance, core_.recorder.view().members()))) {
+            const Duration limit = time_limit_of(instance) + (is_replica ? kNewReplicasMax : 0s);
             end = std::max(end.value_or(began_at_), began_at_ + limit);
         }
     }

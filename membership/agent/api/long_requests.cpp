@@ -31,12 +31,15 @@ Document takeover_document(const Timing& timing) {
     constexpr Duration kEnded = std::chrono::seconds(6);
     // A client's last heartbeat may be this much older than the silence.
     constexpr Duration kHeartbeatAge = std::chrono::seconds(1);
-    const Duration hung = std::max(kEnded, latest_death(timing) + kHeartbeatAge);
+    const Duration longest = at_threshold(timing, timing.silence_max) + kHeartbeatAge;
+    // A hung agent's machine accepts connections, so the peers wait for the longest silence. They
+    // count it from their first unanswered ping, which comes within a probe period.
+    const Duration hung = std::max(kEnded, longest + timing.period);
     const Duration alone =
         timing.local_health.silence + survivor_wait(timing.local_health, 1) + kHeartbeatAge;
     // The sole peer of a member with the profile `pair` ignores accepted connections.
     const Duration in_pair =
-        timing.pair_skips_wait ? std::max(kEnded, hung - timing.period) : std::max(hung, alone);
+        timing.pair_skips_wait ? std::max(kEnded, longest) : std::max(hung, alone);
     return {{"ended_s", seconds(kEnded)},
             {"hung_s", seconds(hung)},
             {"hung_in_pair_s", seconds(in_pair)}};

@@ -210,8 +210,9 @@ std::optional<Work> Handoff::run_round(Time now,
         s_.round_pins = s_.pins_of_all();
         s_.pin(s_.round_pins);
     }
-    if (!pass_guard(now, view) || !(is_guarding() ? agreements_.join_history(now, s_, name_)
-                                                  : agreements_.agree_on_round(now, s_, name_))) {
+    if (!pass_guard(now, view, Step::Fetched) ||
+        !(is_guarding() ? agreements_.join_history(now, s_, name_)
+                        : agreements_.agree_on_round(now, s_, name_))) {
         return std::nullopt;
     }
     if (is_guarding()) {
@@ -298,8 +299,8 @@ void Handoff::note_guarded_flush(const ServiceView& view) {
 }
 
 // Call this after each barrier before the agreement: a barrier may have found a peer late.
-bool Handoff::pass_guard(Time now, const ServiceView& view) {
-    wait_ = is_guarding() ? quorum_.find_wait(s_, view) : Wait();
+bool Handoff::pass_guard(Time now, const ServiceView& view, Step next) {
+    wait_ = is_guarding() ? quorum_.find_wait(s_, view, next) : Wait();
     if (wait_.kind != Wait::Kind::None) {
         s_.waiting_since = now;  // The other peers wait too, so they aren't late afterwards.
     }
@@ -307,12 +308,14 @@ bool Handoff::pass_guard(Time now, const ServiceView& view) {
 }
 
 bool Handoff::confirm_and_agree(Time now, const ServiceView& view) {
-    if (!pass_barrier(now, s_, Step::Fetched, notices_) || !pass_guard(now, view)) {
+    if (!pass_barrier(now, s_, Step::Fetched, notices_) ||
+        !pass_guard(now, view, Step::Confirmed)) {
         return false;
     }
     quorum_.on_confirmed(s_);
     s_.reach(now, Step::Confirmed);
-    if (!pass_barrier(now, s_, Step::Confirmed, notices_) || !pass_guard(now, view)) {
+    if (!pass_barrier(now, s_, Step::Confirmed, notices_) ||
+        !pass_guard(now, view, Step::Confirmed)) {
         return false;
     }
     if (s_.ring->has_owners() && quorum_.has_lost_keys(s_, view)) {
@@ -455,11 +458,8 @@ bool Handoff::has_handed_off() const {
            std::none_of(s_.moving.ranges.begin(), s_.moving.ranges.end(), must_stay);
 }
 
-bool Handoff::has_silent_owner() const {
-    return std::any_of(s_.peers.begin(), s_.peers.end(), [this](const auto& peer) {
-        return peer.second.is_late && peer.second.version != s_.version &&
-               s_.has_weight(peer.first);
-    });
+bool Handoff::awaits_new_replicas() const {
+    return config_.is_guarded && !s_.absence && !s_.has_weight(name_) && s_.step != Step::Draining;
 }
 
 bool Handoff::is_settled() const {

@@ -106,8 +106,9 @@ class Handoff {
     // True if this instance owns no key, and no peer needs anything from it. It may then end.
     [[nodiscard]] bool has_handed_off() const;
 
-    // True if an owner hasn't answered this round in time. It is probably about to leave the ring.
-    [[nodiscard]] bool has_silent_owner() const;
+    // True if this guarded instance has left the ring and flushed its keys. It may have their only
+    // living copy until the round ends, which a frozen owner delays until its death.
+    [[nodiscard]] bool awaits_new_replicas() const;
 
     // True if all instances have all their keys.
     [[nodiscard]] bool is_settled() const;
@@ -138,7 +139,7 @@ class Handoff {
     void refetch_from_returned_peers(Time now);
     void refetch(Time now);
     void note_guarded_flush(const ServiceView& view);
-    bool pass_guard(Time now, const ServiceView& view);
+    bool pass_guard(Time now, const ServiceView& view, Step next);
     bool confirm_and_agree(Time now, const ServiceView& view);
 
     void detect_absence(Time now, const AgentLink& link);

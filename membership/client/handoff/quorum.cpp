@@ -184,7 +184,7 @@ void Quorum::review(const SessionState& session, const ServiceView& view) {
     knows_ring_ = has_present_owner && (has_quorum_of_all || !was_out_of_contact_);
 }
 
-Wait Quorum::find_wait(const SessionState& session, const ServiceView& view) const {
+Wait Quorum::find_wait(const SessionState& session, const ServiceView& view, Step next) const {
     if (!session.ring->has_owners()) {
         return {};  // No key moves.
     }
@@ -206,9 +206,10 @@ Wait Quorum::find_wait(const SessionState& session, const ServiceView& view) con
             return {Wait::Kind::HeldKey, *owners.silent.begin()};
         }
     }
-    // The old replicas must not evict a key that a new one hasn't fetched.
+    // The old replicas must not evict a key that a new one hasn't fetched. The other new ones
+    // fetch meanwhile, because a stopping instance can't wait for ever.
     for (const auto& [name, peer] : session.peers) {
-        if (peer.is_late && session.has_weight(name)) {
+        if (next == Step::Confirmed && peer.is_late && session.has_weight(name)) {
             return {Wait::Kind::LatePeer, name};
         }
     }

@@ -52,7 +52,10 @@ class Quorum {
     // The instance has recorded or adopted this agreement. Drops the keys that it took away.
     void on_agreed(Time now, std::uint32_t version, SessionState& session, const std::string& self);
 
-    [[nodiscard]] Wait find_wait(const SessionState& session, const ServiceView& view) const;
+    // What keeps the instance from the step `next`, which is Fetched or Confirmed.
+    [[nodiscard]] Wait find_wait(const SessionState& session,
+                                 const ServiceView& view,
+                                 Step next) const;
 
     // True if all copies of some keys have ended.
     [[nodiscard]] bool has_lost_keys(const SessionState& session, const ServiceView& view) const;

@@ -123,7 +123,9 @@ HandoffDriver::Milliseconds HandoffDriver::advance(Clock::time_point now) {
         failure_count_ = 0;
     }
     publish();
-    extend_stop(now);
+    if (stops_by_ && handoff_.awaits_new_replicas()) {
+        stops_by_ = stop_began_at_ + options_.limit + handoff::kNewReplicasTimeout;
+    }
     const bool is_busy =
         waits_for_keys_ || handoff_.has_moving_keys() || !handoff_.is_current(now, view.link);
     lock.unlock();
@@ -485,14 +487,6 @@ bool HandoffDriver::defer_weight(std::uint32_t weight_milli) {
     const std::lock_guard lock(mutex_);
     weight_milli_ = weight_milli;
     return waits_for_keys_;
-}
-
-// A new owner that has just frozen holds up the round until it leaves the ring. A stopping instance
-// may have the only living copy of its keys, so its limit counts from the end of that wait.
-void HandoffDriver::extend_stop(Clock::time_point now) {
-    if (stops_by_ && handoff_.has_silent_owner()) {
-        stops_by_ = std::min(now, stop_began_at_ + handoff::kSilentOwnerTimeout) + options_.limit;
-    }
 }
 
 void HandoffDriver::begin_stop() {

@@ -103,7 +103,6 @@ class HandoffDriver final : public ViewTask, public std::enable_shared_from_this
     void report(const handoff::Notice& notice);
     void ask_for_keys(const RingEpoch& ring, bool is_alone, Clock::time_point now);
     void begin_stop();
-    void extend_stop(Clock::time_point now);
     void remove_hold(std::uint64_t key_hash);
     bool detect_hold(std::thread::id thread, std::unique_lock<std::mutex>& lock);
     void end_if_done();

@@ -11,7 +11,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <set>
 #include <string>
@@ -127,8 +126,9 @@ struct AgentCore {
     // This member is about to leave, and waits for its programs' handoffs; see departure.hpp.
     bool gives_up_keys = false;
     // The local instances that still have keys to hand off, by instance_name() without a member.
-    // The value is true once the instance has flushed them, and so waits for its peers.
-    std::map<std::string, bool> unfinished_handoffs;
+    std::set<std::string> unfinished_handoffs;
+    // The guarded local instances that have flushed their keys since they left the ring.
+    std::set<std::string> flushed_replicas;
 
     Reach reach = Reach::Good;
     // Shared with the threads that answer programs.

@@ -156,7 +156,20 @@ class GuardedKeep(Machines):
         self.check_stop_beside_a_frozen_owner(stops_agent=True)
 
     def test_a_stopping_program_waits_beyond_its_limit_for_a_frozen_owner(self):
-        self.check_stop_beside_a_frozen_owner(stops_agent=False, limit=4)
+        self.check_stop_beside_a_frozen_owner(stops_agent=False, limit=2)
+
+    def test_the_new_replicas_fetch_while_an_owner_hangs(self):
+        survivor, stopping, hanging = programs = [self.start(number, copies=2) for number in range(3)]
+        settle(*programs)
+        self.assertEqual(step_all(*programs), {1})
+
+        freeze(hanging)
+        self.agents[1].terminate()
+        until(lambda: "m2/game/1 doesn't answer" in status(survivor)["problem"], "its problem names the peer")
+        end(stopping)
+        end(hanging)
+
+        self.assertEqual(step_all(survivor), {2})
 
     def test_no_key_moves_while_an_owner_hangs(self):
         hanging, other = self.start_two(copies=2)

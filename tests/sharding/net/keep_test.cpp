@@ -360,7 +360,7 @@ TEST(Keep, AnInstanceThatWasCutOffWaitsForTheSuccessorsOfItsPeers) {
 
 TEST(Keep, AStoppingInstanceWaitsBeyondItsLimitForAFrozenOwner) {
     Stores cluster;
-    cluster.limit = 4s;
+    cluster.limit = 2s;
     cluster.begin(3);
 
     cluster.world.freeze("m2");

@@ -1,27 +1,33 @@
 #include "membership/addons/services/registry/handoff_progress.hpp"
 
+#include <algorithm>
+
 #include "membership/client/handoff/handoff_state.hpp"
 
 namespace memberd {
 
 void HandoffProgress::on_instance_changed(const ServiceInstance& instance) {
     const std::string name = instance_name("", instance);
-    const auto earlier = core_.unfinished_handoffs.extract(name);
+    core_.unfinished_handoffs.erase(name);
     if (instance.state == ServiceState::Ended || instance.keys.run == 0) {
         rings_with_keys_.erase(name);
+        core_.flushed_replicas.erase(name);
         return;
     }
     if (instance.weight_milli > 0) {
         rings_with_keys_[name] = instance.keys.ring;
+        core_.flushed_replicas.erase(name);
     }
     const auto before = rings_with_keys_.find(name);
+    const bool is_stale = before != rings_with_keys_.end() && before->second == instance.keys.ring;
     const handoff::State state = handoff::decode({instance.keys});
-    if (before != rings_with_keys_.end() && before->second == instance.keys.ring) {
-        core_.unfinished_handoffs[name] = false;
-    } else if (!state.is_idle()) {
-        // A peer's death begins a new round, which takes the instance back to Draining.
-        core_.unfinished_handoffs[name] =
-            state.step != handoff::Step::Draining || (earlier && earlier.mapped());
+    if (is_stale || !state.is_idle()) {
+        core_.unfinished_handoffs.insert(name);
+    }
+    const bool is_guarded = std::ranges::any_of(
+        instance.tags, [](const auto& tag) { return tag.first == handoff::kHistoryTag; });
+    if (is_guarded && !is_stale && state.step != handoff::Step::Draining) {
+        core_.flushed_replicas.insert(name);
     }
 }
 

@@ -15,7 +15,8 @@ class HandoffProgress {
     // `core` must outlive this object.
     explicit HandoffProgress(AgentCore& core) : core_(core) {}
 
-    // Updates AgentCore::unfinished_handoffs. Call this for each change of a local instance.
+    // Updates AgentCore::unfinished_handoffs and `flushed_replicas`. Call this for each change of a
+    // local instance.
     void on_instance_changed(const ServiceInstance& instance);
 
   private:

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from .ranges import RingEpoch
 from .session import VERSIONS_REMEMBERED, Session
+from .state import Step
 from .types import ServiceView, Wait, WaitKind
 
 
@@ -131,7 +132,8 @@ class Quorum:
         if must_fetch:
             session.begin_extra_round(now)
 
-    def find_wait(self, session: Session, view: ServiceView) -> Wait:
+    def find_wait(self, session: Session, view: ServiceView, next_step: Step) -> Wait:
+        """What keeps the instance from `next_step`, which is FETCHED or CONFIRMED."""
         if not session.ring.owners:
             return Wait()
         for ring in self._rings().values():
@@ -145,7 +147,8 @@ class Quorum:
                 return Wait(WaitKind.SILENT_MEMBER, member_of(missing))
             if owners.silent and session.round_pins:
                 return Wait(WaitKind.HELD_KEY, owners.silent[0])
-        if late := [name for name, peer in session.peers.items() if peer.is_late and name in session.ring.owners]:
+        late = [name for name, peer in session.peers.items() if peer.is_late and name in session.ring.owners]
+        if late and next_step == Step.CONFIRMED:
             return Wait(WaitKind.LATE_PEER, late[0])
         return Wait() if self.knows_ring else find_wait_to_found(session, view)
 

@@ -26,7 +26,7 @@ LIMIT_MARGIN_S = 2
 LIMIT_MAX_S = 4_294_967.1  # 49 days: the longest limit that a report can carry
 DRAIN_GRACE_S = 0.2  # how long the old owner waits for requests before it hands off the other keys without theirs
 REJOIN_TIMEOUT_S = 5  # how long an agent that has returned may need to find the other members
-SILENT_OWNER_TIMEOUT_S = 30  # how long a stopping instance waits, beyond its limit, for such an owner to leave the ring
+NEW_REPLICAS_TIMEOUT_S = 30  # how long a stopping guarded instance waits for its peers, beyond its limit
 PARTITION_TIMEOUT_S = 60  # how long instances wait for the other side of a likely network partition
 WRITE_MEMORY_S = 60  # how long a replica remembers the latest write of a key. The owner remembers it twice as long.
 
