@@ -102,6 +102,7 @@ constexpr std::array kQuickSearches{
     "guarded 2 start(c) apart ordered",
     "guarded 2 start(c) apart refusing ordered",
     "guarded 2 start(c) stall(c) ordered",
+    "guarded 3 stall(c) stop(b) ordered coarse",
     "guarded 2 stop(a) freeze(a) ordered",
     "guarded 2 slow-request(a) start(c) ordered",
     "guarded 2 crash(a) start(a) ordered",

@@ -206,10 +206,12 @@ Wait Quorum::find_wait(const SessionState& session, const ServiceView& view, Ste
             return {Wait::Kind::HeldKey, *owners.silent.begin()};
         }
     }
-    // The old replicas must not evict a key that a new one hasn't fetched. The other new ones
-    // fetch meanwhile, because a stopping instance can't wait for ever.
+    // The old replicas must not evict a key that a new one hasn't fetched. The other new ones fetch
+    // meanwhile, because a stopping instance can't wait for ever. But a new session would first
+    // take a history, and the late owner may show it an outdated one.
+    const bool may_fetch = next == Step::Fetched && knows_ring_;
     for (const auto& [name, peer] : session.peers) {
-        if (next == Step::Confirmed && peer.is_late && session.has_weight(name)) {
+        if (!may_fetch && peer.is_late && session.has_weight(name)) {
             return {Wait::Kind::LatePeer, name};
         }
     }
