@@ -154,9 +154,12 @@ void Agreements::adopt_agreement(Time now, SessionState& session, const State& p
     if (config_.is_guarded && (agreed_ == 0 || agreed_ == peer.agreed)) {
         founded_ms_ = agreed_ == 0 ? peer.founded_ms : std::min(founded_ms_, peer.founded_ms);
     }
+    // Guarded instances have one line of agreements, so a lower support shows an earlier one, even
+    // if this session has flushed that round before it took its history.
+    const bool is_earlier = config_.is_guarded && peer.is_guarded && peer.support < support_;
     if (std::find(theirs + 1, own.end(), agreed_) != own.end()) {
         support_ = std::max(support_, peer.support + 1);
-    } else if (peer.agreed != agreed_ || peer.support > support_) {
+    } else if (!is_earlier && (peer.agreed != agreed_ || peer.support > support_)) {
         record_agreement(now, session, peer.agreed, std::max(support_, peer.support));
     }
 }

@@ -207,11 +207,9 @@ Wait Quorum::find_wait(const SessionState& session, const ServiceView& view, Ste
         }
     }
     // The old replicas must not evict a key that a new one hasn't fetched. The other new ones fetch
-    // meanwhile, because a stopping instance can't wait for ever. But a new session would first
-    // take a history, and the late owner may show it an outdated one.
-    const bool may_fetch = next == Step::Fetched && knows_ring_;
+    // meanwhile, because a stopping instance can't wait for ever.
     for (const auto& [name, peer] : session.peers) {
-        if (!may_fetch && peer.is_late && session.has_weight(name)) {
+        if (next == Step::Confirmed && peer.is_late && session.has_weight(name)) {
             return {Wait::Kind::LatePeer, name};
         }
     }

@@ -171,6 +171,18 @@ class GuardedKeep(Machines):
 
         self.assertEqual(step_all(survivor), {2})
 
+    def test_a_new_session_fetches_while_an_owner_hangs(self):
+        first, second, hanging = programs = [self.start(number, copies=2) for number in range(3)]
+        settle(*programs)
+        self.assertEqual(step_all(*programs), {1})
+
+        freeze(hanging)
+        second.terminate()
+        until(lambda: len(call(first, "everything")) == len(KEYS), "the other replica has all keys")
+        end(second)
+        successor = self.start(1, copies=2, limit=2)
+        until(lambda: len(call(successor, "everything") or ()) > 0, "the new session has keys")
+
     def test_no_key_moves_while_an_owner_hangs(self):
         hanging, other = self.start_two(copies=2)
         freeze(hanging)

@@ -21,12 +21,16 @@ void HandoffProgress::on_instance_changed(const ServiceInstance& instance) {
     const auto before = rings_with_keys_.find(name);
     const bool is_stale = before != rings_with_keys_.end() && before->second == instance.keys.ring;
     const handoff::State state = handoff::decode({instance.keys});
-    if (is_stale || !state.is_idle()) {
-        core_.unfinished_handoffs.insert(name);
+    if (!is_stale && state.is_idle()) {
+        rings_with_keys_.erase(name);
+        return;
     }
+    core_.unfinished_handoffs.insert(name);
     const bool is_guarded = std::ranges::any_of(
         instance.tags, [](const auto& tag) { return tag.first == handoff::kHistoryTag; });
-    if (is_guarded && !is_stale && state.step != handoff::Step::Draining) {
+    if (before == rings_with_keys_.end()) {
+        core_.flushed_replicas.erase(name);  // It has no keys, and only answers a round.
+    } else if (is_guarded && !is_stale && state.step != handoff::Step::Draining) {
         core_.flushed_replicas.insert(name);
     }
 }

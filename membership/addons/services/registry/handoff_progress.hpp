@@ -21,7 +21,7 @@ class HandoffProgress {
 
   private:
     AgentCore& core_;
-    // For each instance that takes part in handoffs: the last ring that it reported while it had a
+    // For each instance that may still have keys: the last ring that it reported while it had a
     // weight. An idle report on that ring is stale, and doesn't prove that its handoff is done.
     std::map<std::string, std::uint32_t> rings_with_keys_;
 };

@@ -107,9 +107,11 @@ class Agreements:
         if not is_outdated and state.agreed in (own := self._flushed_versions):  # Agreements only move forward.
             if self._is_guarded and self.agreed in (0, state.agreed):
                 self.founded_ms = min(self.founded_ms, state.founded_ms) if self.agreed else state.founded_ms
+            # Guarded instances have one line of agreements, so a lower support shows an earlier one.
+            is_earlier = self._is_guarded and state.is_guarded and state.support < self.support
             if self.agreed in own[own.index(state.agreed) + 1 :]:
                 self.support = max(self.support, state.support + 1)
-            elif state.agreed != self.agreed or state.support > self.support:
+            elif not is_earlier and (state.agreed != self.agreed or state.support > self.support):
                 self._record_agreement(now, session, state.agreed, max(self.support, state.support))
 
     def is_superseded_by(self, session: Session, name: str, peer: Peer) -> bool:

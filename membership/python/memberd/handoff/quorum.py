@@ -148,7 +148,7 @@ class Quorum:
             if owners.silent and session.round_pins:
                 return Wait(WaitKind.HELD_KEY, owners.silent[0])
         late = [name for name, peer in session.peers.items() if peer.is_late and name in session.ring.owners]
-        if late and not (next_step == Step.FETCHED and self.knows_ring):
+        if late and next_step == Step.CONFIRMED:
             return Wait(WaitKind.LATE_PEER, late[0])
         return Wait() if self.knows_ring else find_wait_to_found(session, view)
 
