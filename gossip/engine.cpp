@@ -99,7 +99,7 @@ void Engine::announce_restart(Instant now, Output& out) {
         // A member whose death is confirmed, or that gets no answers, ends without announcing its
         // restart. The announcement would refute its death, and observers would ignore for
         // `restart_grace` that they can't reach it (PROTOCOL.md, "Leaving").
-        const bool may_be_gone = impl_->removal.is_held_back() ||
+        const bool may_be_gone = impl_->core.standing.is_held_back() ||
                                  impl_->detection.is_in_doubt_from_silence() ||
                                  impl_->isolation.is_alone();
         may_be_gone ? impl_->leaving.end_quietly() : impl_->leaving.begin(true);
@@ -149,7 +149,7 @@ bool Engine::set_attributes(Instant now, const Attributes& attributes, Output& o
     if (core.life.has_stopped() || core.life.is_leaving() || !is_valid(metadata)) {
         return false;
     }
-    if (impl_->removal.waits_to_be_reached() && !is_moved) {
+    if (core.standing.waits_to_be_reached() && !is_moved) {
         impl_->deferred_attributes = attributes;
         return true;
     }
@@ -388,11 +388,14 @@ EngineStatus Engine::status(Instant now) const {
     }
     status.local_health = impl_->detection.local_health();
     status.doubt = impl_->detection.doubt_text();
-    status.held_for = impl_->removal.held_for(now);
+    if (const auto& dead = core.standing.declared_dead) {
+        // Zero would say that this member defers no refutation, although its timer is only overdue.
+        status.held_for = std::max<Duration>(dead->deadline() - now, std::chrono::nanoseconds(1));
+    }
     status.is_alone = impl_->isolation.is_alone();
     status.joined = impl_->joining.joined();
     status.is_poorly_reached = impl_->detection.is_poorly_reached();
-    status.waits_to_be_reached = impl_->removal.waits_to_be_reached();
+    status.waits_to_be_reached = core.standing.waits_to_be_reached();
     return status;
 }
 
@@ -401,7 +404,7 @@ std::uint64_t Engine::view_digest() const {
 }
 
 bool Engine::is_kept_out() const {
-    return impl_->removal.is_held_back();
+    return impl_->core.standing.is_held_back();
 }
 
 Instant Engine::kept_out_since() const {

@@ -33,7 +33,7 @@ ABLATION = (
         "steady-answers-dont-count",
         "a removed member returns if the same few peers keep answering",
         "gossip/claims/removal.cpp",
-        "return steady_attempts_ >= kSteadyAttempts;",
+        "return inquiry_.steady_attempts >= kSteadyAttempts;",
         "return false;",
     ),
     without(

@@ -7,7 +7,6 @@
 
 #include "gossip/anti_entropy/anti_entropy.hpp"
 #include "gossip/claims/own_claim.hpp"
-#include "gossip/claims/removal.hpp"
 #include "gossip/core/core.hpp"
 #include "gossip/table/recently_sent.hpp"
 
@@ -15,10 +14,9 @@ namespace memberd {
 
 class Corrections {
   public:
-    Corrections(Core& core, AntiEntropy& anti_entropy, const Removal& removal, StaleClaims& stale)
+    Corrections(Core& core, AntiEntropy& anti_entropy, StaleClaims& stale)
         : core_(core),
           anti_entropy_(anti_entropy),
-          removal_(removal),
           stale_(stale) {}
 
     // Call this after the message was handled. It corrects the stale claims of that message.
@@ -35,7 +33,6 @@ class Corrections {
 
     Core& core_;
     AntiEntropy& anti_entropy_;
-    const Removal& removal_;
     StaleClaims& stale_;
     RecentlySent sent_;
 };

@@ -1,18 +1,11 @@
 // Decides when this member may refute a claim that it is dead (PROTOCOL.md, "Returning from the
-// dead").
-//
-// The claim may be stale, or come from a partitioned member. So this member pings up to 16 peers,
-// and returns at once if two of them consider it alive (one, among at most eight members).
-// Otherwise the cluster has removed it, and it returns when three quarters of the pinged peers
-// answer, or the same peers answer three attempts in a row. After repeated removals it waits
-// longer, so that keys move less often. If no request has reached it since its start or last
-// return, it stays out until one arrives, to avoid another removal.
+// dead"). This class makes the transitions of standing::DeclaredDead; core/own_standing.hpp has the
+// steps and their rules.
 //
 // To return, the caller refutes death() and then calls on_refuted().
 #pragma once
 
-#include <cstddef>
-#include <cstdint>
+#include <variant>
 #include <vector>
 
 #include "detector/flap_damping.hpp"
@@ -21,8 +14,6 @@
 
 namespace memberd {
 
-// Invariant: `held_until_` is set exactly while this member knows of its death and delays the
-// refutation. Meanwhile it alternates between attempts, in which it pings peers, and pauses.
 class Removal {
   public:
     explicit Removal(Core& core) : core_(core) {}
@@ -39,12 +30,10 @@ class Removal {
     // still be waiting for a refutation, and may be one of the few that this member reaches.
     void on_death_reported(Row sender);
 
-    [[nodiscard]] bool waits_to_be_reached() const { return waits_to_be_reached_; }
-
     // Returns true if this member may return at once.
     [[nodiscard]] bool on_timer();
 
-    // The claim to refute in order to return.
+    // The claim to refute in order to return. Requires OwnStanding::defers_refutation().
     [[nodiscard]] Claim death() const;
 
     // Call this when this member has made a claim that wins over its death.
@@ -53,47 +42,42 @@ class Removal {
     // After a pause, this member repeats its attempt to return, since it may have missed the acks.
     void on_resume(Duration gap);
 
-    // The time until the present attempt to return, or the pause before the next, ends. Zero if
-    // this member isn't delaying a refutation.
-    [[nodiscard]] Duration held_for(Instant now) const;
-
-    // True while this member delays the refutation of its death, but only after its first attempt
-    // to return has ended.
-    [[nodiscard]] bool is_held_back() const;
-
   private:
-    [[nodiscard]] bool begin_attempt();
-    [[nodiscard]] bool finish_attempt();
-    [[nodiscard]] bool detect_steady_answers();
-    void ask(Row peer, PingPurpose purpose, bool on_new_connection);
-    void wait_until(Instant next);
+    // What this member has learnt by pinging its peers since it heard of its latest death.
+    struct Inquiry {
+        Instant asked_at = kNever;         // when the latest attempt's pings were sent
+        std::vector<Row> reachable;        // the peers that have answered since then
+        std::vector<Row> alive_reporters;  // the peers whose last ack considered this member alive
+        // For how many attempts in a row the same peers have answered, and which answered the last.
+        int steady_attempts = 0;
+        std::vector<Row> answered_before;
+        bool is_awaited = false;  // A peer will believe the death unless it is refuted soon.
+    };
+
+    // Requires OwnStanding::defers_refutation().
+    [[nodiscard]] standing::DeclaredDead& state() const { return *core_.standing.declared_dead; }
+
+    template <typename Step>
+    [[nodiscard]] Step* in() const {
+        return core_.standing.defers_refutation() ? std::get_if<Step>(&state().step) : nullptr;
+    }
+
+    void enter(const standing::DeclaredDead::Step& step);
+    void move_deadline(Instant until);
     void try_again_soon();
+    [[nodiscard]] bool begin_attempt();
+    [[nodiscard]] bool finish_attempt(standing::Asking attempt);
+    void ask(Row peer, PingPurpose purpose, bool on_new_connection);
+    [[nodiscard]] bool detect_alive_reports(Row from, bool considers_self_dead);
+    [[nodiscard]] bool detect_steady_answers();
     [[nodiscard]] Duration unless_awaited(Duration pause);
     void note_held(Duration pause, bool is_flapping);
 
     Core& core_;
+    Inquiry inquiry_;
     FlapDamping flapping_;                // lengthens the wait after repeated removals
-    Instant held_until_ = kNever;         // when the present attempt or pause ends
-    std::uint32_t held_incarnation_ = 0;  // the incarnation that was declared dead
     Instant paused_at_ = Instant::min();  // when the latest pause began that peers can learn
-    bool is_removed_ = false;             // the peers have confirmed that this member is dead
-    bool is_awaited_ = false;  // a peer will believe the death unless this member refutes it soon
-    // Peers answer, but this member stays out until a request arrives.
-    bool waits_to_be_reached_ = false;
-    bool is_reached_ = false;  // a request has arrived since the start or the last return
-    // The current attempt to return. While it waits for acks, held_until_ is their deadline.
-    bool is_asking_ = false;
-    Instant asked_at_ = kNever;         // when the attempt's pings were sent
-    std::size_t asked_count_ = 0;       // how many peers were pinged
-    std::size_t answer_count_ = 0;      // how many of them have answered in time
-    std::vector<Row> reachable_;        // the peers that have answered since the last attempt began
-    std::vector<Row> alive_reporters_;  // the peers whose last ack considered this member alive
-    // For how many attempts in a row the same peers have answered, and which answered the last.
-    int steady_attempts_ = 0;
-    std::vector<Row> answered_before_;
-    // The attempts since the death, or since flap damping began to keep this member out. The pause
-    // between attempts grows with their number.
-    int attempts_ = 0;
+    bool is_reached_ = false;             // a request has arrived since the start or last return
 };
 
 }  // namespace memberd

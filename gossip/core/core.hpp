@@ -17,6 +17,7 @@
 #include "gossip/core/neighbours.hpp"
 #include "gossip/core/open_pings.hpp"
 #include "gossip/core/outbox.hpp"
+#include "gossip/core/own_standing.hpp"
 #include "gossip/core/timer_queue.hpp"
 #include "gossip/table/holds.hpp"
 #include "gossip/table/member_table.hpp"
@@ -61,6 +62,7 @@ struct Core {
     Instant now;        // the time of the current input; only the engine's entry points write it
     Timeouts timeouts;  // a copy of the failure detector's timeouts; only Detection writes it
     Lifecycle life;
+    OwnStanding standing;
     Random random;
     MetadataPool& pool;
     MemberTable table;

@@ -31,7 +31,6 @@ class Detection {
     Detection(Core& core,
               Claims& claims,
               OwnClaim& own_claim,
-              const Removal& removal,
               Isolation& isolation,
               PartitionSigns& partition);
 
@@ -165,7 +164,6 @@ class Detection {
     Core& core_;
     Claims& claims_;
     OwnClaim& own_claim_;
-    const Removal& removal_;
     Isolation& isolation_;
     PartitionSigns& partition_;
     FailureDetector detector_;

@@ -100,7 +100,7 @@ void Detection::show_missing_if_due() {
             forget(row);
         }
     }
-    if (becomes_alone && removal_.held_for(core_.now) > Duration::zero()) {
+    if (becomes_alone && core_.standing.defers_refutation()) {
         own_claim_.refute_death();  // No peer is left that could confirm this member's death.
     }
 }

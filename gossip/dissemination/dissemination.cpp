@@ -95,7 +95,7 @@ void Dissemination::on_timer(const Timer& timer) {
         return;
     }
     next_round_at_ = kNever;
-    if (removal_.held_for(core_.now) > Duration::zero()) {
+    if (core_.standing.defers_refutation()) {
         // A member that was declared dead and waits to rejoin gossips only joins, restarts, and the
         // deaths and leaves that it has declared itself. It may be the only member that knows
         // these, while the live members know the rest already (PROTOCOL.md, "Returning from the

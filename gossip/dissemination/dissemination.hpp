@@ -14,10 +14,7 @@ namespace memberd {
 
 class Dissemination {
   public:
-    Dissemination(Core& core, Detection& detection, const Removal& removal)
-        : core_(core),
-          detection_(detection),
-          removal_(removal) {
+    Dissemination(Core& core, Detection& detection) : core_(core), detection_(detection) {
         rounds_.fill(Instant::min());
     }
 
@@ -37,7 +34,6 @@ class Dissemination {
 
     Core& core_;
     Detection& detection_;
-    const Removal& removal_;
     std::vector<std::uint8_t> buffer_;
     // When the next round is due; a timer for another time is stale.
     Instant next_round_at_ = kNever;
