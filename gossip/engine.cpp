@@ -99,9 +99,10 @@ void Engine::announce_restart(Instant now, Output& out) {
         // A member whose death is confirmed, or that gets no answers, ends without announcing its
         // restart. The announcement would refute its death, and observers would ignore for
         // `restart_grace` that they can't reach it (PROTOCOL.md, "Leaving").
-        const bool may_be_gone = impl_->core.standing.is_held_back() ||
-                                 impl_->detection.is_in_doubt_from_silence() ||
-                                 impl_->isolation.is_alone();
+        const Core& core = impl_->core;
+        const bool may_be_gone = core.standing.is_held_back() ||
+                                 core.standing.is_alone(core.table) ||
+                                 impl_->detection.is_in_doubt_from_silence();
         may_be_gone ? impl_->leaving.end_quietly() : impl_->leaving.begin(true);
     });
 }
@@ -109,8 +110,8 @@ void Engine::announce_restart(Instant now, Output& out) {
 std::vector<std::uint8_t> Engine::hand_over_table(Instant now) {
     Core& core = impl_->core;
     core.now = now;
-    const bool is_cut_off =
-        core.table.missing() > 0 && (impl_->isolation.is_small() || impl_->isolation.is_alone());
+    const bool is_cut_off = core.table.missing() > 0 &&
+                            (core.standing.is_cut_off() || core.standing.is_alone(core.table));
     return is_cut_off || impl_->unconfirmed.is_any_shown_live() ? std::vector<std::uint8_t>()
                                                                 : encode_restart_table(*impl_);
 }
@@ -392,7 +393,7 @@ EngineStatus Engine::status(Instant now) const {
         // Zero would say that this member defers no refutation, although its timer is only overdue.
         status.held_for = std::max<Duration>(dead->deadline() - now, std::chrono::nanoseconds(1));
     }
-    status.is_alone = impl_->isolation.is_alone();
+    status.is_alone = core.standing.is_alone(core.table);
     status.joined = impl_->joining.joined();
     status.is_poorly_reached = impl_->detection.is_poorly_reached();
     status.waits_to_be_reached = core.standing.waits_to_be_reached();

@@ -237,7 +237,7 @@ void UnconfirmedRecords::on_offer(Row row, const Update& update) {
         record_death(row);  // Claims would otherwise show the later run as alive at first.
         return;
     }
-    if (isolation_.is_small()) {
+    if (core_.standing.is_cut_off()) {
         return;
     }
     if (held.state == MemberState::Dead) {
@@ -350,7 +350,7 @@ void UnconfirmedRecords::settle(const std::vector<Row>& rows) {
             detection_.show_missing(row);
         }
     }
-    if (isolation_.is_small()) {
+    if (core_.standing.is_cut_off()) {
         return;
     }
     const auto lost = std::ranges::count_if(rows, [&](Row row) { return mark_of(row).was_live; });

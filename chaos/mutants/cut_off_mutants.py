@@ -79,12 +79,13 @@ CUT_OFF = (
     mutant(
         "restarts-heal",
         "members that restart are no sign of a healed partition",
-        (ISOLATION, "(may_have_healed_ || core_.table.missing() == 0)", "true"),
+        (ISOLATION, "(regrown->may_have_healed || is_none_missing)", "true"),
     ),
     mutant(
         "healing-goes-unnoticed",
         "when the partition heals, the missing members are shown as alive at once",
-        (ISOLATION, "may_have_healed_ || core_.table[member].is_missing", "false"),
+        (ISOLATION, "cut_off->may_have_healed = true;", "cut_off->may_have_healed = false;"),
+        (ISOLATION, "regrown->may_have_healed = true;", "regrown->may_have_healed = false;"),
     ),
     mutant(
         "healing-revives-subjects",
@@ -94,6 +95,6 @@ CUT_OFF = (
     mutant(
         "return-is-kept-secret",
         "a member tells its group of a missing member that has answered",
-        (ISOLATION, "returned_.push_back(member);", ""),
+        (ISOLATION, "cut_off->returned.push_back(member);", ""),
     ),
 )

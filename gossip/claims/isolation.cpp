@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 namespace memberd {
 namespace {
@@ -21,12 +22,8 @@ constexpr std::size_t kReturnedMax = 32;
 }  // namespace
 
 void Isolation::begin(std::span<const Row> members) {
-    phase_ = Phase::Small;
-    may_have_healed_ = false;
-    has_grown_ = false;
+    core_.standing.contact = standing::CutOff{.next_report = core_.now};
     quick_calls_ = 0;
-    returned_.clear();
-    next_returned_ = core_.now;
     next_call_ = core_.now;
     called_ = static_cast<Row>(core_.random.below(core_.table.row_count()));
     for (const Row row : members) {
@@ -44,9 +41,16 @@ void Isolation::add(Row member) {
 }
 
 void Isolation::show_again(Row member) {
-    may_have_healed_ = may_have_healed_ || core_.table[member].is_missing;
-    if (core_.table[member].is_missing && returned_.size() < kReturnedMax) {
-        returned_.push_back(member);
+    if (!core_.table[member].is_missing) {
+        return;
+    }
+    if (auto* const cut_off = in<standing::CutOff>()) {
+        cut_off->may_have_healed = true;
+        if (cut_off->returned.size() < kReturnedMax) {
+            cut_off->returned.push_back(member);
+        }
+    } else if (auto* const regrown = in<standing::Regrown>()) {
+        regrown->may_have_healed = true;
     }
     show_restarted(member);
 }
@@ -54,7 +58,7 @@ void Isolation::show_again(Row member) {
 // After a partition has healed, a subject stays missing until it answers a ping. If this member
 // stops pinging it, it shows it as alive, and leaves the judgement to its new observers.
 void Isolation::on_unobserved(Row member) {
-    if (phase_ == Phase::Off && !core_.table[member].is_unconfirmed) {
+    if (core_.standing.is_connected() && !core_.table[member].is_unconfirmed) {
         show_again(member);
     }
 }
@@ -68,38 +72,42 @@ void Isolation::show_restarted(Row member) {
     show_missing(member, false);
     missing_until_[member] = core_.now;
     core_.neighbours.changed(member);
-    has_grown_ = true;
+    if (auto* const cut_off = in<standing::CutOff>()) {
+        cut_off->has_grown = true;
+    }
     quick_calls_ =
         std::max(quick_calls_, std::min(quick_calls_ + kQuickCallsForAnswer, kQuickCallsMax));
     next_call_ = std::min(next_call_, core_.now + core_.timing.period / kQuickCallsInPeriod);
 }
 
-// The isolation ends only when this member's group has at least an eighth of the live members, or
-// no member is missing. If any returning member ended it, all missing members would be shown as
-// alive, and as dead again after another wait.
+// The transitions out of CutOff and Regrown. One message may cause both.
 bool Isolation::on_message(Row sender) {
-    const bool was_alone = is_alone();
+    const bool was_alone = core_.standing.is_alone(core_.table);
     if (sender != kNoRow) {
         show_again(sender);
     }
-    const bool is_news = std::exchange(has_grown_, false) || was_alone || sender == kNoRow;
-    const std::size_t group = std::max(core_.table.in_rings(), 2U);
-    const bool is_large =
-        phase_ == Phase::Small &&
-        (core_.table.missing() == 0 || (is_news && group * kSmallGroupPart >= core_.table.live()));
-    if (is_large) {
-        observe_all();
+    const bool is_none_missing = core_.table.missing() == 0;
+    bool is_large = false;
+    if (auto* const cut_off = in<standing::CutOff>()) {
+        const bool is_news =
+            std::exchange(cut_off->has_grown, false) || was_alone || sender == kNoRow;
+        const std::size_t group = std::max(core_.table.in_rings(), 2U);
+        is_large = is_none_missing || (is_news && group * kSmallGroupPart >= core_.table.live());
+        if (is_large) {
+            enter_regrown({cut_off->may_have_healed});
+        }
     }
-    if (phase_ == Phase::Grown && (may_have_healed_ || core_.table.missing() == 0)) {
-        end();
+    const auto* const regrown = in<standing::Regrown>();
+    if (regrown != nullptr && (regrown->may_have_healed || is_none_missing)) {
+        enter_connected();
     }
     return is_large;
 }
 
 // Puts the missing members back on the observer rings, and pings each of them once, to learn
 // whether a partition has healed.
-void Isolation::observe_all() {
-    phase_ = Phase::Grown;
+void Isolation::enter_regrown(standing::Regrown regrown) {
+    core_.standing.contact = regrown;
     core_.table.set_rings_skip_missing(false);
     core_.neighbours.invalidate();
     quick_calls_ = core_.table.missing();
@@ -108,8 +116,8 @@ void Isolation::observe_all() {
 
 // This member shows the missing peers as alive again, except those that it observes, which must
 // first answer a ping. The other peers have their own observers to report a death.
-void Isolation::end() {
-    phase_ = Phase::Off;
+void Isolation::enter_connected() {
+    core_.standing.contact = standing::Connected();
     std::vector<Row> subjects;
     find_subjects(core_.table, core_.self, static_cast<int>(core_.timing.ring_count), subjects);
     for (Row row = 0; row < core_.table.row_count(); ++row) {
@@ -139,12 +147,13 @@ Row Isolation::advance() {
 
 // No claim changes when a missing member returns, so gossip doesn't tell the group of it.
 Row Isolation::take_returned() {
-    if (phase_ != Phase::Small || returned_.empty() || core_.now < next_returned_) {
+    auto* const cut_off = in<standing::CutOff>();
+    if (cut_off == nullptr || cut_off->returned.empty() || core_.now < cut_off->next_report) {
         return kNoRow;
     }
-    next_returned_ = core_.now + core_.timing.period;
-    const Row member = returned_.back();
-    returned_.pop_back();
+    cut_off->next_report = core_.now + core_.timing.period;
+    const Row member = cut_off->returned.back();
+    cut_off->returned.pop_back();
     return core_.table.is_in_rings(member) ? member : kNoRow;
 }
 

@@ -1,17 +1,12 @@
-// What applications see while this member is alone, or its small group is cut off.
-//
-// The member can't know whether the others have failed or it is partitioned from them. It shows
-// them as dead, so that applications can go on. But it changes no claim and gossips no death, so
-// that nothing false spreads when the partition heals. Such members are *missing*. Meanwhile the
-// observer rings leave them out, so that the group works as a cluster of its own
-// (DETECTION.md, "Local health").
+// Shows members as missing while this member is alone or its small group is cut off, and as alive
+// when they turn up again (DETECTION.md, "Local health"). This class makes the transitions between
+// Connected, CutOff and Regrown; core/own_standing.hpp has these states and their rules.
 #pragma once
 
 #include <cstddef>
-#include <cstdint>
 #include <map>
 #include <span>
-#include <vector>
+#include <variant>
 
 #include "gossip/core/core.hpp"
 
@@ -25,13 +20,13 @@ inline constexpr int kQuickCallsInPeriod = 80;
 
 // Invariants:
 // * A missing member's claim is alive. Only what applications see differs.
-// * The observer rings leave the missing members out while the phase is Small. In any phase, they
-//   leave out those with an unconfirmed record, and no healed partition shows those as alive.
+// * The observer rings leave the missing members out while this member is CutOff. In any state,
+//   they leave out those with an unconfirmed record, which no healed partition shows as alive.
 class Isolation {
   public:
     explicit Isolation(Core& core) : core_(core) {}
 
-    // Shows these live members as dead. O(n).
+    // Enters CutOff, from any state, and shows these live members as dead. O(n).
     void begin(std::span<const Row> members);
     // Shows one more live member as dead, whose record is unconfirmed.
     void add(Row member);
@@ -44,8 +39,8 @@ class Isolation {
     // is still missing, it is shown as alive again.
     void on_unobserved(Row member);
 
-    // A live or unknown member has sent a message. Returns true if the group has now ceased to be
-    // small. O(n) if it shows the missing members again.
+    // A live or unknown member has sent a message. Returns true if this member has now left
+    // CutOff. O(n) if it shows the missing members again.
     [[nodiscard]] bool on_message(Row sender);
 
     // The missing member to ping now, or kNoRow. Call this after each input, and at deadline().
@@ -55,17 +50,10 @@ class Isolation {
     Row take_returned();
 
     [[nodiscard]] Instant deadline() const {
-        return phase_ == Phase::Off && core_.table.in_rings() == core_.table.live() ? kNever
-                                                                                    : next_call_;
+        const bool has_none_to_ping =
+            core_.standing.is_connected() && core_.table.in_rings() == core_.table.live();
+        return has_none_to_ping ? kNever : next_call_;
     }
-
-    // True if this member shows all others as dead.
-    [[nodiscard]] bool is_alone() const {
-        return (is_small() || core_.table.missing() > 0) && core_.table.in_rings() == 1;
-    }
-
-    // True while this member is cut off, alone or in a small group.
-    [[nodiscard]] bool is_small() const { return phase_ == Phase::Small; }
 
     // kNever unless the member is missing.
     [[nodiscard]] Instant missing_since(Row member) const {
@@ -76,27 +64,19 @@ class Isolation {
     [[nodiscard]] Instant listed_since(Row member) const;
 
   private:
-    enum class Phase : std::uint8_t {
-        Off,    // this member isn't cut off
-        Small,  // the observer rings leave the missing members out
-        // Only new or restarted members have made the group large. It now observes the missing
-        // members, and will declare their deaths, but still shows them as dead.
-        Grown,
-    };
+    template <typename State>
+    [[nodiscard]] State* in() const {
+        return std::get_if<State>(&core_.standing.contact);
+    }
 
-    void observe_all();
-    void end();
+    void enter_regrown(standing::Regrown regrown);
+    void enter_connected();
     void show_missing(Row row, bool is_missing);
 
     Core& core_;
-    Phase phase_ = Phase::Off;
-    bool may_have_healed_ = false;  // a missing member has turned up without a restart
-    bool has_grown_ = false;        // a missing member has been shown again since the last message
-    Row called_ = 0;                // the missing member that was pinged last
-    Instant next_call_;             // when this member pings the next missing member
-    std::size_t quick_calls_ = 0;   // how many of the next pings go out at the highest rate
-    std::vector<Row> returned_;  // missing members that are back, of which the group must be told
-    Instant next_returned_;      // the earliest time at which take_returned() returns another one
+    Row called_ = 0;               // the missing member that was pinged last
+    Instant next_call_;            // when this member pings the next missing member
+    std::size_t quick_calls_ = 0;  // how many of the next pings go out at the highest rate
     // When each member that was missing has been shown again. Its listing begins no earlier.
     std::map<Row, Instant> missing_until_;
     std::map<Row, Instant> missing_since_;  // an entry counts only while its member is missing

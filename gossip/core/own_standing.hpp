@@ -1,15 +1,80 @@
 // Where this member stands in the cluster: its states, what it does in each, and what ends each.
+// gossip/README.md has a diagram. The standing has two halves, which change independently:
+//
+// * Has this member given up on its peers? It is Connected, CutOff or Regrown.
+// * Have its peers given up on this member? If it has heard so, it is DeclaredDead.
+//
+// For example, a member that loses its network stops accusing within seconds, and later becomes
+// CutOff. Its peers declare it dead, but it can't know that. When the network returns, the first
+// messages make it Connected and DeclaredDead. It tests its network, and refutes the death.
+//
+// Whatever its states were, a member whose keys peers may have owned tells its programs so when it
+// is back. A refuted death is one reason; gossip/own_absence.hpp has the others.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <variant>
+#include <vector>
 
 #include "detector/base/time.hpp"
+#include "gossip/table/member_table.hpp"
 
 namespace memberd {
 namespace standing {
+
+// The usual state. This member accuses silent peers, and gossips the deaths that a quorum declares.
+// So each large side of a partition stays Connected, and declares the other side dead.
+//
+// If no peer answers, or fewer than an eighth of the asked ones do, this member may be at fault
+// itself. It is then *in doubt*: it shows silent peers as suspect, but accuses none. When the
+// answers return, it drops its suspicions. The doubt isn't stored here, because it follows from the
+// times of the answers (LocalHealth, RollCall).
+//
+// Next: CutOff, after a wait of `doubt_max` for each doubling of the cluster's size, in which
+// * no peer has sent a message. This member skips the wait if all peers refuse connections; or
+// * fewer than a quarter of the members have answered its roll call, and no further ones turn up.
+struct Connected {};
+
+// This member is alone, or in a small group. It can't know whether the others have failed or it is
+// partitioned from them. It shows them as dead, so that applications can go on. But it changes no
+// claim and gossips no death, so that nothing false spreads when the partition heals. Such members
+// are *missing*. The observer rings leave them out, so the group works as a cluster of its own.
+// This member keeps pinging the missing members, and shows each that it hears from as alive.
+//
+// Next: Regrown, when the group has an eighth of the live members, or none is missing. If one
+// returning member sufficed, all would be shown as alive, and as dead again after another wait.
+struct CutOff {
+    bool may_have_healed = false;  // A missing member has turned up without a restart.
+    bool has_grown = false;        // A missing member has been shown again since the last message.
+    std::vector<Row> returned{};   // missing members that are back, of which the group must be told
+    Instant next_report{};         // the earliest time at which the group is told of another one
+};
+
+// The group is no longer small. That proves no healed partition, because new or restarted members
+// may have made it large. This member still shows the missing members as dead, but observes them
+// again, and so declares their deaths in the usual way.
+//
+// Next: Connected, if a missing member has turned up without a restart, or none is missing. After a
+// healed partition that is at once. This member then shows all missing members as alive, except its
+// own subjects, which must answer first, and those that it has missed for very long
+// (gossip/unconfirmed_records.hpp). Or CutOff again, by the rules of Connected.
+struct Regrown {
+    bool may_have_healed = false;  // as in CutOff
+};
+
+// DeclaredDead: this member has heard of its own death, and defers the refutation until it knows
+// that it is fit to return (PROTOCOL.md, "Returning from the dead"). Meanwhile it answers all
+// messages, but gossips only the joins and restarts that it hears of, and the departures that it
+// has seen itself.
+//
+// It never gets here, and refutes at once, unless it has listed two of the accusers as alive ever
+// since the death: a lone accuser may be at fault, and dead ones were beyond a partition.
+//
+// It goes through the following steps. In any step, it refutes the death as soon as two peers that
+// it has pinged consider it alive (one, among at most eight members), or no peer is left to ask.
+// New metadata refutes the death too.
 
 // The death is under a second old. This member lets it spread: peers would otherwise still call
 // this member alive, and it would escape flap damping.
@@ -49,15 +114,7 @@ struct Damped {
     Instant until;
 };
 
-// This member has heard that it was declared dead, and defers the refutation until it knows that it
-// is fit to return (PROTOCOL.md, "Returning from the dead"). Meanwhile it answers all messages, but
-// gossips only the joins and restarts that it hears of, and the departures that it has seen itself.
-//
-// It never gets here, and refutes at once, unless it has listed two of the accusers as alive ever
-// since the death: a lone accuser may be at fault, and dead ones were beyond a partition.
-//
-// In any step, it refutes the death as soon as two peers that it has pinged consider it alive (one,
-// among at most eight members), or no peer is left to ask. New metadata refutes the death too.
+// A death that this member has yet to refute. The steps above have the rules.
 struct DeclaredDead {
     using Step = std::variant<Settling, Asking, Pausing, Damped>;
 
@@ -77,8 +134,23 @@ struct DeclaredDead {
 }  // namespace standing
 
 struct OwnStanding {
+    // Only Isolation writes it.
+    std::variant<standing::Connected, standing::CutOff, standing::Regrown> contact;
     // Empty while this member knows of no death that it has yet to refute. Only Removal writes it.
     std::optional<standing::DeclaredDead> declared_dead;
+
+    [[nodiscard]] bool is_connected() const {
+        return std::holds_alternative<standing::Connected>(contact);
+    }
+
+    [[nodiscard]] bool is_cut_off() const {
+        return std::holds_alternative<standing::CutOff>(contact);
+    }
+
+    // True if this member shows all peers as dead, because it is or was cut off from them.
+    [[nodiscard]] bool is_alone(const MemberTable& table) const {
+        return (is_cut_off() || table.missing() > 0) && table.in_rings() == 1;
+    }
 
     [[nodiscard]] bool defers_refutation() const { return declared_dead.has_value(); }
 

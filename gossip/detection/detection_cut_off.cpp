@@ -78,7 +78,8 @@ void Detection::show_missing(Row member) {
 }
 
 void Detection::show_missing_if_due() {
-    const bool becomes_alone = detector_.is_survivor_wait_over() && !isolation_.is_alone();
+    const bool becomes_alone =
+        detector_.is_survivor_wait_over() && !core_.standing.is_alone(core_.table);
     if (!becomes_alone && !roll_call_.is_group_wait_over()) {
         return;
     }
