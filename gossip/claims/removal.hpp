@@ -43,6 +43,11 @@ class Removal {
     void on_resume(Duration gap);
 
   private:
+    using Settling = standing::DeclaredDead::Settling;
+    using Asking = standing::DeclaredDead::Asking;
+    using Pausing = standing::DeclaredDead::Pausing;
+    using Damped = standing::DeclaredDead::Damped;
+
     // What this member has learnt by pinging its peers since it heard of its latest death.
     struct Inquiry {
         Instant asked_at = kNever;         // when the latest attempt's pings were sent
@@ -66,7 +71,7 @@ class Removal {
     void move_deadline(Instant until);
     void try_again_soon();
     [[nodiscard]] bool begin_attempt();
-    [[nodiscard]] bool finish_attempt(standing::Asking attempt);
+    [[nodiscard]] bool finish_attempt(Asking attempt);
     void ask(Row peer, PingPurpose purpose, bool on_new_connection);
     [[nodiscard]] bool detect_alive_reports(Row from, bool considers_self_dead);
     [[nodiscard]] bool detect_steady_answers();

@@ -5,8 +5,9 @@
 // * Have its peers given up on this member? If it has heard so, it is DeclaredDead.
 //
 // For example, a member that loses its network stops accusing within seconds, and later becomes
-// CutOff. Its peers declare it dead, but it can't know that. When the network returns, the first
-// messages make it Connected and DeclaredDead. It tests its network, and refutes the death.
+// CutOff. Its peers declare it dead, but it can't know that. When the network returns, their
+// answers make it Connected again, and also DeclaredDead. It tests its network, and refutes the
+// death.
 //
 // Whatever its states were, a member whose keys peers may have owned tells its programs so when it
 // is back. A refuted death is one reason; gossip/own_absence.hpp has the others.
@@ -64,58 +65,62 @@ struct Regrown {
     bool may_have_healed = false;  // as in CutOff
 };
 
-// DeclaredDead: this member has heard of its own death, and defers the refutation until it knows
-// that it is fit to return (PROTOCOL.md, "Returning from the dead"). Meanwhile it answers all
-// messages, but gossips only the joins and restarts that it hears of, and the departures that it
-// has seen itself.
+// This member has heard of its own death, and defers the refutation until it knows that it is fit
+// to return (PROTOCOL.md, "Returning from the dead"). Meanwhile it answers all messages, but
+// gossips only joins, restarts, and what it knows at first hand.
 //
-// It never gets here, and refutes at once, unless it has listed two of the accusers as alive ever
-// since the death: a lone accuser may be at fault, and dead ones were beyond a partition.
+// It enters this state only if it has considered two of the accusers alive ever since the death;
+// missing members count as alive here. Otherwise it refutes at once: a lone accuser may be at
+// fault, and accusers that it has itself held dead were beyond a partition.
 //
-// It goes through the following steps. In any step, it refutes the death as soon as two peers that
-// it has pinged consider it alive (one, among at most eight members), or no peer is left to ask.
-// New metadata refutes the death too.
-
-// The death is under a second old. This member lets it spread: peers would otherwise still call
-// this member alive, and it would escape flap damping.
-// Next: Asking.
-struct Settling {
-    Instant until;
-};
-
-// An attempt to return. This member has pinged up to 16 peers to test its own network, because a
-// member that loses most messages would be declared dead again and again. The attempt ends when all
-// have answered, or at `until`. It succeeds if three quarters have answered, or the same peers have
-// answered three attempts in a row.
-// Next, by the first rule that applies:
-// * Pausing, if the attempt has failed.
-// * Pausing, if no request has reached this member since its start or last return. Peers that can't
-//   connect to it would only declare it dead again.
-// * Damped, once for each death, if this member has returned from another removal lately.
-// * Otherwise this member refutes its death.
-struct Asking {
-    Instant until;
-    std::size_t asked_count = 0;
-    std::size_t answer_count = 0;
-};
-
-// The time between two attempts. It doubles with each failed attempt, up to 16 probe periods.
-// Next: Asking. That comes early when a first answer shows that a partition has healed, when the
-// awaited request arrives, when a peer waits for the refutation, or after a pause of this process.
-struct Pausing {
-    Instant until;
-    bool follows_silence = false;  // No peer answered the last attempt.
-};
-
-// Flap damping: the cluster has removed this member repeatedly, and each return moves keys. The
-// agent gives up this member's keys for this time, and ends the state early by announcing that.
-// Next, without that announcement: Asking.
-struct Damped {
-    Instant until;
-};
-
-// A death that this member has yet to refute. The steps above have the rules.
+// The state ends with a refutation. Asking has the usual way there. In any step, this member also
+// refutes if two peers that it has pinged consider it alive (one, among at most eight members), if
+// it becomes alone, or by announcing new metadata.
 struct DeclaredDead {
+    // The death is under a second old. This member lets it spread: peers would otherwise still call
+    // this member alive, and it would escape flap damping.
+    //
+    // Next: Asking.
+    struct Settling {
+        Instant until;
+    };
+
+    // An attempt to return. This member has pinged up to 16 peers to test its own network, because
+    // a member that loses most messages would be declared dead again and again. The attempt ends
+    // when all have answered, or at `until`. It succeeds if three quarters have answered, or the
+    // same peers have answered three attempts in a row.
+    //
+    // Next, by the first rule that applies:
+    // * Pausing, if the attempt has failed.
+    // * Pausing, if no request has reached this member since its start or last return. Peers that
+    //   can't connect to it would only declare it dead again.
+    // * Damped, once for each death, if this member has returned from another removal lately.
+    // * Otherwise this member refutes its death.
+    struct Asking {
+        Instant until;
+        std::size_t asked_count = 0;
+        std::size_t answer_count = 0;
+    };
+
+    // The time between two attempts. It doubles with each failed attempt, up to 16 probe periods.
+    //
+    // Next: Asking. That comes early when a first answer shows that a partition has healed, when
+    // the awaited request arrives, when a peer waits for the refutation, or when this process has
+    // been paused.
+    struct Pausing {
+        Instant until;
+        bool follows_silence = false;  // No peer answered the last attempt.
+    };
+
+    // Flap damping: the cluster has removed this member repeatedly, and each return moves keys. The
+    // agent therefore gives up this member's keys until `until`. It soon announces that in new
+    // metadata, so the member is back early, but without its keys.
+    //
+    // Next, without that announcement: Asking.
+    struct Damped {
+        Instant until;
+    };
+
     using Step = std::variant<Settling, Asking, Pausing, Damped>;
 
     Step step;                      // begins with Settling, or for an older death with Asking
