@@ -110,10 +110,10 @@ void Engine::announce_restart(Instant now, Output& out) {
 std::vector<std::uint8_t> Engine::hand_over_table(Instant now) {
     Core& core = impl_->core;
     core.now = now;
-    const bool is_cut_off = core.table.missing() > 0 &&
-                            (core.standing.is_cut_off() || core.standing.is_alone(core.table));
-    return is_cut_off || impl_->unconfirmed.is_any_shown_live() ? std::vector<std::uint8_t>()
-                                                                : encode_restart_table(*impl_);
+    const bool misses_peers = core.table.missing() > 0 &&
+                              (core.standing.is_cut_off() || core.standing.is_alone(core.table));
+    return misses_peers || impl_->unconfirmed.is_any_shown_live() ? std::vector<std::uint8_t>()
+                                                                  : encode_restart_table(*impl_);
 }
 
 Status Engine::inherit_table(Instant now, Bytes table, Duration away, Output& out) {
@@ -377,9 +377,9 @@ EngineStatus Engine::status(Instant now) const {
     status.alive = core.table.live() - status.suspect - core.table.missing();
     status.dead = core.table.count(MemberState::Dead) + core.table.missing();
     status.left = core.table.count(MemberState::Left);
-    status.is_kept_out = is_kept_out();
+    status.is_held_back = is_held_back();
     const std::uint64_t expected =
-        status.is_kept_out ? core.table.ring_digest_without(core.self) : status.ring_digest;
+        status.is_held_back ? core.table.ring_digest_without(core.self) : status.ring_digest;
     for (const RecentSenders::Sender& heard : impl_->senders.all()) {
         if (now - heard.at <= RecentSenders::kKeptFor && core.table.is_live(heard.member) &&
             !core.table[heard.member].is_missing) {
@@ -404,11 +404,11 @@ std::uint64_t Engine::view_digest() const {
     return impl_->core.table.view_digest();
 }
 
-bool Engine::is_kept_out() const {
+bool Engine::is_held_back() const {
     return impl_->core.standing.is_held_back();
 }
 
-Instant Engine::kept_out_since() const {
+Instant Engine::declared_dead_at() const {
     return impl_->holds.own_death_time();
 }
 

@@ -44,7 +44,7 @@ struct EngineStatus {
     std::string_view doubt;           // the reason for the doubt; empty if there is none
     Duration held_for{};              // until this member, declared dead, next tries to rejoin
     bool is_alone = false;            // no peer answers, so all peers are shown as dead
-    bool is_kept_out = false;         // this member was declared dead, and doesn't return at once
+    bool is_held_back = false;        // this member was declared dead, and doesn't return at once
     bool joined = false;              // this member has been in contact with another live member
     bool is_poorly_reached = false;   // most members can't connect to this one
     // This member was declared dead, and rejoins only once a peer's request has reached it.
@@ -200,9 +200,9 @@ class Engine {
     [[nodiscard]] EngineStatus status(Instant now) const;
     // Two parts of the status that are cheap enough to read after each message.
     [[nodiscard]] std::uint64_t view_digest() const;
-    [[nodiscard]] bool is_kept_out() const;
-    // When peers declared this member dead. Requires is_kept_out().
-    [[nodiscard]] Instant kept_out_since() const;
+    [[nodiscard]] bool is_held_back() const;
+    // When peers declared this member dead. Requires is_held_back().
+    [[nodiscard]] Instant declared_dead_at() const;
     // True if this member knows live peers only from its last run: none has sent a message since,
     // and this member doesn't show them as dead yet.
     [[nodiscard]] bool awaits_peer() const;

@@ -431,7 +431,7 @@ void StatusAnnouncer::write_held_vips() {
 void StatusAnnouncer::announce(const std::vector<TagList>& choices) {
     // A member that was declared dead and must wait before it rejoins announces no status: the new
     // metadata would refute its death too early.
-    if (core_.engine.is_kept_out() || parts_.metadata.returns_at()) {
+    if (core_.engine.is_held_back() || parts_.metadata.returns_at()) {
         return;
     }
     const auto fitting = std::ranges::find_if(choices, [this](const TagList& tags) {

@@ -84,7 +84,7 @@ std::string change_text(const Change& change, bool is_new_run) {
 std::vector<ServiceInstance> held_while_removed(const AgentCore& core) {
     std::vector<ServiceInstance> instances = core.engine.services(core.config.name);
     std::erase_if(instances, [&core](const ServiceInstance& instance) {
-        return core.now - core.engine.kept_out_since() >=
+        return core.now - core.engine.declared_dead_at() >=
                std::chrono::milliseconds(instance.hold_ms);
     });
     return instances;

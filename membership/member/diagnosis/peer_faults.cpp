@@ -117,7 +117,7 @@ void PeerFaults::announce_without_agent() {
         tags.emplace_back(kFirstFindingsTag, '[' + findings().front().dump(-1, ' ', true) + ']');
     }
     // New metadata would refute the death of a member that must wait before it rejoins.
-    if (!core_.engine.is_kept_out() && !metadata_.returns_at()) {
+    if (!core_.engine.is_held_back() && !metadata_.returns_at()) {
         metadata_.set_status_omitted(!metadata_.has_own_tags(kFirstFindingsTag, tags) &&
                                      !metadata_.set_own_tags(kFirstFindingsTag, tags));
     }

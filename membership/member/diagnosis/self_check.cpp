@@ -52,7 +52,7 @@ std::optional<Change> SelfCheck::watch_removal() {
         const EngineStatus status = core_.engine.status(core_.now);
         return status.alive + status.suspect > 1;
     };
-    const bool is_removed = core_.engine.is_kept_out() && has_others();
+    const bool is_removed = core_.engine.is_held_back() && has_others();
     if (std::exchange(is_removed_, is_removed) == is_removed) {
         return std::nullopt;
     }

@@ -266,7 +266,7 @@ TEST_F(AHold, EndsOnTheMemberItselfWhileItIsKeptOut) {
 
     expect_until(ended + 3s, true);
     cluster.run_for(4s);
-    ASSERT_TRUE(cluster.engine(kHolder).is_kept_out());
+    ASSERT_TRUE(cluster.engine(kHolder).is_held_back());
     EXPECT_EQ(dissenters(false), "");
 }
 

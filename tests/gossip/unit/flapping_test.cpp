@@ -525,7 +525,7 @@ TEST_F(Flapping, EndsWhenTheMemberHasSomethingNewToSay) {
 TEST_F(Flapping, ARestartMeanwhileIsNotAnnounced) {
     be_removed_and_return();
     be_removed_again();
-    ASSERT_TRUE(rig.engine.status(rig.now).is_kept_out);
+    ASSERT_TRUE(rig.engine.status(rig.now).is_held_back);
     rig.forget_past();
 
     rig.engine.announce_restart(rig.now, rig.out);

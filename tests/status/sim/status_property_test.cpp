@@ -294,7 +294,7 @@ class StatusRig {
             machine.keeper->observe(agent.core.recorder.shared_view(), agent.core.moment());
             const TagList tags = machine.keeper->tags(facts, agent.core.moment()).front();
             OwnMetadata& metadata = agent.member.metadata;
-            if (!agent.core.engine.is_kept_out() &&
+            if (!agent.core.engine.is_held_back() &&
                 !metadata.has_own_tags(kStatusTagPrefix, tags)) {
                 EXPECT_TRUE(metadata.set_own_tags(kStatusTagPrefix, tags));
             }
