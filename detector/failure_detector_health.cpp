@@ -1,6 +1,7 @@
 // The part of FailureDetector that asks whether this member is at fault itself: it reports answers
 // and stalls to LocalHealth, and pings peers to find out (DETECTION.md, "Local health").
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "detector/failure_detector.hpp"
@@ -28,7 +29,9 @@ void FailureDetector::update_local_health(Instant sent) {
 void FailureDetector::await_restarts() {
     Instant first_due = kNever;
     for (const Peer& peer : peers_) {
-        first_due = peer.is_subject ? std::min(first_due, peer.excused_at) : first_due;
+        if (peer.is_subject()) {
+            first_due = std::min(first_due, peer.excused_until.value_or(Instant::min()));
+        }
     }
     health_.await_restarts(first_due == kNever ? Instant::min() : first_due);
 }
@@ -39,8 +42,8 @@ void FailureDetector::await_restarts() {
 // no member may have been left to pass on that peer's announcement.
 void FailureDetector::excuse_requests() {
     if (std::none_of(peers_.begin(), peers_.end(), [this](const Peer& peer) {
-            const bool may_restart = health_.awaits_restarts(now_) && peer.refused_since != kNever;
-            return !peer.pings.empty() && peer.pinged_at >= last_answer_ && !may_restart;
+            const bool may_restart = health_.awaits_restarts(now_) && peer.refusals;
+            return peer.silence && peer.traffic.pinged_at >= last_answer_ && !may_restart;
         })) {
         health_.excuse_requests();
     }
@@ -54,7 +57,7 @@ Instant FailureDetector::pair_wait_ends_at() const {
         return kNever;
     }
     for (const Peer& peer : peers_) {
-        if (peer.is_subject && peer.suspicion) {
+        if (peer.is_subject() && peer.suspicion) {
             return std::max(peers_.evidence_at(now_, peer, EvidenceFor::Death),
                             health_.waiting_since() + timing_.silence_min +
                                 peers_.spare_time(peer) + peers_.extra_time(now_, peer));
@@ -70,10 +73,10 @@ void FailureDetector::on_resume(Instant now, Duration gap) {
     peers_.pauses().on_own_pause(now, gap);
     health_.on_stall(now, peers_.add_stall(now, gap), DoubtReason::Pause);
     for (Peer& peer : peers_) {
-        peer.excused_at = std::max(peer.excused_at, now);
-        peer.refused_since = kNever;
-        peer.is_connected = false;
-        if (peer.is_subject || peer.suspicion) {
+        peer.excused_until = std::max(peer.excused_until, std::optional(now));
+        peer.refusals.reset();
+        peer.connection.is_proven = false;
+        if (peer.is_subject() || peer.suspicion) {
             ping(peer);
         }
     }
@@ -113,9 +116,9 @@ void FailureDetector::drop_all_suspicions() {
             close_suspicion(peer, ActionKind::SuspicionDropped);
             ping(peer);  // on a new connection, if the old one is stuck
         }
-        peer.refused_since = kNever;
-        peer.excused_at = std::max(peer.excused_at, withdrawn_at_);
-        std::erase_if(peer.pings, [this](Instant ping) { return ping < withdrawn_at_; });
+        peer.refusals.reset();
+        peer.excused_until = std::max(peer.excused_until, std::optional(withdrawn_at_));
+        peer.settle_pings_before(withdrawn_at_);
     }
 }
 

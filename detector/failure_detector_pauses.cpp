@@ -17,7 +17,7 @@ void FailureDetector::on_death(Instant now, MemberId member, std::uint64_t boot_
     Instant since = kNever;
     if (Peer* const peer = peers_.find(member)) {
         drop_old_pings(*peer);
-        if (may_learn() && !peer->pings.empty() && !peers_.is_refusing(now, *peer)) {
+        if (may_learn() && peer->silence && !peers_.is_refusing(now, *peer)) {
             // This member's first ping may have come late. No death takes less than `silence_min`.
             since = std::min(peer->paused_since(), now - timing_.silence_min);
         }
@@ -50,8 +50,8 @@ bool FailureDetector::is_in_tolerated_pause(const Peer& peer) const {
 
 // The acks that a tolerated pause has held up are no samples, as they would delay later suspicions.
 void FailureDetector::add_round_trip(Peer& peer, Instant sent) {
-    if (sent >= peer.resumed_at && !is_in_tolerated_pause(peer)) {
-        peer.round_trips.add(peers_.running_time(now_, sent));
+    if (sent >= peer.latency.resumed_at && !is_in_tolerated_pause(peer)) {
+        peer.latency.round_trips.add(peers_.running_time(now_, sent));
     }
 }
 
@@ -60,13 +60,12 @@ void FailureDetector::add_round_trip(Peer& peer, Instant sent) {
 // high threshold, a member that loses most packets would earn more time than it is ever silent.
 void FailureDetector::end_pause(Peer& peer) {
     if (is_in_tolerated_pause(peer)) {
-        peer.resumed_at = now_;
+        peer.latency.resumed_at = now_;
         const bool has_history = peers_.pauses().of(peer.member).deviation(now_) > Duration::zero();
         if (has_history && may_learn() && !peers_.is_refusing(now_, peer)) {
             peers_.pauses().add(now_, peer.member, peer.paused_since());
         }
     }
-    peer.accused_since = kNever;
 }
 
 // A member often finds that it was cut off only after its first peers are back. So it also drops

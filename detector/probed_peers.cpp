@@ -42,15 +42,13 @@ const ProbedPeer* ProbedPeers::find(MemberId member) const {
 
 ProbedPeer* ProbedPeers::find_answering_subject() {
     const auto found = std::find_if(peers_.begin(), peers_.end(), [](const Peer& peer) {
-        return peer.is_subject && peer.is_answering();
+        return peer.is_subject() && peer.is_answering();
     });
     return found == peers_.end() ? nullptr : &*found;
 }
 
 ProbedPeer* ProbedPeers::add(MemberId member) {
-    Peer& peer = peers_.emplace_back(timing_.round_trips);
-    peer.member = member;
-    return &peer;
+    return &peers_.emplace_back(member, timing_.round_trips);
 }
 
 // Returns null for an unknown member if kPeersMax peers are tracked already, so that ping-reqs
@@ -66,8 +64,9 @@ void ProbedPeers::forget(MemberId member) {
 
 void ProbedPeers::forget_idle(Instant now) {
     std::erase_if(peers_, [&](const Peer& peer) {
-        return !peer.is_subject && !peer.suspicion &&
-               std::max(peer.pinged_at, peer.answered_at) < now - timing_.idle_peer_kept;
+        return !peer.is_subject() && !peer.suspicion &&
+               std::max(peer.traffic.pinged_at, peer.traffic.answered_at) <
+                   now - timing_.idle_peer_kept;
     });
 }
 
@@ -79,13 +78,14 @@ void ProbedPeers::measure_answer(Duration response_time) {
 // A peer's first ack shows no load: the peer may be distant. On a new connection the time is
 // divided by the handshake's round trips, because each of them was delayed.
 void ProbedPeers::measure_ack(Instant now, Peer& peer, Duration round_trip) {
-    if (round_trip <= peer.base_round_trip || now >= peer.base_expires_at) {
-        peer.base_round_trip = round_trip;
-        peer.base_expires_at = now + timing_.load.base_round_trip_kept;
+    std::optional<Peer::Latency::Base>& base = peer.latency.base;
+    if (!base || round_trip <= base->round_trip || now >= base->expires_at) {
+        base = {round_trip, now + timing_.load.base_round_trip_kept};
     }
-    if (peer.round_trips.count() > 0) {
-        const Duration each = peer.is_connected ? round_trip : round_trip / kHandshakeRoundTrips;
-        meter_.add_ack(now, peer.member, each - peer.base_round_trip);
+    if (peer.latency.round_trips.count() > 0) {
+        const Duration each =
+            peer.connection.is_proven ? round_trip : round_trip / kHandshakeRoundTrips;
+        meter_.add_ack(now, peer.member, each - base->round_trip);
         timeouts_ = timeouts_under(timing_, meter_.load());
     }
 }
@@ -101,19 +101,19 @@ std::size_t ProbedPeers::suspect_count() const {
 }
 
 Duration ProbedPeers::timeout(const Peer& peer) const {
-    return peer.is_connected
-               ? peer.round_trips.probe_timeout(timeouts_.probe_timeout_min, timeouts_.ack_limit)
-               : timeouts_.ack_limit;
+    return peer.connection.is_proven ? peer.latency.round_trips.probe_timeout(
+                                           timeouts_.probe_timeout_min, timeouts_.ack_limit)
+                                     : timeouts_.ack_limit;
 }
 
 Instant ProbedPeers::overdue_at(Instant now, const Peer& peer) const {
-    const Instant sent = peer.silent_since();
+    const Instant sent = peer.silence->since();
     return is_refused(now, peer) ? sent : sent + stalls_.since(sent) + timeout(peer);
 }
 
 Duration ProbedPeers::spare_time(const Peer& peer) const {
     return required_silence(timeouts_.silence, timeouts_.silence_max, kPhiThresholdDefault,
-                            peer.round_trips) -
+                            peer.latency.round_trips) -
            timing_.silence_min;
 }
 
@@ -128,17 +128,18 @@ Duration ProbedPeers::usual_silence(const Peer& peer) const {
 // A stalled process closes no connection. So once the other side has closed one, what accepts the
 // next ones is a proxy in front of a killed agent, until the peer proves to be alive.
 bool ProbedPeers::is_machine_up(const Peer& peer) const {
-    return !peer.pings.empty() && peer.closed_at <= peer.alive_at &&
-           peer.accepted_at > peer.silent_since() + timing_.reconnect_after / 2;
+    return peer.silence && peer.connection.closed_at <= peer.alive_at() &&
+           peer.connection.accepted_at > peer.silence->since() + timing_.reconnect_after / 2;
 }
 
 // The silence that the peer's pauses have earned, at the default threshold.
 Duration ProbedPeers::learned_silence(Instant now, const Peer& peer) const {
     // A pause doesn't fade during a silence, so that the deadline stays where its timer is.
     const Duration deviation =
-        pauses_.of(peer.member).deviation(std::min(now, peer.silent_since()));
-    return std::min(silence_for_phi(kPhiThresholdDefault, peer.round_trips.mean(), deviation),
-                    timeouts_.silence_max);
+        pauses_.of(peer.member).deviation(std::min(now, peer.silent_since().value_or(now)));
+    return std::min(
+        silence_for_phi(kPhiThresholdDefault, peer.latency.round_trips.mean(), deviation),
+        timeouts_.silence_max);
 }
 
 Duration ProbedPeers::extra_time(Instant now, const Peer& peer) const {
@@ -153,7 +154,9 @@ Duration ProbedPeers::extra_time(Instant now, const Peer& peer) const {
 // Estimates the time to connect to a peer from its fastest round trip: loss inflates the mean, and
 // a lossy peer must not earn longer timeouts. A lone sample is ignored, as it includes a handshake.
 Duration ProbedPeers::handshake_with(const Peer& peer) const {
-    return handshake_at(peer.round_trips.count() > 1 ? peer.fastest : Duration::zero(), timing_) +
+    return handshake_at(
+               peer.latency.round_trips.count() > 1 ? peer.latency.fastest : Duration::zero(),
+               timing_) +
            timeouts_.handshake_allowance;
 }
 
@@ -168,10 +171,10 @@ Duration ProbedPeers::slowest_handshake() const {
 // How long a new connection to the peer takes until its first ack. The usual ack timeout is too
 // short for a distant peer, because it follows the median of all peers, most of which may be near.
 Duration ProbedPeers::handshake_time(const Peer& peer) const {
-    if (peer.is_newcomer) {  // The peer may be the first member of a distant site.
+    if (peer.connection.is_first) {  // The peer may be the first member of a distant site.
         return timing_.handshake_max + 2 * timeouts_.handshake_allowance;
     }
-    return (peer.round_trips.count() > 1 ? handshake_with(peer) : slowest_handshake()) +
+    return (peer.latency.round_trips.count() > 1 ? handshake_with(peer) : slowest_handshake()) +
            timeouts_.handshake_allowance;
 }
 
@@ -188,14 +191,15 @@ Duration ProbedPeers::link_timeout(MemberId member) const {
         return timing_.silence_max;
     }
     const Duration usual = required_silence(Duration::zero(), timing_.silence_max,
-                                            kPhiThresholdDefault, peer->round_trips);
+                                            kPhiThresholdDefault, peer->latency.round_trips);
     // The link timeout trusts even a peer's first round trip, which a handshake inflates. Too long
     // a timeout only delays the report of a broken link, never the detection of a death.
-    const Duration distance = peer->round_trips.count() > 0 ? peer->fastest : Duration::zero();
+    const Duration distance =
+        peer->latency.round_trips.count() > 0 ? peer->latency.fastest : Duration::zero();
     const Duration opening = std::max(first_ack_limit(*peer), handshake_at(distance, timing_));
     // Under load, TCP's backoff stalls working links for seconds. Reports of them to all members
     // would be most of the cluster's traffic.
-    return std::clamp(std::max(opening * (peer->is_connected ? 2 : 4), usual),
+    return std::clamp(std::max(opening * (peer->connection.is_proven ? 2 : 4), usual),
                       timeouts_.link_timeout_min, timing_.silence_ceiling);
 }
 
@@ -203,8 +207,8 @@ Duration ProbedPeers::link_timeout(MemberId member) const {
 // Otherwise all peers that owe an ack have exited, which is no sign of a partition.
 bool ProbedPeers::is_any_peer_silent(Instant now) const {
     return std::any_of(peers_.begin(), peers_.end(), [&](const Peer& peer) {
-        const bool owes_ack = !peer.pings.empty() || peer.unheard_since != kNever;
-        return now < peer.excused_at || (owes_ack && !is_refused(now, peer));
+        const bool owes_ack = peer.silence || peer.traffic.unheard_since;
+        return now < peer.excused_until || (owes_ack && !is_refused(now, peer));
     });
 }
 
@@ -212,15 +216,17 @@ bool ProbedPeers::may_be_partitioned(Instant now, MemberId member) const {
     // An observer repeats pings only to its subjects. So any other peer's silence counts only if
     // this member has pinged that peer within `silence_max`.
     const Peer* peer = find(member);
-    if (peer == nullptr || (!peer->is_subject && peer->pinged_at < now - timing_.silence_max)) {
+    if (peer == nullptr ||
+        (!peer->is_subject() && peer->traffic.pinged_at < now - timing_.silence_max)) {
         return false;
     }
-    const Duration handshake = peer->is_connected ? Duration::zero() : handshake_time(*peer);
-    return running_time(now, peer->unheard_since) >=
+    const Duration handshake =
+        peer->connection.is_proven ? Duration::zero() : handshake_time(*peer);
+    return running_time(now, peer->traffic.unheard_since) >=
            std::max(timeouts_.partition_silence, 2 * handshake);
 }
 
-// The silence that `purpose` needs, in this member's running time.
+// The silence that `purpose` needs, in this member's running time. Requires a silence.
 Duration ProbedPeers::silence_for(Instant now, const Peer& peer, EvidenceFor purpose) const {
     const Duration extra = purpose == EvidenceFor::Death && !is_refused(now, peer)
                                ? extra_time(now, peer)
@@ -228,12 +234,13 @@ Duration ProbedPeers::silence_for(Instant now, const Peer& peer, EvidenceFor pur
     const Duration depth = usual_silence(peer) + extra;
     // If a ping had to open a connection, the time that the handshake needs beyond the usual ack
     // timeout doesn't count as silence. The observer would otherwise accuse healthy distant peers.
-    const Duration handshake =
-        peer.began_unconnected ? first_ack_limit(peer) - timeouts_.ack_limit : Duration::zero();
+    const Duration handshake = peer.silence->began_unconnected
+                                   ? first_ack_limit(peer) - timeouts_.ack_limit
+                                   : Duration::zero();
     // This member's own stalls postpone the verdict, but not beyond `silence_ceiling`, or a member
     // that always stalls would find no death. In any case it must have run for the base silence.
     const auto part = [purpose](Duration whole) { return share_for(purpose, whole); };
-    const Duration stalled = stalls_.since(peer.silent_since());
+    const Duration stalled = stalls_.since(peer.silence->since());
     return std::max(std::min(handshake + part(depth), part(timing_.silence_ceiling) - stalled),
                     part(timing_.silence_min));
 }
@@ -242,14 +249,14 @@ double ProbedPeers::phi_of(Instant now, const Peer& peer) const {
     const Duration elapsed = silence(now, peer);
     return elapsed == Duration::zero()
                ? 0.0
-               : bounded_phi(elapsed, peer.round_trips.mean(),
+               : bounded_phi(elapsed, peer.latency.round_trips.mean(),
                              silence_for(now, peer, EvidenceFor::Death), timing_.phi_threshold);
 }
 
 RequiredSilence ProbedPeers::required_of(Instant now, MemberId member) const {
     const Duration steady = at_threshold(timing_, timeouts_.silence);
     const Peer* const peer = find(member);
-    if (peer == nullptr || !peer->is_subject) {
+    if (peer == nullptr || !peer->is_subject()) {
         return {steady};
     }
     // The time for a stalled process is left out: it ends with the silence, and every peer gets it.
@@ -264,7 +271,7 @@ RequiredSilence ProbedPeers::required_of(Instant now, MemberId member) const {
 }
 
 Instant ProbedPeers::evidence_at(Instant now, const Peer& peer, EvidenceFor purpose) const {
-    if (peer.pings.empty()) {
+    if (!peer.silence) {
         return kNever;
     }
     // However long a peer has been silent, the observer waits between suspecting it and accusing it
@@ -272,11 +279,12 @@ Instant ProbedPeers::evidence_at(Instant now, const Peer& peer, EvidenceFor purp
     // refused connections, below, can shorten that wait.
     const Duration for_helpers =
         purpose == EvidenceFor::Accusation ? timing_.probe_timeout_min : timeout(peer);
-    const Duration wait = stalls_.since(peer.silent_since()) + silence_for(now, peer, purpose);
+    const Duration wait = stalls_.since(peer.silence->since()) + silence_for(now, peer, purpose);
     const Instant silent =
-        std::max(peer.silent_since() + wait, peer.suspicion->opened_at + for_helpers);
+        std::max(peer.silence->since() + wait, peer.suspicion->opened_at + for_helpers);
     return is_refused(now, peer)
-               ? std::min(silent, peer.refused_since + share_for(purpose, peer.refused_for))
+               ? std::min(silent,
+                          peer.refusals->since + share_for(purpose, peer.refusals->fatal_length))
                : silent;
 }
 
@@ -306,8 +314,8 @@ std::size_t ProbedPeers::accuser_quorum(Instant now,
     // answered all pings counts as reachable even if its last ack is old, because pings are rare.
     const auto reached = std::count_if(peers_.begin(), peers_.end(), [&](const Peer& peer) {
         return peer.member != accused.member &&
-               (peer.answered_at >= now - timing_.reachable_window ||
-                (peer.is_subject && peer.pings.empty() && peer.answered_at != Instant::min()));
+               (peer.traffic.answered_at >= now - timing_.reachable_window ||
+                (peer.is_subject() && !peer.silence && peer.traffic.answered_at));
     });
     const std::uint32_t majority = (peer_count + 1) / 2 + 1;
     const std::int64_t quorum =

@@ -14,7 +14,7 @@ double Detection::phi_of(Instant now, Row member) const {
     // silence decides nothing, and would give a healthy peer an ever higher phi.
     const ProbedPeers& peers = detector_.peers();
     const bool is_unknown =
-        !peer->is_subject && !peer->suspicion && peers.silence(now, *peer) > peers.timeout(*peer);
+        !peer->is_subject() && !peer->suspicion && peers.silence(now, *peer) > peers.timeout(*peer);
     return is_unknown ? kUnknownPhi : peers.phi_of(now, *peer);
 }
 
@@ -26,9 +26,9 @@ std::optional<Observation> Detection::observation(Instant now, Row member) const
     Observation seen;
     seen.phi = phi_of(now, member);
     seen.required = required_of(now, member);
-    seen.answers = peer->round_trips.count();
+    seen.answers = peer->latency.round_trips.count();
     if (seen.answers > 0) {
-        seen.round_trip = peer->round_trips.smoothed();
+        seen.round_trip = peer->latency.round_trips.smoothed();
     }
     return seen;
 }

@@ -49,7 +49,7 @@ std::optional<Duration> RestartGrace::left(Row member) const {
 
 bool RestartGrace::is_excused(Row member) const {
     const ProbedPeer* const peer = detector_.peers().find(member);
-    return peer != nullptr && core_.now < peer->excused_at;
+    return peer != nullptr && core_.now < peer->excused_until;
 }
 
 void RestartGrace::excuse(Row member) {

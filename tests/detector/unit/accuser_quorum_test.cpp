@@ -16,9 +16,9 @@ std::size_t accusers_needed_among(std::uint32_t members, Duration silence, Durat
     const Instant now = kStart + silence;
     ProbedPeers peers(timing_of(TimingProfile::Lan), kStart);
     for (MemberId member = 2; member < members; ++member) {
-        peers.add(member)->answered_at = now;
+        peers.add(member)->traffic.answered_at = now;
     }
-    peers.add(1)->pings = {kStart};
+    peers.add(1)->silence = ProbedPeer::Silence{{kStart}};
     peers.add_stall(now, stalled);
     return peers.accuser_quorum(now, *peers.find(1), members - 1);
 }

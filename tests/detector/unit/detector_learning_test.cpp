@@ -225,7 +225,7 @@ TEST_F(DetectorLearning, SuspectsAsSoonAsEverAfterAToleratedPause) {
 }
 
 TEST_F(DetectorLearning, MeasuresAllOtherAcksOfAPeerWithExtraTime) {
-    const auto samples = [this] { return detector.peers().find(1)->round_trips.count(); };
+    const auto samples = [this] { return detector.peers().find(1)->latency.round_trips.count(); };
     learn_a_pause_of_four_seconds();
     const auto before = samples();
 

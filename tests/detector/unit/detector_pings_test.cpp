@@ -118,7 +118,7 @@ TEST_F(DetectorPings, AreRememberedOnlyUpToSixteenAndTheOldestStay) {
     observe_until_it_fails(1);
     at(12s);
 
-    EXPECT_EQ(detector.peers().find(1)->pings.size(), 16U);
+    EXPECT_EQ(detector.peers().find(1)->silence->pings.size(), 16U);
     EXPECT_EQ(detector.silence(now, 1), 11s);
 }
 

@@ -25,26 +25,26 @@ class PeerEvidence : public testing::Test {
     ProbedPeer& peer(MemberId member) { return *peers.find_or_add(member); }
 
     ProbedPeer& subject(MemberId member) {
-        peer(member).is_subject = peer(member).is_connected = true;
+        peer(member).next_ping = kStart;
+        peer(member).connection.is_proven = true;
         return peer(member);
     }
 
     // A subject that has been silent since kStart.
     ProbedPeer& suspect(MemberId member) {
-        subject(member).pings = {kStart};
-        peer(member).suspicion = {kStart, kStart, kStart, kStart, 0, 0, {}};
+        subject(member).silence = ProbedPeer::Silence{{kStart}};
+        peer(member).suspicion.emplace(kStart);
         return peer(member);
     }
 
     void ack(Duration time, MemberId member, Duration round_trip) {
         peers.measure_ack(kStart + time, peer(member), round_trip);
-        peer(member).round_trips.add(round_trip);
-        peer(member).fastest = std::min(peer(member).fastest, round_trip);
+        peer(member).latency.round_trips.add(round_trip);
+        peer(member).latency.fastest = std::min(peer(member).latency.fastest, round_trip);
     }
 
     void refuse(Duration time, MemberId member) {
-        peer(member).refused_since = peer(member).refused_at = kStart + time;
-        peer(member).refused_for = 1s;
+        peer(member).refusals = {kStart + time, kStart + time, 1s};
     }
 
     void set_load_delay(Duration delay) {
@@ -62,10 +62,10 @@ class PeerEvidence : public testing::Test {
 };
 
 TEST_F(PeerEvidence, IsDroppedAfterThirtyIdleSecondsExceptForSubjectsAndSuspects) {
-    peer(1).pinged_at = kStart;
-    peer(2).answered_at = kStart;
+    peer(1).traffic.pinged_at = kStart;
+    peer(2).traffic.answered_at = kStart;
     subject(3);
-    suspect(4).is_subject = false;
+    suspect(4).next_ping.reset();
 
     peers.forget_idle(kStart + 30s);
     EXPECT_TRUE(peers.find(1) && peers.find(2));
@@ -94,16 +94,16 @@ TEST_F(PeerEvidence, KeepsTheFastestRoundTripForThreeMinutesAfterItWasLastSeen) 
     ack(1min, 1, 1ms);
 
     ack(4min - 1ns, 1, 300ms);
-    EXPECT_EQ(peer(1).base_round_trip, 1ms);
+    EXPECT_EQ(peer(1).latency.base->round_trip, 1ms);
     ack(4min, 1, 300ms);
-    EXPECT_EQ(peer(1).base_round_trip, 300ms);
+    EXPECT_EQ(peer(1).latency.base->round_trip, 300ms);
 }
 
 TEST_F(PeerEvidence, GivesAHandshakeSixRoundTripsAndUnderLoadTwiceTheAllowance) {
     for (const MemberId member : {1U, 1U, 2U, 2U, 3U}) {
         ack(0s, member, member == 1 ? 200ms : 10ms);
     }
-    peer(4).is_newcomer = true;
+    peer(4).connection.is_first = true;
     set_load_delay(100ms);
 
     EXPECT_EQ(peers.handshake_time(peer(1)), 300ms + 6 * 200ms + 2 * 600ms);
@@ -138,11 +138,11 @@ TEST_F(PeerEvidence, CountsARefusalForOneSecondAndAvoidsThePeerForFive) {
 }
 
 TEST_F(PeerEvidence, CallsAPeerSilentThatIsRestartingOrOwesAnAckWithoutRefusing) {
-    peer(1).excused_at = kStart;
+    peer(1).excused_until = kStart;
     EXPECT_TRUE(peers.is_any_peer_silent(kStart - 1ns));
     EXPECT_FALSE(peers.is_any_peer_silent(kStart));
 
-    peer(1).unheard_since = kStart;
+    peer(1).traffic.unheard_since = kStart;
     EXPECT_TRUE(peers.is_any_peer_silent(kStart));
     refuse(0s, 1);
     EXPECT_FALSE(peers.is_any_peer_silent(kStart));
@@ -151,9 +151,9 @@ TEST_F(PeerEvidence, CallsAPeerSilentThatIsRestartingOrOwesAnAckWithoutRefusing)
 }
 
 TEST_F(PeerEvidence, SuggestsAPartitionAfterHalfTheBaseSilenceOrTwoHandshakes) {
-    subject(1).unheard_since = kStart;
-    peer(2).unheard_since = peer(2).pinged_at = kStart;
-    peer(2).is_newcomer = true;
+    subject(1).traffic.unheard_since = kStart;
+    peer(2).traffic.unheard_since = peer(2).traffic.pinged_at = kStart;
+    peer(2).connection.is_first = true;
 
     EXPECT_FALSE(peers.may_be_partitioned(kStart + 1399ms, 1));
     EXPECT_TRUE(peers.may_be_partitioned(kStart + 1400ms, 1));
@@ -180,7 +180,7 @@ TEST_F(PeerEvidence, GivesNoExtraTimeToAPeerThatRefuses) {
 }
 
 TEST_F(PeerEvidence, NeverSufficesWithoutAnUnansweredPing) {
-    suspect(1).pings.clear();
+    suspect(1).silence.reset();
     EXPECT_EQ(peers.evidence_at(kStart, peer(1), EvidenceFor::Death), kNever);
 }
 
@@ -214,14 +214,14 @@ TEST_F(PeerEvidence, SaysHowMuchTimeASubjectHasGainedAndByWhichPause) {
 
 TEST_F(PeerEvidence, NeedsAnAccuserForEachPeerThatAnsweredLatelyAndEachSubjectThatOwesNoAck) {
     const auto quorum = [this] { return peers.accuser_quorum(kStart, peer(1), 20); };
-    suspect(1).answered_at = kStart;
-    peer(2).answered_at = kStart - 5s;
-    peer(3).answered_at = kStart - 5s - 1ns;
-    suspect(4).answered_at = kStart - 1min;
+    suspect(1).traffic.answered_at = kStart;
+    peer(2).traffic.answered_at = kStart - 5s;
+    peer(3).traffic.answered_at = kStart - 5s - 1ns;
+    suspect(4).traffic.answered_at = kStart - 1min;
     subject(5);  // It has never answered.
     EXPECT_EQ(quorum(), 2U);
 
-    subject(6).answered_at = kStart - 1min;
+    subject(6).traffic.answered_at = kStart - 1min;
     EXPECT_EQ(quorum(), 3U);
 }
 
@@ -231,7 +231,7 @@ TEST_F(PeerEvidence, LowersTheQuorumLaterForAPeerThatGetsMoreTime) {
                peers.accuser_quorum(kStart + silence, peer(member), 8) == 3;
     };
     for (const MemberId member : {7U, 8U, 9U}) {
-        subject(member).answered_at = kStart;
+        subject(member).traffic.answered_at = kStart;
     }
     suspect(1);
     suspect(2);
