@@ -129,10 +129,9 @@ void Departure::begin(Kind kind) {
                 longest = std::max(longest, time_limit_of(instance));
             }
             began_at_ = core_.now;
-            longest += kNewReplicasMax;
             keys_leave_by_ = core_.now + longest;
             systemd_.notify("EXTEND_TIMEOUT_USEC=" +
-                            std::to_string((longest + kLeaveAllowed) / 1us));
+                            std::to_string((longest + kNewReplicasMax + kLeaveAllowed) / 1us));
         }
         return;
     }

@@ -22,6 +22,9 @@ class DepartureTest : public ::testing::Test {
         game.service = "game";
         game.weight_milli = weight_milli;
         game.keys = keys;
+        if (is_guarded) {
+            game.tags = {{"memberd.history", "1"}};
+        }
         handoffs.on_instance_changed(game);
         ASSERT_TRUE(rig.core.engine.put_service(rig.core.now, game, rig.core.out));
         departure.advance();
@@ -29,6 +32,7 @@ class DepartureTest : public ::testing::Test {
 
     [[nodiscard]] MemberState state() const { return rig.core.engine.self().claim.state; }
 
+    bool is_guarded = false;
     tests::CoreRig rig;
     HandoffProgress handoffs{rig.core};
     ServiceNotifier systemd;
@@ -85,6 +89,26 @@ TEST_F(DepartureTest, DoesNotWaitForEverForAProgramThatKeepsItsKeys) {
     departure.advance();
 
     EXPECT_EQ(rig.core.engine.self().claim.state, MemberState::Left);
+}
+
+TEST_F(DepartureTest, WaitsLongerForAReplicaThatHasFlushedItsKeys) {
+    is_guarded = true;
+    say({.run = 7, .ring = 1, .step = 3}, 1000);
+    departure.on_signal(SIGTERM);
+
+    say({.run = 7, .ring = 2, .step = 4}, 0);
+    EXPECT_EQ(departure.next_deadline(), rig.core.now + 6s);
+    say({.run = 7, .ring = 2, .step = 5}, 0);
+    EXPECT_EQ(departure.next_deadline(), rig.core.now + 36s);
+}
+
+TEST_F(DepartureTest, WaitsNoLongerForAReplicaThatHasNoKeys) {
+    is_guarded = true;
+    say({.run = 7, .ring = 1, .step = 1}, 0);
+    departure.on_signal(SIGTERM);
+    departure.advance();
+
+    EXPECT_EQ(departure.next_deadline(), rig.core.now + 6s);
 }
 
 TEST_F(DepartureTest, EndsAlthoughNobodyAcknowledges) {
