@@ -129,7 +129,7 @@ class SavedResults(unittest.TestCase):
             command = [sys.executable, SOURCES / "chaos/live/tradeoff", *options]
             done = subprocess.run(command, capture_output=True, text=True, check=False)
             self.assertIn("memberlist lan", picture.read_text())
-            self.assertIn("the whole machine", picture.with_name("picture-machine.svg").read_text())
+            self.assertIn("stops the machine", picture.with_name("picture-machine.svg").read_text())
         return done
 
     def test_a_round_that_has_failed_for_one_system_is_left_out_for_all(self):
