@@ -167,7 +167,7 @@ class Plan:
             yield from self.occupy(machines, 3)
 
     def backup(self) -> Fault:
-        """Stalls one agent again and again, for longer than the base silence, so that its observers give it more time."""
+        """Stalls one agent again and again, beyond the base silence, so that its observers give it more time."""
         for machine in self.idle()[-1:] * 4:
             yield from self.freeze(machine, [self.backup_pause_s])
             yield from self.occupy([machine], 8)
