@@ -20,6 +20,25 @@ std::string part_text(const NameSet& part, std::size_t all) {
                                 : fmt::format("{} of {} members", part.size(), all);
 }
 
+std::string no_answer_words(const Findings& found) {
+    if (found.is_machine_up) {
+        return "its machine answered, but its agent didn't: frozen or overloaded";
+    }
+    if (found.observers.empty()) {
+        return "it didn't answer: frozen, overloaded or partitioned";
+    }
+    if (found.observers.size() == 1) {
+        return fmt::format(
+            "{} had no answer from it, but no connection closed: one of the two was "
+            "frozen, overloaded or partitioned",
+            *found.observers.begin());
+    }
+    return fmt::format(
+        "it answered {}, but no connection closed: frozen, overloaded or partitioned",
+        found.observers.size() == 2 ? "neither member"
+                                    : fmt::format("none of {} members", found.observers.size()));
+}
+
 std::string failure_words(Cause cause, const Findings& found, bool is_new_run) {
     if (found.was_partitioned && (cause == Cause::NoAnswer || cause == Cause::Unknown)) {
         return "a network partition: it kept running, but its own pings went unanswered too";
@@ -64,23 +83,7 @@ std::string failure_words(Cause cause, const Findings& found, bool is_new_run) {
                 "partitioned or overloaded",
                 names_text(found.cut_off), found.cut_off.size() == 1 ? "was itself" : "were");
         case Cause::NoAnswer:
-            if (found.is_machine_up) {
-                return "its machine answered, but its agent didn't: frozen or overloaded";
-            }
-            if (found.observers.empty()) {
-                return "it didn't answer: frozen, overloaded or partitioned";
-            }
-            if (found.observers.size() == 1) {
-                return fmt::format(
-                    "{} had no answer from it, but no connection closed: one of the two was "
-                    "frozen, overloaded or partitioned",
-                    *found.observers.begin());
-            }
-            return fmt::format(
-                "it answered {}, but no connection closed: frozen, overloaded or partitioned",
-                found.observers.size() == 2
-                    ? "neither member"
-                    : fmt::format("none of {} members", found.observers.size()));
+            return no_answer_words(found);
     }
     return "";
 }
