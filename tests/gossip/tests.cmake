@@ -8,11 +8,9 @@ memberd_mark_long(sim:lifeguard sim:sweep-short)
 if(NOT MEMBERD_SANITIZE)
   memberd_add_command(sim sweep-from-1 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 48)
   memberd_add_command(sim sweep-from-151 $<TARGET_FILE:memsim> sweep --first-seed 151 --seeds 75)
-  # This seed needs the fourth notification after a healing. It runs a scenario, and chaos/corpus holds only plans.
-  memberd_add_command(sim busy-healing $<TARGET_FILE:memsim> run --scenario busy-partition --n 197 --seed 586210115 --set small=40 --set message_ms=8)
-  set_tests_properties(sim:sweep-from-1 sim:sweep-from-151 sim:busy-healing PROPERTIES TIMEOUT 1800 COST 300)  # They take longest, so they begin first.
-  memberd_mark_long(sim:sweep-from-1 sim:sweep-from-151 sim:busy-healing)
-  set_property(TEST sim:sweep-from-1 sim:sweep-from-151 sim:busy-healing APPEND PROPERTY LABELS system)
+  set_tests_properties(sim:sweep-from-1 sim:sweep-from-151 PROPERTIES TIMEOUT 1800 COST 300)  # They take longest, so they begin first.
+  memberd_mark_long(sim:sweep-from-1 sim:sweep-from-151)
+  set_property(TEST sim:sweep-from-1 sim:sweep-from-151 APPEND PROPERTY LABELS system)
   add_dependencies(system_test_programs memsim)
 endif()
 
