@@ -1,6 +1,6 @@
 #include "membership/local_api/json_fields.hpp"
 
-#include <cmath>
+#include "membership/local_api/forms.hpp"
 
 namespace memberd {
 
@@ -11,20 +11,14 @@ const Document& at(const Document& document, std::string_view key) {
 }
 
 std::optional<double> number_at(const Document& document, std::string_view key) {
-    const Document& value = at(document, key);
-    if (!value.is_number() || !std::isfinite(value.get<double>())) {
-        return std::nullopt;
-    }
-    return value.get<double>();
+    std::optional<double> number;
+    local::Plain::read(at(document, key), number);
+    return number;
 }
 
 std::optional<std::uint64_t> count_at(const Document& document, std::string_view key) {
-    const Document& value = at(document, key);
-    if (value.is_number_unsigned() ||
-        (value.is_number_integer() && value.get<std::int64_t>() >= 0)) {
-        return value.get<std::uint64_t>();
-    }
-    return std::nullopt;
+    std::uint64_t count = 0;
+    return local::Plain::read(at(document, key), count) ? std::optional(count) : std::nullopt;
 }
 
 bool true_at(const Document& document, std::string_view key) {
@@ -56,9 +50,9 @@ std::uint32_t uint32_at(const Document& document, std::string_view key) {
 }
 
 std::optional<std::uint32_t> milli_at(const Document& document, std::string_view key, double max) {
-    const double milli = std::round(number_at(document, key).value_or(-1.0) * 1000.0);
-    return milli >= 0.0 && milli <= max ? std::optional(static_cast<std::uint32_t>(milli))
-                                        : std::nullopt;
+    std::uint32_t milli = 0;
+    return local::Thousandths{max}.read(at(document, key), milli) ? std::optional(milli)
+                                                                  : std::nullopt;
 }
 
 }  // namespace memberd

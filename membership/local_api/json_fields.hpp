@@ -1,5 +1,6 @@
 // Reads the fields of a Document from any source. A field that is missing or has the wrong type
 // counts as absent; it is never an error. local_protocol.hpp has value_of() and text_at().
+// A document that has a struct is described once instead: see fields.hpp.
 #pragma once
 
 #include <cstdint>

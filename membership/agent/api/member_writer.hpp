@@ -2,9 +2,8 @@
 // that document, which takes ten times as long. It can leave out keys.
 #pragma once
 
-#include <cstddef>
+#include <cstdint>
 #include <string_view>
-#include <vector>
 
 #include "membership/local_protocol.hpp"
 #include "membership/member_info.hpp"
@@ -13,8 +12,6 @@ namespace memberd {
 
 class MemberWriter {
   public:
-    MemberWriter();
-
     // Leaves out a key of each member, such as "tags", or of each instance, such as
     // "services.tags". Returns false if there is no such key.
     bool omit(std::string_view key);
@@ -25,9 +22,9 @@ class MemberWriter {
                local::MessageBytes& bytes) const;
 
   private:
-    // The fields to write, as indexes of the tables in member_writer.cpp.
-    std::vector<std::size_t> of_member_;
-    std::vector<std::size_t> of_instance_;
+    // The omitted fields, each a local::OmittedFields.
+    std::uint64_t of_member_ = 0;
+    std::uint64_t of_instance_ = 0;
 };
 
 }  // namespace memberd

@@ -59,6 +59,31 @@ TEST(MemberWriter, WritesTheBytesOfTheMembersDocument) {
     }
 }
 
+TEST(MemberWriter, OmitsEachKeyThatAllMembersOrInstancesHave) {
+    const MemberInfo member = member_with_all_fields();
+    const Document whole = to_document(member);
+    Document rest = whole;
+    MemberWriter writer;
+    local::MessageBytes bytes;
+    for (const char* const key : {"keys", "services.keys", "services.rests", "services.", ""}) {
+        EXPECT_FALSE(writer.omit(key)) << key;
+    }
+
+    for (const auto& entry : whole["services"][1].items()) {
+        ASSERT_TRUE(writer.omit("services." + entry.key()));
+        rest["services"][0].erase(entry.key());
+        rest["services"][1].erase(entry.key());
+        writer.write(member, member, bytes);
+        EXPECT_EQ(bytes, Document::to_msgpack(rest)) << entry.key();
+    }
+    for (const auto& entry : whole.items()) {
+        ASSERT_TRUE(writer.omit(entry.key()));
+        rest.erase(entry.key());
+        writer.write(member, member, bytes);
+        EXPECT_EQ(bytes, Document::to_msgpack(rest)) << entry.key();
+    }
+}
+
 TEST(MsgpackTree, HasTheValuesAndTypesOfEachForm) {
     Document all{true,
                  false,

@@ -13,6 +13,7 @@
 #include "gossip/members/ring_digest.hpp"
 #include "gossip/wire/messages.hpp"
 #include "tests/support/unit/allocation_count.hpp"
+#include "tests/support/unit/filled.hpp"
 #include "tests/support/unit/wire_samples.hpp"
 
 namespace memberd {
@@ -44,6 +45,14 @@ TEST(Metadata, IsReadAsItWasWritten) {
         EXPECT_EQ(encoded(*metadata), sample.bytes) << sample.name;
     }
     EXPECT_EQ(decode_metadata(encoded(sample_metadata())), sample_metadata());
+}
+
+TEST(Metadata, EveryFieldOfTheStructIsEncoded) {
+    auto metadata = tests::filled<Metadata>();
+    metadata.endpoint = sample_metadata().endpoint;
+    metadata.machine_boot |= std::uint64_t{1} << 63U;
+
+    EXPECT_EQ(decode_metadata(encoded(metadata)), metadata);
 }
 
 TEST(Metadata, TheIdOfTheKeyIsFoundAfterElementsOfLaterVersions) {
