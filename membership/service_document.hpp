@@ -15,10 +15,6 @@ Document to_document(const ServiceInstance& instance,
                      std::string_view member,
                      std::string_view address);
 
-Document to_document(const KeyReport& keys);
-// The handoff state in the field `keys`. All numbers are 0 if that field is missing.
-KeyReport key_report_in(const Document& document);
-
 // Returns nothing if the map is not a valid instance.
 std::optional<ServiceInstance> instance_from_document(const Document& document);
 

@@ -16,7 +16,9 @@
 //     sparse     the default             the default                     under a condition
 //     derived    not read                not read                        always, from a function
 //
-// The last argument is the value's form (forms.hpp), unless that is Plain.
+// The last argument is the value's form (forms.hpp), unless that is Plain. Describe a
+// std::optional under `if (field.enter(part, is_expected))`: the writer goes by whether the struct
+// has that part, and the reader creates the part if it is expected.
 #pragma once
 
 #include <concepts>
@@ -64,6 +66,8 @@ class FieldWriter {
 
     void derived(std::string_view key, const auto& compute) { required(key, compute, Computed()); }
 
+    bool enter(const auto& part, bool /*is_expected*/) { return part.has_value(); }
+
   private:
     struct Computed {
         static void write(const auto& compute, auto& out) { Plain::write(compute(), out); }
@@ -108,6 +112,13 @@ class FieldReader {
     }
 
     void derived(std::string_view /*key*/, const auto& /*compute*/) {}
+
+    bool enter(auto& part, bool is_expected) {
+        if (is_expected) {
+            part.emplace();
+        }
+        return is_expected;
+    }
 
     // Call this last.
     [[nodiscard]] Status status() const;

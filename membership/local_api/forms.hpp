@@ -4,7 +4,9 @@
 // returns false if the document has no value of this form.
 #pragma once
 
+#include <algorithm>
 #include <concepts>
+#include <cstddef>
 #include <cstdint>
 #include <initializer_list>
 #include <optional>
@@ -81,25 +83,55 @@ struct OneOf {
     }
 };
 
-// A map of texts, from a std::map or a vector of pairs.
-struct TextMap {
+// From a std::map, or a vector of pairs.
+template <typename Form>
+struct MapOf {
     static void write(const auto& entries, auto& out) {
         out.map(entries.size());
-        for (const auto& [key, text] : entries) {
+        for (const auto& [key, value] : entries) {
             out.text(key);
-            out.text(text);
+            Form().write(value, out);
         }
     }
 
-    static bool read(const Document& value, auto& entries) {
-        if (!value.is_object()) {
+    static bool read(const Document& map, auto& entries) {
+        if (!map.is_object()) {
             return false;
         }
-        for (const auto& [key, text] : value.get_ref<const Document::object_t&>()) {
-            if (!text.is_string()) {
+        for (const auto& entry : map.get_ref<const Document::object_t&>()) {
+            const auto added = entries.insert(entries.end(), {entry.first, {}});
+            if (!Form().read(entry.second, added->second)) {
                 return false;
             }
-            entries.insert(entries.end(), {key, *text.template get_ptr<const std::string*>()});
+        }
+        return true;
+    }
+};
+
+template <typename Form>
+struct ArrayOf {
+    static void write(const auto& elements, auto& out) {
+        out.array(elements.size());
+        for (const auto& element : elements) {
+            Form().write(element, out);
+        }
+    }
+
+    static bool read(const Document& array, auto& elements) {
+        return array.is_array() &&
+               std::all_of(array.begin(), array.end(), [&](const Document& each) {
+                   return Form().read(each, elements.emplace_back());
+               });
+    }
+};
+
+// An array of texts, from a vector or a set. The reader skips other elements.
+struct Texts : ArrayOf<Plain> {
+    static bool read(const Document& array, auto& texts) {
+        for (std::size_t i = 0; array.is_array() && i < array.size(); ++i) {
+            if (array[i].is_string()) {
+                texts.insert(texts.end(), array[i].get_ref<const std::string&>());
+            }
         }
         return true;
     }

@@ -93,7 +93,7 @@ void visit_fields(Is<ServiceInstance> auto& instance, auto& field, Is<OfferedBy>
     field.required("hold_s", instance.hold_ms, Thousandths{4e9});
     field.lenient("reason", instance.reason);
     field.lenient("problem", instance.problem);
-    field.required("tags", instance.tags, TextMap());
+    field.required("tags", instance.tags, MapOf<Plain>());
     field.lenient("request_weight", instance, RequestWeight());
     field.sparse("keys", instance.keys, instance.keys.run != 0, Described());
     field.sparse("rests", member.has_ejected, member.has_ejected);
@@ -143,7 +143,7 @@ void visit_fields(Is<MemberInfo> auto& member,
     field.required("zone", member.zone);
     field.required("weight", member.weight_milli, kWeightForm);
     field.optional("set_weight", member, SetWeight());
-    field.required("tags", member.tags, TextMap());
+    field.required("tags", member.tags, MapOf<Plain>());
     field.required("health", member.health, Healths());
     field.optional("services", member, instances);
     field.optional("cause", member.cause);

@@ -2,20 +2,9 @@
 
 #include <algorithm>
 
-#include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/member_fields.hpp"
 
 namespace memberd {
-
-Document to_document(const KeyReport& keys) {
-    return local::document_of(keys);
-}
-
-KeyReport key_report_in(const Document& document) {
-    KeyReport keys;
-    local::Described::read(at(document, "keys"), keys);
-    return keys;
-}
 
 std::string service_address(std::string_view member_address, std::uint16_t port) {
     if (port == 0) {

@@ -1,95 +1,16 @@
 #include "membership/view.hpp"
 
-#include <array>
 #include <utility>
 
+#include "membership/local_api/event_fields.hpp"
 #include "membership/local_api/json_fields.hpp"
-#include "membership/service_document.hpp"
 #include "membership/view/member_lookup.hpp"
 
 namespace memberd {
 namespace {
 
-constexpr std::array kTypes{EventType::Alive,    EventType::Suspect, EventType::Dead,
-                            EventType::Left,     EventType::Updated, EventType::Forgotten,
-                            EventType::Ring,     EventType::Service, EventType::Link,
-                            EventType::Majority, EventType::Problem, EventType::Keys,
-                            EventType::Silence};
-
 Error bad(std::string text) {
     return Error{ErrorCode::BadInput, std::move(text)};
-}
-
-Document moved_document(const std::vector<MovedRange>& moved) {
-    Document ranges = Document::array();
-    for (const MovedRange& range : moved) {
-        ranges.push_back(Document{{"start", hex16(range.start)},
-                                  {"end", hex16(range.end)},
-                                  {"from", range.from},
-                                  {"to", range.to}});
-    }
-    return ranges;
-}
-
-bool read_moved(const Document& document, std::vector<MovedRange>& moved) {
-    const Document* ranges = value_of(document, "moved");
-    if (ranges == nullptr || !ranges->is_array()) {
-        return false;
-    }
-    for (const Document& range : *ranges) {
-        if (!range.is_object()) {
-            return false;
-        }
-        const auto start = parse_hex16(text_at(range, "start"));
-        const auto end = parse_hex16(text_at(range, "end"));
-        if (!start || !end) {
-            return false;
-        }
-        moved.push_back(MovedRange{*start, *end, text_at(range, "from"), text_at(range, "to")});
-    }
-    return true;
-}
-
-Document problem_document(const Problem& problem) {
-    return Document{{"kind", to_string(problem.kind)}, {"text", problem.text}};
-}
-
-Problem read_problem(const Document& document) {
-    return {parse_problem_kind(text_at(document, "kind")), text_at(document, "text")};
-}
-
-Document silence_document(const Silence& silence) {
-    return Document{{"seeds", silence.seeds},
-                    {"seeks_cluster", silence.seeks_cluster},
-                    {"members", silence.members}};
-}
-
-std::vector<std::string> texts_in_list(const Document* list) {
-    std::vector<std::string> texts;
-    for (std::size_t i = 0; list != nullptr && list->is_array() && i < list->size(); ++i) {
-        if (const Document& text = (*list)[i]; text.is_string()) {
-            texts.push_back(text.get<std::string>());
-        }
-    }
-    return texts;
-}
-
-// Reads the key `silence` of an event or a snapshot.
-Silence read_silence(const Document& parent) {
-    const Document* const document = value_of(parent, "silence");
-    if (document == nullptr) {
-        return {};
-    }
-    Silence silence{texts_in_list(value_of(*document, "seeds")),
-                    true_at(*document, "seeks_cluster")};
-    if (const Document* const members = value_of(*document, "members");
-        members != nullptr && members->is_object()) {
-        for (auto member = members->begin(); member != members->end(); ++member) {
-            const std::vector<std::string> services = texts_in_list(&member.value());
-            silence.members[member.key()].insert(services.begin(), services.end());
-        }
-    }
-    return silence;
 }
 
 void apply_silence(const Silence& change, Silence& silence) {
@@ -102,42 +23,6 @@ void apply_silence(const Silence& change, Silence& silence) {
             silence.members[name] = services;
         }
     }
-}
-
-bool read_service_change(const Document& document, Event& event) {
-    const std::string text = text_at(document, "change");
-    for (const ServiceChange change :
-         {ServiceChange::Started, ServiceChange::Changed, ServiceChange::Ended}) {
-        if (text == to_string(change)) {
-            event.service_change = change;
-            const Document* instance = value_of(document, "instance");
-            event.instance = instance == nullptr ? std::nullopt : instance_from_document(*instance);
-            return event.instance.has_value();
-        }
-    }
-    return false;
-}
-
-Status read_ring(const Document& document, Event& event) {
-    event.ring_digest = text_at(document, "digest");
-    const auto part = count_at(document, "part");
-    const auto parts = count_at(document, "parts");
-    const Document* truncated = value_of(document, "truncated");
-    if (!parse_hex16(event.ring_digest) || !part || !parts || truncated == nullptr ||
-        !truncated->is_boolean() || !read_moved(document, event.moved)) {
-        return bad("a ring event without a valid digest, moved, part, parts or truncated");
-    }
-    event.part = static_cast<std::uint32_t>(*part);
-    event.parts = static_cast<std::uint32_t>(*parts);
-    event.truncated = truncated->get<bool>();
-    event.evens_shares = true_at(document, "evens_shares");
-    return Status();
-}
-
-// True for the events that must have a member or a ring.
-bool has_body(EventType type) {
-    return type != EventType::Other && type != EventType::Majority && type != EventType::Problem &&
-           type != EventType::Keys && type != EventType::Silence;
 }
 
 }  // namespace
@@ -207,99 +92,20 @@ EventType event_type(MemberState state) {
 }
 
 Document to_document(const Event& event) {
-    Document document{{"seq", event.seq}, {"time", event.time}, {"type", to_string(event.type)}};
-    if (event.member) {
-        // A map copies all its values when it grows, and the member is large.
-        document.get_ref<Document::object_t&>().reserve(document.size() + 3);
-        document["member"] = to_document(*event.member);
-    }
-    if (event.type == EventType::Majority) {
-        document["state"] = to_string(event.majority);
-    }
-    if (event.type == EventType::Problem) {
-        document.update(problem_document(event.problem));
-    }
-    if (event.type == EventType::Ring) {
-        document["digest"] = event.ring_digest;
-        document["moved"] = moved_document(event.moved);
-        document["part"] = event.part;
-        document["parts"] = event.parts;
-        document["truncated"] = event.truncated;
-        document["evens_shares"] = event.evens_shares;
-    }
-    if (event.type == EventType::Service) {
-        document["instance"] = to_document(*event.member, *event.instance);
-        document["change"] = to_string(event.service_change);
-    }
-    if (event.type == EventType::Link) {
-        document["state"] = to_string(event.link);
-    }
-    if (event.type == EventType::Keys) {
-        document["name"] = event.keeper;
-        document["keys"] = to_document(event.keys);
-    }
-    if (event.type == EventType::Silence) {
-        document["silence"] = silence_document(event.silence);
-    }
-    return document;
+    return local::document_of(event);
 }
 
 Result<Event> event_from_document(const Document& document) {
-    if (!document.is_object()) {
-        return bad("an event is a map");
-    }
     Event event;
-    const auto seq = count_at(document, "seq");
-    const std::string type = text_at(document, "type");
-    event.time = text_at(document, "time");
-    if (!seq || type.empty() || event.time.empty()) {
-        return bad("an event without seq, time or type");
+    local::FieldReader reader(document);
+    local::visit_head(event, reader);
+    if (event.type == EventType::Link &&
+        !local::LinkConditions::read(at(document, "state"), event.link)) {
+        event.type = EventType::Other;  // a state that only a later version knows
     }
-    event.seq = *seq;
-    for (const EventType known : kTypes) {
-        if (type == to_string(known)) {
-            event.type = known;
-        }
-    }
-    if (event.type == EventType::Link) {
-        const std::string state = text_at(document, "state");
-        event.link = state == to_string(LinkCondition::Mended) ? LinkCondition::Mended
-                                                               : LinkCondition::Broken;
-        if (state != to_string(event.link)) {
-            event.type = EventType::Other;  // a state that only a later version knows
-        }
-    }
-    if (event.type == EventType::Majority) {
-        event.majority = parse_majority(text_at(document, "state"));
-    }
-    if (event.type == EventType::Problem) {
-        event.problem = read_problem(document);
-    }
-    if (event.type == EventType::Keys) {
-        event.keeper = text_at(document, "name");
-        event.keys = key_report_in(document);
-    }
-    event.silence = read_silence(document);
-    if (!has_body(event.type)) {
-        return event;
-    }
-    if (event.type == EventType::Ring) {
-        if (const Status status = read_ring(document, event); !status) {
-            return status.error();
-        }
-        return event;
-    }
-    const Document* member = value_of(document, "member");
-    if (member == nullptr) {
-        return bad("an event of a member without the member");
-    }
-    Result<MemberInfo> info = member_from_document(*member);
-    if (!info) {
-        return info.error();
-    }
-    event.member = *std::move(info);
-    if (event.type == EventType::Service && !read_service_change(document, event)) {
-        return bad("a service event without a valid instance or change");
+    local::visit_body(event, reader);
+    if (const Status read = reader.status(); !read) {
+        return read.error();
     }
     return event;
 }
@@ -380,8 +186,8 @@ Document to_snapshot(const View& view) {
                     {"ring_digest", view.ring_digest()},
                     {"agent", view.agent()},
                     {"majority", to_string(view.majority())},
-                    {"problem", problem_document(view.problem())},
-                    {"silence", silence_document(view.silence())},
+                    {"problem", local::document_of(view.problem())},
+                    {"silence", local::document_of(view.silence())},
                     {"members", std::move(members)}};
 }
 
@@ -406,11 +212,13 @@ Result<View> view_from_snapshot(const Document& document) {
     }
     View view(*epoch, *seq, text_at(document, "ring_digest"), std::move(members));
     view.set_agent(text_at(document, "agent"));
-    view.set_silence(read_silence(document));
     view.set_majority(parse_majority(text_at(document, "majority")));
-    if (const Document* problem = value_of(document, "problem"); problem != nullptr) {
-        view.set_problem(read_problem(*problem));
-    }
+    Problem problem;
+    local::Described::read(at(document, "problem"), problem);
+    view.set_problem(std::move(problem));
+    Silence silence;
+    local::Described::read(at(document, "silence"), silence);
+    view.set_silence(std::move(silence));
     return view;
 }
 

@@ -1,5 +1,5 @@
 // Encodes a member as MessagePack, with the same bytes as its to_document() has, but without making
-// that document, which takes ten times as long. It can leave out keys.
+// that document, which takes several times as long. It can leave out keys.
 #pragma once
 
 #include <cstdint>

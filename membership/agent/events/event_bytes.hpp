@@ -9,8 +9,8 @@
 
 namespace memberd {
 
-// Returns the same bytes as local::encode_event() for to_document(event). A ring event can list
-// 1,000 ranges. Building a document for each takes about 20 times as long as writing its bytes.
+// Returns the same bytes as local::encode_event() for to_document(event), without making that
+// document, which takes several times as long.
 local::MessageBytes event_bytes(std::uint64_t epoch, const Event& event);
 
 }  // namespace memberd

@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include "tests/support/unit/filled.hpp"
+
 namespace memberd {
 namespace {
 
@@ -35,6 +37,35 @@ TEST(EventBytes, AreTheSameAsThoseOfADocument) {
     event.type = EventType::Alive;
     event.member = MemberInfo{};
     EXPECT_EQ(event_bytes(5, event), usual_bytes(5, event));
+}
+
+TEST(EventBytes, OfEachTypeAreThoseOfADocumentThatIsReadBack) {
+    auto event = tests::filled<Event>();
+    event.ring_digest = hex16(1);
+    for (std::uint8_t type = 0; !to_string(EventType{type}).empty(); ++type) {
+        event.type = EventType{type};
+        SCOPED_TRACE(to_string(event.type));
+        EXPECT_EQ(event_bytes(5, event), usual_bytes(5, event));
+
+        // The reader drops the member of a type that has none.
+        const Result<Event> read = event_from_document(to_document(event));
+        ASSERT_TRUE(read) << read.error().text;
+        Event expected = event;
+        expected.member = read->member ? event.member : std::nullopt;
+        EXPECT_EQ(to_document(*read).dump(), to_document(expected).dump());
+    }
+}
+
+TEST(EventBytes, AreReadableThoughATextIsNotUtf8) {
+    Event event;
+    event.time = "2026-01-02T03:04:05.000006Z";
+    event.type = EventType::Problem;
+    event.problem = {ProblemKind::Doubt, "/var/\xff"};
+
+    const auto publication = local::decode_publication(event_bytes(5, event));
+
+    ASSERT_TRUE(publication);
+    EXPECT_EQ(text_at(publication->event, "text"), "/var/\uFFFD");
 }
 
 }  // namespace
