@@ -309,7 +309,7 @@ int run_members(Session& session) {
     const Document status = at(members->rest(), "status");
     const int code = session.print({}, members_text(*members, session.options(), os_wall_time(),
                                                     session.console().look(), status, *versions));
-    if (session.options().members.is_called_status && !array_at(status, "faults").empty()) {
+    if (session.options().members.is_called_status && !read_status(status).faults.empty()) {
         session.console().print_error(
             "memberctl: `status` exits with 0 despite faults; a monitor should run `memberctl` "
             "alone.");

@@ -249,10 +249,10 @@ void add_own_wait(const std::string& service, const std::string& member, Documen
 
 // Why the service has no instance, if the agents know: ": its unit has failed on ash", for example.
 std::string cause_of_absence(const std::string& service, const Document& status) {
-    for (const Document& fault : array_at(status, "faults")) {
-        const std::string title = text_at(fault, "title");
-        const std::string text = text_at(fault, "text");
-        if (text_at(fault, "service") == service && text.starts_with(title + ": ")) {
+    for (const Fault& fault : read_status(status).faults) {
+        const std::string& title = fault.title;
+        const std::string& text = fault.text;
+        if (fault.service == service && text.starts_with(title + ": ")) {
             return text.substr(title.size(), text.find_last_not_of('.') + 1 - title.size());
         }
     }

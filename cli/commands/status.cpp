@@ -19,49 +19,45 @@ namespace {
 
 constexpr std::size_t kFaultsShown = 6;
 constexpr std::size_t kPlacesShown = 8;
-constexpr std::uint64_t kUnserved = 2;
 constexpr int kCannotTell = 3;
 constexpr const char* kInstalledDir = "/run/memberd";
 constexpr const char* kOwnView = "In this machine's own view, which other members may not share:";
 
-std::string faults_text(const Document& faults, const Look& look) {
+std::string faults_text(const std::vector<Fault>& faults, const Look& look) {
     std::string text;
     std::size_t count = 0;
-    for (const Document& fault : faults) {
+    for (const Fault& fault : faults) {
         if (++count > kFaultsShown) {
             return text +
                    fmt::format("And {} more: memberctl --json\n", faults.size() - kFaultsShown);
         }
-        const bool is_bad = count_at(fault, "level").value_or(0) >= kUnserved;
-        text += styled(wrapped(printable(text_at(fault, "text")), 0, look.columns),
-                       is_bad ? Style::Bad : Style::Warning, look) +
-                "\n    " + printable(text_at(fault, "next")) + '\n';
+        text += styled(wrapped(printable(fault.text), 0, look.columns),
+                       fault.level >= FaultLevel::Unserved ? Style::Bad : Style::Warning, look) +
+                "\n    " + printable(fault.next) + '\n';
     }
     return text;
 }
 
 // "ash birch, then cedar", "nobody", "ash elm (draining)"
-std::string places_text(const Document& service) {
+std::string places_text(const ListedService& service) {
     std::string text;
     std::size_t left = kPlacesShown;
-    std::vector<std::string> runs = texts_of(array_at(service, "runs"));
-    std::vector<std::string> unhealthy = texts_of(array_at(service, "unhealthy"));
+    std::vector<std::string> runs = service.runs;
+    std::vector<std::string> unhealthy = service.unhealthy;
     std::set<std::string> impaired;
-    for (const Document& partly : array_at(service, "partly_unhealthy")) {
-        const std::string member = text_at(partly, "member");
-        const std::uint64_t ready = count_at(partly, "ready").value_or(0);
+    for (const auto& [member, ready_count, unhealthy_count] : service.partly_unhealthy) {
         std::erase(unhealthy, member);
-        const std::string place = fmt::format("{} ({} of {} ready)", member, ready,
-                                              ready + count_at(partly, "unhealthy").value_or(0));
+        const std::string place =
+            fmt::format("{} ({} of {} ready)", member, ready_count, ready_count + unhealthy_count);
         std::replace(runs.begin(), runs.end(), member, place);
         impaired.insert(place);
     }
     std::vector<std::pair<std::vector<std::string>, std::string_view>> groups{
         {runs, ""},
-        {texts_of(array_at(service, "starts")), " (starting)"},
-        {texts_of(array_at(service, "drains")), " (draining)"},
+        {service.starts, " (starting)"},
+        {service.drains, " (draining)"},
         {unhealthy, " (unhealthy)"},
-        {texts_of(array_at(service, "unreachable")), " (unreachable)"}};
+        {service.unreachable, " (unreachable)"}};
     std::size_t count = 0;
     for (const auto& group : groups) {
         count += group.first.size();
@@ -82,21 +78,19 @@ std::string places_text(const Document& service) {
                                 state.empty() && shown == 0 ? " (ready)" : state);
         }
     }
-    const bool is_served = !runs.empty();
-    const std::vector<std::string> waits = texts_of(array_at(service, "waits"));
-    return text.empty() ? at(service, "switched_off") == true ? "switched off" : "nobody"
-           : !is_served || waits.empty() ? text
-                                         : text + ", then " + few_of(waits);
+    return text.empty() ? service.is_switched_off ? "switched off" : "nobody"
+           : runs.empty() || service.waits.empty() ? text
+                                                   : text + ", then " + few_of(service.waits);
 }
 
-std::string service_lines(const Document& services, const Look& look) {
+std::string service_lines(const std::vector<ListedService>& services, const Look& look) {
     std::size_t widest = 0;
     for (std::size_t i = 0; i < std::min(services.size(), kServicesShown); ++i) {
-        widest = std::max(widest, width(printable(text_at(services[i], "service"))));
+        widest = std::max(widest, width(printable(services[i].service)));
     }
     std::string text;
     for (std::size_t i = 0; i < std::min(services.size(), kServicesShown); ++i) {
-        const std::string name = printable(text_at(services[i], "service"));
+        const std::string name = printable(services[i].service);
         text += name + std::string(widest + 2 - width(name), ' ') +
                 wrapped(printable(places_text(services[i])), widest + 2, look.columns) + '\n';
     }
@@ -143,27 +137,29 @@ Document without_agent(const Error& error, const std::string& directory) {
     return status;
 }
 
-}  // namespace
-
-std::string headline_text(const Document& status, const Look& look) {
-    const Document& faults = array_at(status, "faults");
-    std::string notes = faults.empty() ? text_at(status, "title") : "";
-    for (const std::string& note : texts_of(array_at(status, "notes"))) {
+std::string health_text(const StatusReport& status, const Look& look) {
+    std::string notes = status.faults.empty() ? status.title : "";
+    for (const std::string& note : status.notes) {
         notes += (notes.empty() ? "" : " ") + note;
     }
-    return faults_text(faults, look) +
+    return faults_text(status.faults, look) +
            (notes.empty() ? "" : wrapped(printable(notes), 0, look.columns) + '\n');
 }
 
+}  // namespace
+
+std::string headline_text(const Document& status, const Look& look) {
+    return health_text(read_status(status), look);
+}
+
 std::string status_text(const Document& status, const Look& look) {
-    const Document& services = array_at(status, "services");
-    const bool is_known = count_at(status, "exit").value_or(0) != kCannotTell;
-    const Document& own_view = array_at(status, "own_view");
-    return headline_text(status, look) +
-           (own_view.empty()
-                ? ""
-                : '\n' + wrapped(kOwnView, 0, look.columns) + '\n' + faults_text(own_view, look)) +
-           (is_known && !services.empty() ? '\n' + service_lines(services, look) : "");
+    const StatusReport report = read_status(status);
+    const bool shows_services = report.level != FaultLevel::Unknown && !report.services.empty();
+    return health_text(report, look) +
+           (report.own_view.empty() ? ""
+                                    : '\n' + wrapped(kOwnView, 0, look.columns) + '\n' +
+                                          faults_text(report.own_view, look)) +
+           (shows_services ? '\n' + service_lines(report.services, look) : "");
 }
 
 int run_status(Session& session) {

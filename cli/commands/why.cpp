@@ -21,9 +21,8 @@ using namespace std::chrono_literals;
 constexpr Duration kOthersTake = 1500ms;
 
 bool is_known_service(const Case& about, const std::string& name) {
-    const Document& services = array_at(at(about.overview, "status"), "services");
-    return std::any_of(services.begin(), services.end(),
-                       [&name](const Document& one) { return text_at(one, "service") == name; }) ||
+    const StatusReport status = read_status(at(about.overview, "status"));
+    return std::ranges::count(status.services, name, &ListedService::service) > 0 ||
            !terms_of(name, about.history).empty();
 }
 

@@ -251,10 +251,8 @@ bool may_have_lease(const ServiceCase& about,
         std::any_of(members.begin(), members.end(), competes)) {
         return true;
     }
-    const Document& faults = array_at(at(about.overview, "status"), "faults");
-    const bool has_fault = std::any_of(faults.begin(), faults.end(), [&](const Document& fault) {
-        return text_at(fault, "service") == about.service;
-    });
+    const bool has_fault = std::ranges::count(read_status(at(about.overview, "status")).faults,
+                                              about.service, &Fault::service) > 0;
     return instances_of(members, about.service).empty() &&
            ((terms.empty() && !has_fault) ||
             std::ranges::any_of(history,
@@ -351,9 +349,9 @@ std::string text_without_lease(const ServiceCase& about,
         about.service + (ready.empty()
                              ? " has no ready instance."
                              : " is ready on " + few_of({ready.begin(), ready.end()}) + '.');
-    for (const Document& fault : array_at(at(about.overview, "status"), "faults")) {
-        if (text_at(fault, "service") == about.service) {
-            words += ' ' + text_at(fault, "text");
+    for (const Fault& fault : read_status(at(about.overview, "status")).faults) {
+        if (fault.service == about.service) {
+            words += ' ' + fault.text;
         }
     }
     InstanceChanges changes;

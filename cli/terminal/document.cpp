@@ -5,6 +5,7 @@
 
 #include "detector/base/number.hpp"
 #include "membership/addons/services/consul_tags.hpp"
+#include "membership/addons/status/status_fields.hpp"
 #include "membership/config/ephemeral_tag.hpp"
 
 namespace memberd::ctl {
@@ -32,6 +33,12 @@ std::string weight_of(const Document& entry) {
     const auto set =
         number_at(entry, entry.contains("set_weight") ? "set_weight" : "request_weight");
     return announced ? weight_text(*announced == 0 ? 0 : set.value_or(*announced)) : "-";
+}
+
+StatusReport read_status(const Document& status) {
+    StatusReport report;
+    local::Described::read(status, report);
+    return report;
 }
 
 std::vector<Document> faults_with_code(const Document& status, std::string_view code) {

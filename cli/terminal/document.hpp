@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "cli/terminal/format.hpp"
+#include "membership/addons/status/status_report.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/print_json.hpp"
 
@@ -24,7 +25,10 @@ using memberd::true_at;
 
 std::optional<WallTime> time_at(const Document& document, std::string_view key);
 
-// The faults of a status document that have this code, also those of a minority's own view.
+StatusReport read_status(const Document& status);
+
+// The faults of a status document that have this code, also those of a minority's own view. They
+// stay documents, so that JSON has all that the agent has sent.
 std::vector<Document> faults_with_code(const Document& status, std::string_view code);
 
 // Formats tags: "role=store version=7". Leaves out memberd's own.

@@ -6,7 +6,6 @@
 #include <string_view>
 
 #include <fmt/format.h>
-#include <nlohmann/json.hpp>
 
 #include "detector/base/number.hpp"
 #include "membership/config/words.hpp"
@@ -250,13 +249,13 @@ void find_surplus_holders(const std::string& service,
                       .code = obstacle_kind::kSurplus});
 }
 
-Document obstacles_document(const ServiceStatuses& services) {
-    Document list = Document::array();
+std::vector<ListedObstacle> listed_obstacles(const ServiceStatuses& services) {
+    std::vector<ListedObstacle> list;
     for (const auto& [service, status] : services) {
         for (const auto* const troubles : {&status.obstacles, &status.without_store}) {
             for (const auto& [member, reason] : *troubles) {
                 if (!status.is_switched_off) {
-                    list.push_back({{"service", service}, {"member", member}, {"text", reason}});
+                    list.push_back({service, member, reason});
                 }
             }
         }

@@ -7,6 +7,7 @@
 
 #include "membership/addons/status/fault.hpp"
 #include "membership/addons/status/service_status.hpp"
+#include "membership/addons/status/status_report.hpp"
 #include "membership/addons/status/status_tags.hpp"
 
 namespace memberd {
@@ -34,7 +35,6 @@ void find_surplus_holders(const std::string& service,
                           const ServiceStatus& status,
                           std::vector<Fault>& faults);
 
-// The field `obstacles` of the status document.
-Document obstacles_document(const ServiceStatuses& services);
+std::vector<ListedObstacle> listed_obstacles(const ServiceStatuses& services);
 
 }  // namespace memberd

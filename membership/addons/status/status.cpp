@@ -20,6 +20,7 @@
 #include "membership/addons/status/partition_status.hpp"
 #include "membership/addons/status/service_status.hpp"
 #include "membership/addons/status/standby_status.hpp"
+#include "membership/addons/status/status_fields.hpp"
 #include "membership/addons/status/store_status.hpp"
 #include "membership/config/own_services.hpp"
 #include "membership/config/words.hpp"
@@ -303,56 +304,34 @@ std::string title_of(const Fault& fault) {
                                                 fault.text.size() - 1}));
 }
 
-Document to_document(const Fault& fault) {
-    Document document{{"level", static_cast<int>(fault.level)},
-                      {"title", title_of(fault)},
-                      {"text", fault.text},
-                      {"next", fault.next},
-                      {"members", fault.members}};
-    if (!fault.service.empty()) {
-        document["service"] = fault.service;
+Faults with_titles(Faults faults) {
+    for (Fault& fault : faults) {
+        fault.title = title_of(fault);
     }
-    if (!fault.since.empty()) {
-        document["since"] = fault.since;
-    }
-    if (!fault.code.empty()) {
-        document["code"] = fault.code;
-    }
-    return document;
+    return faults;
 }
 
-Document faults_document(const Faults& faults) {
-    Document list = Document::array();
-    for (const Fault& fault : faults) {
-        list.push_back(to_document(fault));
-    }
-    return list;
-}
-
-Document to_document(const std::string& service, const ServiceStatus& service_status) {
+ListedService listed_service(const std::string& service, const ServiceStatus& status) {
+    ListedService listed{.service = service,
+                         .runs = status.runs,
+                         .waits = status.waits,
+                         .drains = status.drains,
+                         .starts = status.starts,
+                         .unreachable = status.unreachable_holders,
+                         .declared = status.declared,
+                         .is_switched_off = status.is_switched_off};
     std::map<std::string, std::size_t> unhealthy_counts;
-    for (const auto& trouble : service_status.unhealthy) {
+    for (const auto& trouble : status.unhealthy) {
         ++unhealthy_counts[trouble.member];
     }
-    std::vector<std::string> unhealthy;
-    Document partly = Document::array();
     for (const auto& [member, count] : unhealthy_counts) {
-        unhealthy.push_back(member);
-        if (const auto ready = service_status.ready_counts.find(member);
-            ready != service_status.ready_counts.end()) {
-            partly.push_back({{"member", member}, {"ready", ready->second}, {"unhealthy", count}});
+        listed.unhealthy.push_back(member);
+        if (const auto ready = status.ready_counts.find(member);
+            ready != status.ready_counts.end()) {
+            listed.partly_unhealthy.push_back({member, ready->second, count});
         }
     }
-    return Document{{"service", service},
-                    {"runs", service_status.runs},
-                    {"waits", service_status.waits},
-                    {"drains", service_status.drains},
-                    {"starts", service_status.starts},
-                    {"unhealthy", unhealthy},
-                    {"partly_unhealthy", std::move(partly)},
-                    {"unreachable", service_status.unreachable_holders},
-                    {"declared", service_status.declared},
-                    {"switched_off", service_status.is_switched_off}};
+    return listed;
 }
 
 // The share of a service's instances, or of its candidates, that isn't ready.
@@ -419,7 +398,7 @@ Faults all_faults(const StatusSources& sources,
 }
 
 // Outages come first. A list that screens cut continues with the services that lack most instances.
-Document listed_services(const ClusterStatus& status, std::size_t detail) {
+std::vector<ListedService> listed_services(const ClusterStatus& status, std::size_t detail) {
     std::map<std::string, FaultLevel> levels;
     for (const Fault& fault : status.faults) {
         levels.emplace(fault.service, fault.level);
@@ -441,12 +420,13 @@ Document listed_services(const ClusterStatus& status, std::size_t detail) {
     };
     std::stable_sort(listed.begin(), listed.end(),
                      [&](const auto* a, const auto* b) { return badness(a) > badness(b); });
-    Document documents = Document::array();
+    std::vector<ListedService> services;
     for (const auto* const entry : listed) {
-        documents.push_back(documents.size() < detail ? to_document(entry->first, entry->second)
-                                                      : Document{{"service", entry->first}});
+        services.push_back(services.size() < detail
+                               ? listed_service(entry->first, entry->second)
+                               : ListedService{.service = entry->first, .has_only_name = true});
     }
-    return documents;
+    return services;
 }
 
 }  // namespace
@@ -516,32 +496,29 @@ ClusterStatus cluster_status(const StatusSources& sources) {
 }
 
 Document status_document(const StatusSources& sources, std::size_t detail) {
-    const ClusterStatus status = cluster_status(sources);
-    const Faults& faults = status.faults;
-    const auto count = static_cast<std::size_t>(
-        std::count_if(sources.members.begin(), sources.members.end(),
-                      [](const auto& entry) { return entry.second.state != MemberState::Left; }));
-    const auto live = static_cast<std::size_t>(
-        std::count_if(sources.members.begin(), sources.members.end(),
-                      [](const auto& entry) { return entry.second.is_on_ring(); }));
-    Document listed = listed_services(status, detail);
-    const std::string services =
-        listed.empty() ? "no services" : count_text(listed.size(), "service");
-    std::vector<std::string> notes = notes_of(sources, status.services);
-    if (!faults.empty()) {
-        note_connect_errors(sources, notes);
+    ClusterStatus status = cluster_status(sources);
+    StatusReport report;
+    report.level = status.level();
+    std::size_t live = 0;
+    for (const auto& [name, member] : sources.members) {
+        report.member_count += member.state == MemberState::Left ? 0 : 1;
+        live += member.is_on_ring() ? 1 : 0;
     }
-    return Document{{"exit", static_cast<int>(status.level())},
-                    {"members", count},
-                    {"title", faults.empty() ? fmt::format("All is well: {}, {}.",
-                                                           count_text(live, "member"), services)
-                                             : title_of(faults.front()) + '.'},
-                    {"notes", notes},
-                    {"absent", absent_members(sources)},
-                    {"faults", faults_document(faults)},
-                    {"own_view", faults_document(status.own_view)},
-                    {"obstacles", obstacles_document(status.services)},
-                    {"services", std::move(listed)}};
+    report.absent = absent_members(sources);
+    report.obstacles = listed_obstacles(status.services);
+    report.services = listed_services(status, detail);
+    report.faults = with_titles(std::move(status.faults));
+    report.own_view = with_titles(std::move(status.own_view));
+    report.notes = notes_of(sources, status.services);
+    if (report.faults.empty()) {
+        const std::size_t count = report.services.size();
+        report.title = fmt::format("All is well: {}, {}.", count_text(live, "member"),
+                                   count == 0 ? "no services" : count_text(count, "service"));
+    } else {
+        report.title = report.faults.front().title + '.';
+        note_connect_errors(sources, report.notes);
+    }
+    return local::document_of(report);
 }
 
 Document status_document(const Snapshot& snapshot, const Moment& now) {
