@@ -13,7 +13,7 @@
 
 #include "membership/base/abi.hpp"
 #include "membership/base/borrowed.hpp"
-#include "membership/local_protocol.hpp"
+#include "membership/publication.hpp"
 #include "membership/view.hpp"
 
 namespace memberd {
@@ -41,7 +41,7 @@ class Follow {
     [[nodiscard]] const View& view() const MEMBERD_BORROWED { return view_; }
 
     // Both append the resulting changes to `batch`.
-    MEMBERD_ABI void publication(const local::Publication& publication, Batch& batch);
+    MEMBERD_ABI void publication(local::Publication publication, Batch& batch);
     MEMBERD_ABI void snapshot(View snapshot, Batch& batch);
 
     // Makes needs_snapshot() true, because the view may be out of date.

@@ -56,20 +56,6 @@ struct Reply {
     Document payload;
 };
 
-enum class PublicationKind : std::uint8_t {
-    Event,
-    Heartbeat,
-    Unknown,  // from a later version of the API; ignore it
-};
-
-// clang-tidy wrongly believes that moving a Document can throw.
-struct Publication {  // NOLINT(bugprone-exception-escape)
-    PublicationKind kind = PublicationKind::Unknown;
-    std::uint64_t epoch = 0;
-    std::uint64_t seq = 0;
-    Document event;  // only if kind is Event
-};
-
 // Decodes one MessagePack value. Returns an Error (BadInput) if the bytes break a limit.
 Result<Document> decode_document(MessageView bytes);
 
@@ -82,7 +68,6 @@ MessageBytes encode_heartbeat(std::uint64_t epoch, std::uint64_t seq);
 // `request_id` is set even then if it could be read, else it is 0.
 Result<Request> decode_request(MessageView bytes, std::uint64_t& request_id);
 Result<Reply> decode_reply(MessageView bytes);
-Result<Publication> decode_publication(MessageView bytes);
 
 Document error_payload(std::string_view code, std::string_view message);
 

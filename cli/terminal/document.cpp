@@ -37,7 +37,7 @@ std::string weight_of(const Document& entry) {
 
 StatusReport read_status(const Document& status) {
     StatusReport report;
-    local::Described::read(status, report);
+    local::Described().read(status, report);
     return report;
 }
 

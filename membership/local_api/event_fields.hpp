@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "membership/local_api/fields.hpp"
 #include "membership/local_api/member_fields.hpp"
@@ -21,7 +22,7 @@ template <auto kParse>
 struct AnyWord {
     static void write(auto enumerator, auto& out) { out.text(to_string(enumerator)); }
 
-    static bool read(const Document& value, auto& enumerator) {
+    static bool read(const auto& value, auto& enumerator) {
         std::string word;
         const bool is_word = NonEmpty::read(value, word);
         enumerator = is_word ? kParse(word) : enumerator;
@@ -44,14 +45,13 @@ struct Hex16 {
 
     static void write(const std::string& digits, auto& out) { out.text(digits); }
 
-    static bool read(const Document& value, std::uint64_t& hash) {
-        const auto* const digits = value.get_ptr<const std::string*>();
-        const auto parsed = digits == nullptr ? std::nullopt : parse_hex16(*digits);
+    static bool read(const auto& value, std::uint64_t& hash) {
+        const auto parsed = parse_hex16(text_in(value).value_or(""));
         hash = parsed.value_or(hash);
         return parsed.has_value();
     }
 
-    static bool read(const Document& value, std::string& digits) {
+    static bool read(const auto& value, std::string& digits) {
         return Plain::read(value, digits) && parse_hex16(digits);
     }
 };
@@ -61,8 +61,8 @@ struct InstanceOf {
         Described().write(instance, out, offered_by(member, instance));
     }
 
-    static bool read(const Document& map, Is<ServiceInstance> auto& instance) {
-        return Described::read_fields(map, instance, OfferedBy()).has_value();
+    static bool read(const auto& map, Is<ServiceInstance> auto& instance) {
+        return Described().read_fields(map, instance, OfferedBy()).has_value();
     }
 
     const MemberInfo& member;
@@ -130,6 +130,44 @@ void visit_body(Is<Event> auto& event, auto& field) {
 void visit_fields(Is<Event> auto& event, auto& field) {
     visit_head(event, field);
     visit_body(event, field);
+}
+
+// The history's form of a ring event has these in place of the ranges.
+struct MovedKeys {
+    std::optional<double> share;          // of all keys; empty if the ranges were too many to list
+    std::vector<RingTransfer> transfers;  // the largest; an empty name means no owner
+};
+
+void visit_fields(Is<RingTransfer> auto& transfer, auto& field) {
+    field.lenient("from", transfer.from);
+    field.lenient("to", transfer.to);
+    field.lenient("share", transfer.share);
+}
+
+void visit_fields(Is<MovedKeys> auto& moved, auto& field, Is<Event> auto& event) {
+    visit_head(event, field);
+    field.lenient("digest", event.ring_digest);
+    field.lenient("truncated", event.truncated);
+    field.lenient("evens_shares", event.evens_shares);
+    field.lenient("moved_share", moved.share);
+    field.lenient("transfers", moved.transfers, ArrayOf<Described>());
+}
+
+Result<Event> read_event(const auto& map) {
+    Event event;
+    FieldReader reader(map);
+    visit_head(event, reader);
+    if (event.type == EventType::Link) {
+        // A state that only a later version knows makes it an event of an unknown type.
+        FieldReader trial(map);
+        trial.required("state", event.link, LinkConditions());
+        event.type = trial.status() ? event.type : EventType::Other;
+    }
+    visit_body(event, reader);
+    if (const Status read = reader.status(); !read) {
+        return read.error();
+    }
+    return event;
 }
 
 }  // namespace memberd::local

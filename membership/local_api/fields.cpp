@@ -4,26 +4,15 @@
 
 namespace memberd::local {
 
-Status FieldReader::status() const {
-    if (!map_.is_object()) {
+Status reading_status(bool is_map, std::string_view wrong_key) {
+    if (!is_map) {
         return Error{ErrorCode::BadInput, "a document is not a map"};
     }
-    if (!wrong_key_.empty()) {
+    if (!wrong_key.empty()) {
         return Error{ErrorCode::BadInput,
-                     "a document has no valid \"" + std::string(wrong_key_) + '"'};
+                     "a document has no valid \"" + std::string(wrong_key) + '"'};
     }
     return Status();
-}
-
-const Document* FieldReader::find(std::string_view key) const {
-    if (map_.is_object()) {
-        for (const auto& entry : map_.get_ref<const Document::object_t&>()) {
-            if (entry.first == key) {
-                return &entry.second;
-            }
-        }
-    }
-    return nullptr;
 }
 
 }  // namespace memberd::local

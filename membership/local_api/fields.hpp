@@ -7,7 +7,7 @@
 //
 // The writer and the reader both go by that function, so they can't differ. The writer keeps its
 // order of keys. The reader ignores unknown keys, and leaves the struct's default for a missing
-// one.
+// one. Even when it fails, it has read all other fields.
 //
 //     kind       if the key is missing   if its value has another form   is written
 //     required   the reader fails        the reader fails                always
@@ -26,6 +26,7 @@
 #include <cstdint>
 #include <string_view>
 #include <type_traits>
+#include <utility>
 
 #include <nlohmann/json.hpp>
 
@@ -41,6 +42,8 @@ concept Is = std::same_as<std::remove_const_t<Given>, Struct>;
 
 // Bit n tells a writer to leave out the description's field n. Sparse fields have no number.
 using OmittedFields = std::uint64_t;
+// For the reader of an answer from which the request may have omitted fields. It requires none.
+inline constexpr OmittedFields kAnyFields = ~OmittedFields{0};
 
 // Calls `sink.add(key, value, form)` for each field that is written.
 template <typename Sink>
@@ -83,26 +86,31 @@ class FieldWriter {
     OmittedFields omitted_;
 };
 
+Status reading_status(bool is_map, std::string_view wrong_key);
+
+template <typename Value>  // Document or PackedValue
 class FieldReader {
   public:
     // `map` must outlive the reader.
-    explicit FieldReader(const Document& map) : map_(map) {}
+    explicit FieldReader(const Value& map, bool requires_none = false)
+        : entries_(entries_in(map)),
+          requires_none_(requires_none) {}
 
     template <typename Form = Plain>
     void required(std::string_view key, auto& value, const Form& form = {}) {
-        const Document* const found = find(key);
-        expect(found != nullptr && form.read(*found, value), key);
+        const Value* const found = find(key);
+        expect(found == nullptr ? requires_none_ : form.read(*found, value), key);
     }
 
     template <typename Form = Plain>
     void optional(std::string_view key, auto& value, const Form& form = {}) {
-        const Document* const found = find(key);
+        const Value* const found = find(key);
         expect(found == nullptr || form.read(*found, value), key);
     }
 
     template <typename Form = Plain>
     void lenient(std::string_view key, auto& value, const Form& form = {}) {
-        if (const Document* const found = find(key)) {
+        if (const Value* const found = find(key)) {
             form.read(*found, value);
         }
     }
@@ -121,10 +129,21 @@ class FieldReader {
     }
 
     // Call this last.
-    [[nodiscard]] Status status() const;
+    [[nodiscard]] Status status() const {
+        return reading_status(static_cast<bool>(entries_), wrong_key_);
+    }
 
   private:
-    [[nodiscard]] const Document* find(std::string_view key) const;
+    // The search begins behind the last key that was found, because a writer keeps their order.
+    [[nodiscard]] const Value* find(std::string_view key) {
+        for (std::size_t left = entries_ ? entries_->size() : 0; left > 0; --left) {
+            next_ = next_ == entries_->size() ? 0 : next_;
+            if (const auto& entry = entries_->data()[next_++]; entry.first == key) {
+                return &entry.second;
+            }
+        }
+        return nullptr;
+    }
 
     void expect(bool is_valid, std::string_view key) {
         if (!is_valid && wrong_key_.empty()) {
@@ -132,7 +151,9 @@ class FieldReader {
         }
     }
 
-    const Document& map_;
+    decltype(entries_in(std::declval<const Value&>())) entries_;
+    bool requires_none_;
+    std::size_t next_ = 0;
     std::string_view wrong_key_;  // the first; a literal of the description
 };
 
@@ -165,12 +186,10 @@ struct Described {
         visit_fields(value, writing, context...);
     }
 
-    static bool read(const Document& map, auto& value) {
-        return read_fields(map, value).has_value();
-    }
+    bool read(const auto& map, auto& value) const { return read_fields(map, value).has_value(); }
 
-    static Status read_fields(const Document& map, auto& value, auto&&... context) {
-        FieldReader reader(map);
+    Status read_fields(const auto& map, auto& value, auto&&... context) const {
+        FieldReader reader(map, omitted == kAnyFields);
         visit_fields(value, reader, context...);
         return reader.status();
     }

@@ -137,34 +137,6 @@ Result<Reply> decode_reply(MessageView bytes) {
     return bad("a reply of unknown status");
 }
 
-Result<Publication> decode_publication(MessageView bytes) {
-    Result<Document> decoded = decode_document(bytes);
-    if (!decoded) {
-        return decoded.error();
-    }
-    Document& message = *decoded;
-    if (!is_message(message, 2) || message[0] != kApiVersion || !message[1].is_string()) {
-        return bad("not a publication of version 1 of the local API");
-    }
-    Publication publication;
-    const auto kind = message[1].get<std::string>();
-    if (kind != "event" && kind != "heartbeat") {
-        return publication;
-    }
-    publication.kind = kind == "event" ? PublicationKind::Event : PublicationKind::Heartbeat;
-    const bool is_event = publication.kind == PublicationKind::Event;
-    if (message.size() < (is_event ? 5U : 4U) || !unsigned_of(message[2]) ||
-        !unsigned_of(message[3]) || (is_event && !message[4].is_object())) {
-        return bad("not a publication of version 1 of the local API");
-    }
-    publication.epoch = message[2].get<std::uint64_t>();
-    publication.seq = message[3].get<std::uint64_t>();
-    if (is_event) {
-        publication.event = std::move(message[4]);
-    }
-    return publication;
-}
-
 Document error_payload(std::string_view code, std::string_view message) {
     return Document{{"code", code}, {"message", message}};
 }

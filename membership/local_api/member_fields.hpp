@@ -25,7 +25,7 @@ using InstanceStates = OneOf<ServiceState::Ready,
 inline constexpr Thousandths kWeightForm{kRingWeightMilliMax};
 
 // Reads a weight that the struct has as 0 while it equals `first`.
-inline bool read_second_weight(const Document& value, std::uint32_t first, std::uint32_t& second) {
+inline bool read_second_weight(const auto& value, std::uint32_t first, std::uint32_t& second) {
     const bool is_valid = kWeightForm.read(value, second);
     second = second == first ? 0 : second;
     return is_valid;
@@ -36,7 +36,7 @@ struct RequestWeight {
         Thousandths::write(instance.request_weight(), out);
     }
 
-    static bool read(const Document& value, ServiceInstance& instance) {
+    static bool read(const auto& value, ServiceInstance& instance) {
         return read_second_weight(value, instance.weight_milli, instance.requests_milli);
     }
 };
@@ -46,7 +46,7 @@ struct SetWeight {
         Thousandths::write(ring_member(member).fair_weight(), out);
     }
 
-    static bool read(const Document& value, MemberInfo& member) {
+    static bool read(const auto& value, MemberInfo& member) {
         return read_second_weight(value, member.weight_milli, member.set_weight_milli);
     }
 };
@@ -54,9 +54,10 @@ struct SetWeight {
 struct BrokenOrEmpty {
     static void write(bool is_broken, auto& out) { out.text(is_broken ? "broken" : ""); }
 
-    static bool read(const Document& value, bool& is_broken) {
-        is_broken = value.is_string() && value.get_ref<const std::string&>() == "broken";
-        return value.is_string();
+    static bool read(const auto& value, bool& is_broken) {
+        const auto word = text_in(value);
+        is_broken = word == "broken";
+        return word.has_value();
     }
 };
 
@@ -108,22 +109,22 @@ struct InstancesOfMember {
         }
     }
 
-    static bool read(const Document& array, Is<MemberInfo> auto& member) {
-        if (!array.is_array()) {
+    bool read(const auto& array, Is<MemberInfo> auto& member) const {
+        const auto found = elements_in(array);
+        if (!found) {
             return false;
         }
-        member.services.reserve(array.size());
-        for (const Document& entry : array) {
+        bool are_all_valid = true;
+        member.services.reserve(found->size());
+        for (const auto& entry : *found) {
             auto& instance = member.services.emplace_back();
             OfferedBy by;
-            if (!Described::read_fields(entry, instance, by)) {
-                return false;
-            }
+            are_all_valid = each.read_fields(entry, instance, by) && are_all_valid;
             if (by.has_ejected) {
                 member.resting.insert(instance_name(member.name, instance));
             }
         }
-        return true;
+        return are_all_valid;
     }
 
     Described each;

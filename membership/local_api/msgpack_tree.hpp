@@ -21,6 +21,7 @@ class ValueReader {
 
     [[nodiscard]] bool is_array() const;
     [[nodiscard]] bool is_map() const;
+    [[nodiscard]] bool is_text() const;
 
     // The same Document as Document::from_msgpack() makes, several times faster. That function lets
     // each map grow entry by entry, and an ordered map that grows copies all that it holds, such as
@@ -34,7 +35,6 @@ class ValueReader {
     MessageView skip(std::uint64_t count = 1);
 
   private:
-    [[nodiscard]] bool is_text() const;
     Document scalar(std::uint64_t head);
     Document array(std::uint64_t count);
     Document map(std::uint64_t count);

@@ -11,7 +11,8 @@ namespace {
 constexpr std::uint8_t kArray32 = 0xdd;
 constexpr std::uint8_t kMap32 = 0xdf;
 
-// Reads a reply up to its payload.
+}  // namespace
+
 std::optional<ReplyStatus> read_reply_head(std::uint64_t request_id, ValueReader& reader) {
     const auto is_next = [&reader](std::uint64_t number) {
         const Document value = reader.value();
@@ -28,8 +29,6 @@ std::optional<ReplyStatus> read_reply_head(std::uint64_t request_id, ValueReader
     }
     return std::nullopt;
 }
-
-}  // namespace
 
 void PageJoiner::Part::extend(ValueReader& reader) {
     const bool is_array = reader.is_array();

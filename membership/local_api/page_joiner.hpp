@@ -13,6 +13,9 @@
 
 namespace memberd::local {
 
+// Reads a message up to its payload. Returns nothing if it is no reply to this request.
+std::optional<ReplyStatus> read_reply_head(std::uint64_t request_id, ValueReader& reader);
+
 class PageJoiner {
   public:
     // Keeps the payload and returns the status, if the message is a valid reply to this request. An

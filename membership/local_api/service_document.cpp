@@ -31,7 +31,7 @@ Document to_document(const ServiceInstance& instance,
 
 std::optional<ServiceInstance> instance_from_document(const Document& document) {
     ServiceInstance instance;
-    if (!local::Described::read_fields(document, instance, local::OfferedBy())) {
+    if (!local::Described().read_fields(document, instance, local::OfferedBy())) {
         return std::nullopt;
     }
     return instance;

@@ -5,7 +5,7 @@
 
 namespace memberd {
 
-void Follow::publication(const local::Publication& publication, Batch& batch) {
+void Follow::publication(local::Publication publication, Batch& batch) {
     if (publication.kind == local::PublicationKind::Unknown) {
         return;
     }
@@ -15,11 +15,8 @@ void Follow::publication(const local::Publication& publication, Batch& batch) {
         seq_published_ = 0;
     }
     seq_published_ = std::max(seq_published_, publication.seq);
-    if (publication.kind == local::PublicationKind::Event) {
-        Result<Event> event = event_from_document(publication.event);
-        if (event && event->seq == publication.seq) {
-            keep(publication.epoch, *std::move(event));
-        }
+    if (publication.event && publication.event->seq == publication.seq) {
+        keep(publication.epoch, *std::move(publication.event));
     }
     apply_kept(batch);
 }

@@ -96,18 +96,7 @@ Document to_document(const Event& event) {
 }
 
 Result<Event> event_from_document(const Document& document) {
-    Event event;
-    local::FieldReader reader(document);
-    local::visit_head(event, reader);
-    if (event.type == EventType::Link &&
-        !local::LinkConditions::read(at(document, "state"), event.link)) {
-        event.type = EventType::Other;  // a state that only a later version knows
-    }
-    local::visit_body(event, reader);
-    if (const Status read = reader.status(); !read) {
-        return read.error();
-    }
-    return event;
+    return local::read_event(document);
 }
 
 View::View(std::uint64_t epoch, std::uint64_t seq, std::string ring_digest, Members list)
@@ -214,10 +203,10 @@ Result<View> view_from_snapshot(const Document& document) {
     view.set_agent(text_at(document, "agent"));
     view.set_majority(parse_majority(text_at(document, "majority")));
     Problem problem;
-    local::Described::read(at(document, "problem"), problem);
+    local::Described().read(at(document, "problem"), problem);
     view.set_problem(std::move(problem));
     Silence silence;
-    local::Described::read(at(document, "silence"), silence);
+    local::Described().read(at(document, "silence"), silence);
     view.set_silence(std::move(silence));
     return view;
 }

@@ -1,10 +1,11 @@
 #include "membership/agent/events/moved_shares.hpp"
 
 #include <algorithm>
+#include <optional>
 #include <tuple>
 #include <vector>
 
-#include <nlohmann/json.hpp>
+#include "membership/local_api/event_fields.hpp"
 
 namespace memberd {
 namespace {
@@ -37,20 +38,18 @@ Document MovedShares::take_document(const Event& event) {
                           return std::tie(a->second, a->first) > std::tie(b->second, b->first);
                       });
     largest.resize(count);
-    Document transfers = Document::array();
+    local::MovedKeys keys{is_truncated ? std::nullopt : std::optional(std::min(moved, 1.0)), {}};
     for (const Transfer* transfer : largest) {
-        transfers.push_back(Document{{"from", transfer->first.first},
-                                     {"to", transfer->first.second},
-                                     {"share", transfer->second}});
+        keys.transfers.push_back({transfer->first.first, transfer->first.second, transfer->second});
     }
-    return Document{{"seq", event.seq},
-                    {"time", event.time},
-                    {"type", to_string(event.type)},
-                    {"digest", event.ring_digest},
-                    {"truncated", is_truncated},
-                    {"evens_shares", event.evens_shares},
-                    {"moved_share", is_truncated ? Document() : Document(std::min(moved, 1.0))},
-                    {"transfers", std::move(transfers)}};
+    Event summary;
+    summary.seq = event.seq;
+    summary.time = event.time;
+    summary.type = event.type;
+    summary.ring_digest = event.ring_digest;
+    summary.truncated = is_truncated;
+    summary.evens_shares = event.evens_shares;
+    return local::document_of(keys, summary);
 }
 
 }  // namespace memberd

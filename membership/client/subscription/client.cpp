@@ -106,8 +106,8 @@ struct Client::Impl {
     bool send(std::uint64_t id, std::string_view op, const Document& arguments);
     void receive_replies();
     bool take_awaited_page(local::MessageView message);
-    void take_reply(local::Reply reply);
-    void take_snapshot_page(local::Reply reply);
+    void take_reply(const local::Reply& reply);
+    bool take_snapshot_page(local::MessageView message);
     void receive_publications();
     void ask_for_snapshot();
     [[nodiscard]] Clock::time_point resync_time(Clock::time_point now) const;
@@ -159,11 +159,11 @@ bool Client::Impl::send(std::uint64_t id, std::string_view op, const Document& a
 
 void Client::Impl::receive_replies() {
     while (auto bytes = control.receive()) {
-        if (take_awaited_page(*bytes)) {
+        if (take_awaited_page(*bytes) || take_snapshot_page(*bytes)) {
             continue;
         }
-        if (Result<local::Reply> reply = local::decode_reply(*bytes)) {
-            take_reply(*std::move(reply));
+        if (const Result<local::Reply> reply = local::decode_reply(*bytes)) {
+            take_reply(*reply);
         } else {
             snapshot_reader.fail();  // The message may have been a page of the snapshot.
         }
@@ -187,15 +187,12 @@ void Client::Impl::ask_whether_starting() {
     }
 }
 
-void Client::Impl::take_reply(local::Reply reply) {
+void Client::Impl::take_reply(const local::Reply& reply) {
     if (reply.id == info_id && text_at(reply.payload, "initial_sync") == "pending") {
         const auto now = Clock::now();
         starting_until = now + kStartingFor;
         ask_info_at = now + kStartQuestionInterval;
         snapshot_deadline = now + snapshot_timeout;
-    }
-    if (snapshot_id != 0 && reply.id == snapshot_id) {
-        take_snapshot_page(std::move(reply));
     }
 }
 
@@ -212,16 +209,16 @@ bool Client::Impl::take_awaited_page(local::MessageView message) {
     return status.has_value();
 }
 
-// The view changes only at the last page, and only if all pages were valid.
-void Client::Impl::take_snapshot_page(local::Reply reply) {
-    if (reply.status == local::ReplyStatus::Error) {
-        snapshot_reader.fail();
-    } else {
-        snapshot_reader.add_page(std::move(reply.payload));
+// Returns false if the message is no page of the awaited snapshot. The view changes only at the
+// last page, and only if all pages were valid.
+bool Client::Impl::take_snapshot_page(local::MessageView message) {
+    const auto status = snapshot_id == 0 ? std::nullopt : snapshot_reader.add(snapshot_id, message);
+    if (!status) {
+        return false;
     }
-    if (reply.status == local::ReplyStatus::More) {
+    if (status == local::ReplyStatus::More) {
         snapshot_deadline = Clock::now() + snapshot_timeout;
-        return;
+        return true;
     }
     snapshot_id = 0;
     SnapshotReader reader = std::exchange(snapshot_reader, {});
@@ -232,6 +229,7 @@ void Client::Impl::take_snapshot_page(local::Reply reply) {
         heard_at = Clock::now();
         follow.snapshot(*std::move(snapshot), batch);
     }
+    return true;
 }
 
 void Client::Impl::receive_publications() {
@@ -246,7 +244,7 @@ void Client::Impl::receive_publications() {
             if (publication->epoch == follow.view().epoch()) {
                 heard_at = Clock::now();
             }
-            follow.publication(*publication, batch);
+            follow.publication(*std::move(publication), batch);
         }
     }
 }

@@ -2,28 +2,45 @@
 
 #include <string>
 #include <utility>
+#include <vector>
 
-#include "membership/local_protocol.hpp"
+#include "membership/local_api/member_fields.hpp"
+#include "membership/local_api/page_joiner.hpp"
 
 namespace memberd {
 
-void SnapshotReader::add_page(Document page) {
-    const auto list = page.find("members");
-    if (has_failed_ || list == page.end() || !list->is_array()) {
-        fail();
-        return;
+std::optional<local::ReplyStatus> SnapshotReader::add(std::uint64_t request_id,
+                                                      local::MessageView message) {
+    local::ValueReader reader(message);
+    const auto status =
+        local::is_acceptable(message) ? local::read_reply_head(request_id, reader) : std::nullopt;
+    if (status) {
+        has_failed_ =
+            has_failed_ || status == local::ReplyStatus::Error || !add_page({reader.skip()});
     }
-    for (const Document& entry : *list) {
-        Result<MemberInfo> member = member_from_document(entry);
-        if (!member) {
-            fail();
-            return;
-        }
-        std::string name = member->name;
-        members_.insert_or_assign(std::move(name), *std::move(member));
+    return status;
+}
+
+bool SnapshotReader::add_page(local::PackedValue page) {
+    bool has_members = false;
+    Document others = Document::object();
+    for (const auto& [key, value] : entries_in(page).value_or(local::PackedEntries())) {
+        const bool is_list = key == "members";
+        has_members = is_list ? add_members(value) : has_members;
+        others[std::string(key)] = is_list ? Document::array() : as_document(value);
     }
-    list->clear();
-    local::append_page(fields_, std::move(page));
+    local::append_page(fields_, std::move(others));
+    return has_members;
+}
+
+bool SnapshotReader::add_members(local::PackedValue array) {
+    std::vector<MemberInfo> members;
+    const bool is_valid = local::ArrayOf<local::Described>::read(array, members);
+    for (MemberInfo& member : members) {
+        std::string name = member.name;
+        members_.insert_or_assign(members_.end(), std::move(name), std::move(member));
+    }
+    return is_valid;
 }
 
 std::optional<View> SnapshotReader::take_view() {

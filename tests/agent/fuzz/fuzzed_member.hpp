@@ -17,6 +17,7 @@
 #include "gossip/wire/codec.hpp"
 #include "membership/agent/events/event_bytes.hpp"
 #include "membership/member/cluster_member.hpp"
+#include "membership/publication.hpp"
 #include "tests/support/fuzz/expect.hpp"
 
 namespace memberd::tests {
@@ -40,8 +41,7 @@ struct ScratchFolder {
 inline void expect_readable(const std::vector<Event>& events) {
     for (const Event& event : events) {
         const auto publication = local::decode_publication(event_bytes(1, event));
-        expect(publication && event_from_document(publication->event),
-               "a subscriber can read each event");
+        expect(publication && publication->event, "a subscriber can read each event");
     }
 }
 

@@ -7,6 +7,7 @@
 #include "membership/local_api/page_joiner.hpp"
 #include "membership/local_api/page_writer.hpp"
 #include "membership/local_protocol.hpp"
+#include "membership/publication.hpp"
 #include "membership/view.hpp"
 #include "tests/support/fuzz/expect.hpp"
 
@@ -67,6 +68,11 @@ void read_event(const Document& document) {
     }
 }
 
+// Of repeated keys, a Document keeps the last. Any of them may count for the reader of bytes.
+bool may_repeat_keys(local::MessageView bytes, const Document& document) {
+    return Document::to_msgpack(document).size() != bytes.size();
+}
+
 void read_message(local::MessageView bytes) {
     read_request(bytes);
     local::PageJoiner().add(1, bytes);
@@ -81,8 +87,15 @@ void read_message(local::MessageView bytes) {
     if (const auto reply = local::decode_reply(bytes)) {
         join_pages(*reply, bytes);
         read_snapshot(reply->payload);
-    } else if (const auto publication = local::decode_publication(bytes)) {
-        read_event(publication->event);
+    } else if (const auto publication = local::decode_publication(bytes);
+               publication && publication->kind == local::PublicationKind::Event) {
+        read_event((*document)[4]);
+        const auto event = event_from_document((*document)[4]);
+        expect(may_repeat_keys(bytes, *document) ||
+                   (event ? publication->event &&
+                                is_same_value(to_document(*publication->event), to_document(*event))
+                          : !publication->event),
+               "the bytes and their document give the same event");
     }
 }
 

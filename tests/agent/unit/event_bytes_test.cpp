@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "membership/publication.hpp"
 #include "tests/support/unit/filled.hpp"
 
 namespace memberd {
@@ -64,8 +65,8 @@ TEST(EventBytes, AreReadableThoughATextIsNotUtf8) {
 
     const auto publication = local::decode_publication(event_bytes(5, event));
 
-    ASSERT_TRUE(publication);
-    EXPECT_EQ(text_at(publication->event, "text"), "/var/\uFFFD");
+    ASSERT_TRUE(publication && publication->event);
+    EXPECT_EQ(publication->event->problem.text, "/var/\uFFFD");
 }
 
 }  // namespace

@@ -36,7 +36,7 @@ class PublishingAgent {
             member(name, type == EventType::Dead ? MemberState::Dead : MemberState::Alive);
         event.member->incarnation = static_cast<std::uint32_t>(event.seq);
         view_.apply(event);
-        return {local::PublicationKind::Event, view_.epoch(), event.seq, to_document(event)};
+        return {local::PublicationKind::Event, view_.epoch(), event.seq, event};
     }
 
     [[nodiscard]] local::Publication heartbeat() const {
@@ -135,7 +135,7 @@ TEST(Follow, UnknownEventTypesOnlyAdvanceTheNumber) {
     follow.snapshot(source.snapshot(), batch);
     const Document event{{"seq", 1U}, {"time", "2024-01-01T00:00:00.000000Z"}, {"type", "later"}};
 
-    follow.publication({local::PublicationKind::Event, 1, 1, event}, batch);
+    follow.publication(local::decode_publication(local::encode_event(1, 1, event)).value(), batch);
 
     EXPECT_EQ(follow.view().seq(), 1U);
     EXPECT_FALSE(follow.needs_snapshot());

@@ -9,6 +9,7 @@
 
 #include "detector/base/random.hpp"
 #include "membership/local_api/page_joiner.hpp"
+#include "membership/publication.hpp"
 
 namespace memberd::local {
 namespace {
@@ -161,7 +162,8 @@ TEST(LocalProtocol, PublicationsOfUnknownKindsAreIgnored) {
     EXPECT_EQ(heartbeat->seq, 4U);
     const auto event = decode_publication(encode_event(3, 5, {{"seq", 5}}));
     ASSERT_TRUE(event);
-    EXPECT_EQ(event->event["seq"], 5);
+    EXPECT_EQ(event->seq, 5U);
+    EXPECT_FALSE(event->event) << "it lacks a time and a type";
     const auto unknown = decode_publication(pack({1, "later", "anything"}));
     ASSERT_TRUE(unknown);
     EXPECT_EQ(unknown->kind, PublicationKind::Unknown);

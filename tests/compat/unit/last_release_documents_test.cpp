@@ -22,6 +22,7 @@
 #include "membership/member/diagnosis/ephemeral.hpp"
 #include "membership/member/diagnosis/lost_members.hpp"
 #include "membership/member/diagnosis/peer_faults.hpp"
+#include "membership/publication.hpp"
 #include "membership/view.hpp"
 #include "tests/compat/unit/released_files.hpp"
 
@@ -60,7 +61,7 @@ TEST(LastRelease, LibrariesReadItsMembersAndEvents) {
         const auto publication = local::decode_publication(bytes);
         ASSERT_TRUE(publication) << name;
         EXPECT_EQ(name == "heartbeat", publication->kind == local::PublicationKind::Heartbeat);
-        const auto event = event_from_document(publication->event);
+        const auto& event = publication->event;
         EXPECT_TRUE(name == "heartbeat" ||
                     (event && name == "event-" + std::string(to_string(event->type))))
             << name;
