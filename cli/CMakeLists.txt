@@ -10,8 +10,8 @@ memberd_link_for_speed(memberd)
 
 # Each folder has one job; the order of tests/layers.py says who may include whom.
 file(GLOB MEMBERD_CTL_SOURCES CONFIGURE_DEPENDS */*.cpp commands/*/*.cpp)
-# These files run for each instance or character of a long list.
-file(GLOB list_sources terminal/member_list.cpp terminal/shown_instances.cpp terminal/table.cpp terminal/text.cpp)
+# These files run for each instance, event or character of a long list.
+file(GLOB list_sources commands/shown_event.cpp terminal/member_list.cpp terminal/shown_instances.cpp terminal/table.cpp terminal/text.cpp)
 list(REMOVE_ITEM MEMBERD_CTL_SOURCES ${list_sources})
 add_library(memberd_cli_lists OBJECT ${list_sources})
 target_link_libraries(memberd_cli_lists PRIVATE memberd_options nlohmann_json::nlohmann_json PkgConfig::XXHASH)

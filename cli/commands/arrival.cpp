@@ -34,9 +34,9 @@ Arrival::Arrival(Session& session, std::string service)
     }
     // Without an answer, wait() learns the same from the lease store.
     if (const auto members = session_.members_with(service_)) {
-        const Document shown = instances_of(*members, service_);
-        is_shown_ = std::any_of(shown.begin(), shown.end(), [](const Document& instance) {
-            return failed_start_of(instance).empty();
+        const auto instances = shown_instances(*members, service_);
+        is_shown_ = std::any_of(instances.begin(), instances.end(), [](const ShownInstance& shown) {
+            return failed_start_of(*shown.instance).empty();
         });
     }
 }
@@ -46,9 +46,10 @@ Result<std::string> Arrival::state_on(const std::string& member) {
     if (!members) {
         return members.error();
     }
-    for (const Document& instance : instances_of(members->value_or(Document::array()), service_)) {
-        if (text_at(instance, "member") == member && failed_start_of(instance).empty()) {
-            return text_at(instance, "state");
+    const MemberList listed = members->value_or(MemberList());
+    for (const ShownInstance& shown : shown_instances(listed, service_)) {
+        if (shown.member->name == member && failed_start_of(*shown.instance).empty()) {
+            return std::string(to_string(shown.state()));
         }
     }
     return std::string();

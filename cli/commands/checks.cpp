@@ -95,15 +95,14 @@ std::string checks_text(const Document& reports, const Look& look) {
 std::string check_output_text(Session& session,
                               const std::string& service,
                               const std::string& self,
-                              const Document& instances) {
+                              const std::vector<ShownInstance>& instances) {
     std::set<std::string> members;  // whose instances show only the outcome of a check
-    for (const Document& instance : instances) {
-        for (const std::string& reason :
-             {text_at(instance, "reason"), text_at(instance, "problem")}) {
+    for (const ShownInstance& shown : instances) {
+        for (const std::string& reason : {shown.reason(), shown.instance->problem}) {
             const std::string result(without_wording(ReasonCode::CheckFails, reason));
             if (reason_code(ReasonField::Instance, reason) == ReasonCode::CheckFails &&
                 checks::outcome_in(result) == result) {
-                members.insert(text_at(instance, "member"));
+                members.insert(shown.member->name);
             }
         }
     }

@@ -2,8 +2,10 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "cli/terminal/document.hpp"
+#include "cli/terminal/shown_instances.hpp"
 #include "cli/terminal/table.hpp"
 
 namespace memberd::ctl {
@@ -18,7 +20,7 @@ std::string checks_text(const Document& reports, const Look& look);
 std::string check_output_text(Session& session,
                               const std::string& service,
                               const std::string& self,
-                              const Document& instances);
+                              const std::vector<ShownInstance>& instances);
 
 int run_checks(Session& session);
 

@@ -77,25 +77,24 @@ Result<Surroundings> look_around(Session& session, const std::string& self, bool
     Surroundings found;
     found.followed = followed_services(*members);
     std::set<std::string> served;  // by others
-    for (const MemberEntry& member : *members) {
+    for (const MemberInfo& member : *members) {
         const std::string& name = member.name;
-        if (member.state != "alive") {
+        if (member.state != MemberState::Alive) {
             continue;
         }
-        if (name != self && member.health == "ready") {
+        if (name != self && member.health == Health::Ready) {
             found.others.push_back(name);
         }
-        for (const InstanceEntry& instance : member.services) {
-            const std::string& state = instance.state;
-            if (name == self && state != "ended") {
+        for (const ServiceInstance& instance : member.services) {
+            if (name == self && instance.state != ServiceState::Ended) {
                 const std::string& service = instance.service;
                 found.running.insert(service);
                 // The lease store's ports aren't waited for: its clients hold watches open, and
                 // switch to another etcd member by themselves.
                 if (service != kStoreService) {
-                    found.ports.insert(static_cast<std::uint16_t>(instance.port));
+                    found.ports.insert(instance.port);
                 }
-            } else if (name != self && state == "ready") {
+            } else if (name != self && instance.state == ServiceState::Ready) {
                 served.insert(instance.service);
             }
         }
@@ -230,9 +229,9 @@ class Evacuation {
             if (!members) {
                 return members.error();
             }
-            const MemberEntry* const member = members->find(self_);
-            has_ended_ = has_ended_ || (member != nullptr && member->state == "alive" &&
-                                        member->health == "ready");
+            const MemberInfo* const member = members->find(self_);
+            has_ended_ = has_ended_ || (member != nullptr && member->state == MemberState::Alive &&
+                                        member->health == Health::Ready);
             return {};
         }
         const Result<Document> info = session_.ask_quietly("info", Document::value_t::object);

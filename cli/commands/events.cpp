@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cmath>
+#include <utility>
 #include <vector>
 
 #include "cli/commands/follower.hpp"
@@ -29,7 +30,7 @@ class EventPrinter {
         }
         if (progress.gap || wants_present) {
             for (const auto& [name, member] : view.members()) {
-                print(read_event(snapshot_event(to_document(member), view.seq())));
+                print(snapshot_event(member, view.seq()));
             }
             return;  // The view already includes the events of the batch.
         }
@@ -37,18 +38,17 @@ class EventPrinter {
             if (event.type == EventType::Keys || event.type == EventType::Silence) {
                 continue;
             }
-            const Document document = to_document(event);
-            TypedEvent typed = read_event(document);
-            typed.ring.is_learning = starts_.detect_learning(typed) || typed.ring.is_learning;
-            print(typed);
+            ShownEvent shown(event);
+            shown.is_learning = starts_.detect_learning(shown);
+            print(shown);
         }
     }
 
   private:
-    void print(const TypedEvent& event) {
+    void print(const ShownEvent& event) {
         if (is_asked_for_event(event, session_.options())) {
             session_.console().print(session_.is_json()
-                                         ? json_line(*event.document)
+                                         ? json_line(event.document())
                                          : event_line(event, session_.console().look()) + '\n');
         }
     }
@@ -58,16 +58,16 @@ class EventPrinter {
     StartFinder starts_;
 };
 
-void print_past(const TypedEvent& event, Session& session) {
+void print_past(const ShownEvent& event, Session& session) {
     constexpr std::size_t kDateColumns = 11;  // "2026-01-02 "
     Console& console = session.console();
     if (session.is_json()) {
-        console.print(json_line(*event.document));
+        console.print(json_line(event.document()));
         return;
     }
     Look look = console.look();
     look.columns -= kDateColumns;
-    console.print((event.time ? date_text(*event.time) : std::string()).substr(0, kDateColumns) +
+    console.print((event.at ? date_text(*event.at) : std::string()).substr(0, kDateColumns) +
                   event_line(event, look) + '\n');
 }
 
@@ -77,7 +77,7 @@ void warn_of_late_beginning(const HistoryAnswer& history, WallTime now, Session&
     const Options& options = session.options();
     // Scripts may read JSON and stderr from one stream, so a history that is merely young, and
     // still has the agent's first event, is no reason to warn them.
-    const bool is_young = !history.events.empty() && read_event(history.events.front()).seq == 1U;
+    const bool is_young = !history.events.empty() && history.events.front().seq == 1U;
     if (history.begins &&
         (!options.events.since || now - *history.begins < *options.events.since) &&
         !(is_young && session.is_json())) {
@@ -87,13 +87,12 @@ void warn_of_late_beginning(const HistoryAnswer& history, WallTime now, Session&
 }
 
 // Says where routine churn is missing after the time `from`, or at any time.
-void warn_of_pruned_churn(const TypedEvents& events,
+void warn_of_pruned_churn(const ShownEvents& events,
                           std::optional<WallTime> from,
                           Session& session) {
-    for (const TypedEvent& event : events) {
-        if (event.type == TypedEvent::Type::Pruned && event.time &&
-            (!from || *event.time >= *from)) {
-            session.console().print_error("memberctl: before " + date_text(*event.time) +
+    for (const ShownEvent& event : events) {
+        if (event.is_pruning_mark() && event.at && (!from || *event.at >= *from)) {
+            session.console().print_error("memberctl: before " + date_text(*event.at) +
                                           ", the history lacks deploys and ephemeral members.");
         }
     }
@@ -112,7 +111,7 @@ int run_past_events(Session& session) {
     if (options.events.last && options.events.types.empty() && !options.events.until) {
         arguments["last"] = *options.events.last;
     }
-    const Result<HistoryAnswer> history = ask_for_history(session, arguments);
+    Result<HistoryAnswer> history = ask_for_history(session, arguments);
     if (!history) {
         return session.fail(history.error());
     }
@@ -121,12 +120,12 @@ int run_past_events(Session& session) {
         return !time || ((!options.events.since || *time >= now - *options.events.since) &&
                          (!options.events.until || *time <= now - *options.events.until));
     };
-    TypedEvents events = read_events(history->events);
-    std::vector<const TypedEvent*> shown;
+    ShownEvents& events = history->events;
+    std::vector<const ShownEvent*> shown;
     StartFinder starts;
-    for (TypedEvent& event : events) {
-        event.ring.is_learning = starts.detect_learning(event) || event.ring.is_learning;
-        if (is_asked_for_event(event, options) && is_asked_for_time(event.time)) {
+    for (ShownEvent& event : events) {
+        event.is_learning = starts.detect_learning(event);
+        if (is_asked_for_event(event, options) && is_asked_for_time(event.at)) {
             shown.push_back(&event);
         }
     }
@@ -138,21 +137,21 @@ int run_past_events(Session& session) {
         warn_of_late_beginning(*history, now, session);
         warn_of_pruned_churn(events, std::nullopt, session);
     } else if (last > 0) {
-        warn_of_pruned_churn(events, shown[shown.size() - last]->time, session);
+        warn_of_pruned_churn(events, shown[shown.size() - last]->at, session);
     }
     return kExitDone;
 }
 
 }  // namespace
 
-bool StartFinder::detect_learning(const TypedEvent& event) {
+bool StartFinder::detect_learning(const ShownEvent& event) {
     constexpr std::chrono::seconds kLearningMax{10};
-    const std::uint64_t seq = event.seq.value_or(seq_ + 1);
-    if (event.time && (seq == 1 || seq <= seq_)) {
-        started_at_ = event.time;
+    const std::uint64_t seq = event.seq == 0 ? seq_ + 1 : event.seq;
+    if (event.at && (seq == 1 || seq <= seq_)) {
+        started_at_ = event.at;
     }
     seq_ = seq;
-    return event.time && started_at_ && *event.time - *started_at_ < kLearningMax;
+    return event.at && started_at_ && *event.at - *started_at_ < kLearningMax;
 }
 
 Progress GapFinder::on_batch(const Batch& batch, const View& view) {
@@ -170,12 +169,15 @@ Progress GapFinder::on_batch(const Batch& batch, const View& view) {
     return progress;
 }
 
-Document snapshot_event(const Document& member, std::uint64_t seq) {
-    return {{"seq", seq},
-            {"time", text_at(member, "since")},
-            {"type", text_at(member, "state")},
-            {"snapshot", true},
-            {"member", member}};
+ShownEvent snapshot_event(const MemberInfo& member, std::uint64_t seq) {
+    Event event;
+    event.seq = seq;
+    event.time = member.since;
+    event.type = event_type(member.state);
+    event.member = member;
+    ShownEvent shown(std::move(event));
+    shown.is_snapshot = true;
+    return shown;
 }
 
 Document gap_event(const Progress& progress, std::uint64_t seq, WallTime now) {
@@ -186,8 +188,8 @@ Document gap_event(const Progress& progress, std::uint64_t seq, WallTime now) {
             {"restarted", progress.restarted}};
 }
 
-bool is_asked_for_event(const TypedEvent& event, const Options& options) {
-    return options.events.types.empty() || event.type == TypedEvent::Type::Gap ||
+bool is_asked_for_event(const ShownEvent& event, const Options& options) {
+    return options.events.types.empty() || event.is_gap() ||
            std::find(options.events.types.begin(), options.events.types.end(), event.type_word) !=
                options.events.types.end();
 }

@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "cli/commands/event_text.hpp"
-#include "cli/commands/typed_event.hpp"
+#include "cli/commands/shown_event.hpp"
 #include "cli/terminal/document.hpp"
 #include "cli/terminal/options.hpp"
 #include "membership/client.hpp"
@@ -19,7 +19,7 @@ class Session;
 class StartFinder {
   public:
     // Takes each event, oldest first. True if the event only shows a new agent learning its view.
-    bool detect_learning(const TypedEvent& event);
+    bool detect_learning(const ShownEvent& event);
 
     void note_start(WallTime at) { started_at_ = at; }
 
@@ -51,11 +51,11 @@ class GapFinder {
 
 // An event that describes a present member. `seq` is the number of the view. The event's time is
 // when the member entered its state.
-Document snapshot_event(const Document& member, std::uint64_t seq);
+ShownEvent snapshot_event(const MemberInfo& member, std::uint64_t seq);
 Document gap_event(const Progress& progress, std::uint64_t seq, WallTime now);
 
 // True if the event passes the filter --type. A gap always does.
-bool is_asked_for_event(const TypedEvent& event, const Options& options);
+bool is_asked_for_event(const ShownEvent& event, const Options& options);
 
 int run_events(Session& session);
 

@@ -46,9 +46,9 @@ Result<std::vector<std::string>> default_seeds(Session& session, const Document&
         return unreachable_agent(info);
     }
     std::vector<std::string> seeds;
-    for (const char* const state : {"alive", "suspect", "dead"}) {
-        for (const MemberEntry& member : *members) {
-            if (member.state == state && !member.tags.text(kEphemeralTag) &&
+    for (const MemberState state : {MemberState::Alive, MemberState::Suspect, MemberState::Dead}) {
+        for (const MemberInfo& member : *members) {
+            if (member.state == state && !member.tags.contains(std::string(kEphemeralTag)) &&
                 seeds.size() < kExportedSeedsMax) {
                 seeds.push_back(member.address);
             }

@@ -10,9 +10,9 @@ namespace memberd::ctl {
 
 std::set<std::string> followed_services(const MemberList& members) {
     std::set<std::string> services;
-    for (const MemberEntry& member : members) {
+    for (const MemberInfo& member : members) {
         if (member.is_on_ring()) {
-            std::istringstream names(member.tags.text(kFollowsTag).value_or(""));
+            std::istringstream names(tag_of(member, kFollowsTag));
             for (std::string name; std::getline(names, name, '/');) {
                 services.insert(name);
             }

@@ -6,14 +6,14 @@
 #include <string>
 #include <vector>
 
-#include "cli/commands/typed_event.hpp"
+#include "cli/commands/shown_event.hpp"
 #include "cli/terminal/document.hpp"
 
 namespace memberd::ctl {
 
 // The member's document from the event of its last death or leave. Null if `history` has no such
 // event, or shows the member alive after it. Ignores the letter case of `name`, as the agent does.
-Document former_member(const std::string& name, const TypedEvents& history);
+Document former_member(const std::string& name, const ShownEvents& history);
 
 struct PastDeath {
     WallTime at = {};
@@ -24,7 +24,7 @@ struct PastDeath {
 };
 
 // The member's deaths in `history`, oldest first. Unlike the evidence, the history is saved.
-std::vector<PastDeath> deaths_of(const std::string& name, const TypedEvents& history);
+std::vector<PastDeath> deaths_of(const std::string& name, const ShownEvents& history);
 
 // `why` is the answer of that op, plus the result of former_member() as `last_listed`, if any.
 
@@ -32,9 +32,9 @@ std::vector<PastDeath> deaths_of(const std::string& name, const TypedEvents& his
 std::string last_state(const Document& why);
 
 // A line that says that the member is ephemeral or no longer listed. Empty if it is neither.
-std::string listing_text(const Document& why, const Document& member);
+std::string listing_text(const Document& why, const MemberInfo& member);
 
 // A line that says that a former ephemeral member's later life may be missing from the history.
-std::string pruning_text(const Document& why, const TypedEvents& history);
+std::string pruning_text(const Document& why, const ShownEvents& history);
 
 }  // namespace memberd::ctl

@@ -41,11 +41,12 @@ Result<HistoryAnswer> ask_for_history(Session& session, const Document& argument
     if (!info) {
         return info.error();
     }
-    Result<Document> events = session.ask("history", Document::value_t::array, arguments);
+    Result<local::MessageBytes> events = session.history(arguments);
     if (!events) {
         return events.error();
     }
-    return HistoryAnswer{*std::move(events), time_at(at(*info, "history"), "begins")};
+    return HistoryAnswer{decode_events(*std::move(events)),
+                         time_at(at(*info, "history"), "begins")};
 }
 
 }  // namespace memberd::ctl

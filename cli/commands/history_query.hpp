@@ -5,6 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "cli/commands/shown_event.hpp"
 #include "cli/terminal/document.hpp"
 #include "detector/base/result.hpp"
 
@@ -12,9 +13,8 @@ namespace memberd::ctl {
 
 class Session;
 
-// clang-tidy wrongly believes that moving a Document can throw.
-struct HistoryAnswer {  // NOLINT(bugprone-exception-escape)
-    Document events;    // oldest first
+struct HistoryAnswer {
+    ShownEvents events;
     // The time of the oldest event that the agent has. Nothing if it has none.
     std::optional<WallTime> begins;
 };

@@ -43,11 +43,10 @@ std::string moved_text(const std::string& of, const std::map<std::string, double
 }
 
 // The index in `history` of the latest event that shows the member as alive or suspect.
-std::size_t last_life(const std::string& name, const TypedEvents& history) {
+std::size_t last_life(const std::string& name, const ShownEvents& history) {
     for (std::size_t i = history.size(); i > 0; --i) {
-        const TypedEvent& event = history[i - 1];
-        if (event.member_name == name && (event.member_state == MemberState::Alive ||
-                                          event.member_state == MemberState::Suspect)) {
+        const ShownEvent& event = history[i - 1];
+        if (event.subject().name == name && event.subject().is_on_ring()) {
             return i - 1;
         }
     }
@@ -60,7 +59,7 @@ std::string member_of(const std::string& instance) {
 
 // The members that began to run the service after `trouble`, so took over from the lost member.
 std::set<std::string> successors(const std::string& service,
-                                 const TypedEvents& history,
+                                 const ShownEvents& history,
                                  WallTime trouble) {
     std::set<std::string> late;
     std::set<std::string> early;
@@ -78,8 +77,8 @@ std::set<std::string> successors(const std::string& service,
 // A member's loss, as the agent's history and its present view show it.
 struct Loss {
     const std::string& name;
-    const TypedEvents& events;
-    const View& present;
+    const ShownEvents& events;
+    const Members& present;
     std::size_t life = 0;  // see last_life()
     WallTime trouble;
 };
@@ -88,13 +87,11 @@ struct Loss {
 // or the end of its hold. Nothing if they haven't moved, or if the agent didn't run then.
 std::optional<std::size_t> release_of(const Loss& loss, const std::string& service) {
     for (std::size_t i = loss.life + 1; i < loss.events.size(); ++i) {
-        const TypedEvent& event = loss.events[i];
-        const Document& instances = array_at(*event.member, "services");
-        const auto is_held = [&service](const Document& each) {
-            return text_at(each, "service") == service;
-        };
-        if (event.member_name == loss.name &&
-            (event.type == TypedEvent::Type::Forgotten ||
+        const ShownEvent& event = loss.events[i];
+        const auto& instances = event.subject().services;
+        const auto is_held = [&service](const auto& each) { return each.service == service; };
+        if (event.subject().name == loss.name &&
+            (event.type == EventType::Forgotten ||
              std::none_of(instances.begin(), instances.end(), is_held))) {
             return start_of_run(loss.events, i) > loss.life ? std::nullopt : std::optional(i);
         }
@@ -143,13 +140,12 @@ std::vector<std::string> members_offering(const Members& members, const std::str
 
 // Compares the service's rings of that time: today's ring may have other instances and weights.
 std::string service_impact(const Loss& loss, const std::string& service) {
-    const std::vector<std::string> present = members_offering(loss.present.members(), service);
+    const std::vector<std::string> present = members_offering(loss.present, service);
     if (present.empty()) {
         return "no member offers " + printable(service) + " any more";
     }
     const auto release = release_of(loss, service);
-    const auto past =
-        release ? members_around(loss.events, *release, loss.present.members()) : std::nullopt;
+    const auto past = release ? members_around(loss.events, *release, loss.present) : std::nullopt;
     if (!past) {
         return "";
     }
@@ -173,12 +169,12 @@ std::string ring_impact(const Loss& loss, const MemberInfo& lost) {
         return "";
     }
     for (std::size_t i = *release; i < loss.events.size(); ++i) {
-        if (loss.events[i].type != TypedEvent::Type::Ring) {
+        if (loss.events[i].type != EventType::Ring) {
             continue;
         }
         std::map<std::string, double> heirs;
-        double unlisted = loss.events[i].ring.stated_share.value_or(1.0);
-        for (const KeyTransfer& transfer : loss.events[i].ring.transfers) {
+        double unlisted = loss.events[i].moved_keys.share.value_or(1.0);
+        for (const RingTransfer& transfer : loss.events[i].moved_keys.transfers) {
             unlisted -= transfer.share;
             if (transfer.from == loss.name && !transfer.to.empty()) {
                 heirs[transfer.to] += transfer.share;
@@ -189,49 +185,46 @@ std::string ring_impact(const Loss& loss, const MemberInfo& lost) {
         }
         break;  // The history keeps only the largest transfers of an event.
     }
-    const auto past = members_around(loss.events, *release, loss.present.members());
+    const auto past = members_around(loss.events, *release, loss.present);
     return past ? moved_text("", heirs_of(loss.name, *past, "")) : "";
 }
 
 }  // namespace
 
 std::vector<std::string> impact_of(const std::string& name,
-                                   const Document& snapshot,
-                                   const TypedEvents& history,
+                                   const MemberList& present,
+                                   const ShownEvents& history,
                                    WallTime trouble) {
     std::vector<std::string> impacts;
     const std::size_t life = last_life(name, history);
-    const auto view = view_from_snapshot(snapshot);
     if (life == history.size()) {
         return impacts;
     }
-    const auto lost = member_from_document(*history[life].member);
-    if (!lost || !view) {
-        return impacts;
-    }
+    const MemberInfo& lost = history[life].subject();
+    const Members members = present.by_name();
     std::set<std::string> services;
-    for (const ServiceInstance& instance : lost->services) {
+    for (const ServiceInstance& instance : lost.services) {
         services.insert(instance.service);
     }
-    const Loss loss{name, history, *view, life, trouble};
+    const Loss loss{name, history, members, life, trouble};
     for (const std::string& service : services) {
         impacts.push_back(service_impact(loss, service));
     }
-    if (lost->services.empty()) {
-        impacts.push_back(ring_impact(loss, *lost));
+    if (lost.services.empty()) {
+        impacts.push_back(ring_impact(loss, lost));
     }
     std::erase(impacts, "");
     return impacts;
 }
 
-std::string evened_text(const std::string& name, const TypedEvents& history) {
+std::string evened_text(const std::string& name, const ShownEvents& history) {
     double moved = 0.0;
     std::optional<WallTime> last;
-    for (const TypedEvent& event : history) {
-        for (const KeyTransfer& transfer : event.ring.transfers) {
-            if (event.ring.evens_shares && (transfer.from == name || transfer.to == name)) {
+    for (const ShownEvent& event : history) {
+        for (const RingTransfer& transfer : event.moved_keys.transfers) {
+            if (event.evens_shares && (transfer.from == name || transfer.to == name)) {
                 moved += transfer.share;
-                last = event.time;
+                last = event.at;
             }
         }
     }

@@ -55,32 +55,31 @@ std::string commanded_text(const Document& info) {
     return joined_text(parts, ", ");
 }
 
-std::string own_weight(const Document& info) {
-    const auto announced = number_at(info, "weight");
-    const std::string set = weight_of(info);
-    return !announced ? ""
-           : weight_text(*announced) == set
-               ? set
-               : fmt::format("{} (counts as {}, to even out shares)", set, weight_text(*announced));
+std::string own_weight(const MemberInfo& self) {
+    const std::string announced = weight_text(self.weight_milli / 1000.0);
+    const std::string set = weight_of(self);
+    return announced == set ? set
+                            : fmt::format("{} (counts as {}, to even out shares)", set, announced);
 }
 
 void add_identity(const Document& info, Facts& facts) {
-    facts.add("name", text_at(info, "name"), Style::Strong);
+    const MemberInfo self = read_member(info);
+    facts.add("name", self.name, Style::Strong);
     facts.add("id",
-              fmt::format("{}, generation {}, incarnation {}", text_at(info, "id"),
+              fmt::format("{}, generation {}, incarnation {}", self.id,
                           count_or_dash(info, "generation"), count_or_dash(info, "incarnation")));
-    const std::string address = text_at(info, "address");
+    const std::string& address = self.address;
     const std::string bind = text_at(info, "bind");
     facts.add("address", bind.empty() || bind == address
                              ? address
                              : fmt::format("{} (bound to {})", address, bind));
     facts.add("cluster", text_at(info, "cluster"));
-    facts.add("zone", text_at(info, "zone"));
-    if (const std::string time = ephemeral_time_text(info); !time.empty()) {
+    facts.add("zone", self.zone);
+    if (const std::string time = ephemeral_time_text(self); !time.empty()) {
         facts.add("ephemeral", "forgotten " + time + " after its death");
     }
-    facts.add("weight", own_weight(info));
-    facts.add("tags", tags_text(at(info, "tags")));
+    facts.add("weight", own_weight(self));
+    facts.add("tags", tags_text(self.tags));
     facts.add("by command", commanded_text(info));
     const auto uptime = number_at(info, "uptime_s");
     const auto started = time_at(info, "started");

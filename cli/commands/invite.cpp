@@ -41,13 +41,12 @@ Result<Document> list_invitations(Session& session) {
         return members.error();
     }
     Document all = Document::array();
-    for (const MemberEntry& member : *members) {
+    for (const MemberInfo& member : *members) {
         if (!member.is_on_ring()) {
             continue;  // Invitations end when their member dies or leaves.
         }
-        const Document tags = member.tags.document();
-        for (const auto& [key, state] : tags.items()) {
-            if (key.starts_with(kInvitationTag) && state.is_string()) {
+        for (const auto& [key, state] : member.tags) {
+            if (key.starts_with(kInvitationTag)) {
                 all.push_back({{"id", key.substr(std::string_view(kInvitationTag).size())},
                                {"member", member.name},
                                {"state", state}});

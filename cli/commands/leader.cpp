@@ -103,19 +103,19 @@ int follow_leader(Session& session,
 
 // Names the members that can't run the service, or run it without a lease.
 void name_others(Session& session, const std::string& service, const Document& holders) {
-    const Result<Document> members = session.members_with(service);
+    const Result<MemberList> members = session.members_with(service);
     if (!members) {
         return;  // These warnings are only a detail.
     }
     for (const std::string& failed : failed_starts(*members, service)) {
         session.console().print_error("memberctl leader: " + printable(failed) + '.');
     }
-    for (const Document& instance : instances_of(*members, service)) {
-        const std::string member = text_at(instance, "member");
+    for (const ShownInstance& shown : shown_instances(*members, service)) {
+        const std::string& member = shown.member->name;
         const bool is_holder = std::any_of(
             holders.begin(), holders.end(),
             [&member](const Document& holder) { return text_at(holder, "member") == member; });
-        if (!is_holder && text_at(instance, "state") == "ready") {
+        if (!is_holder && shown.state() == ServiceState::Ready) {
             session.console().print_error(fmt::format(
                 "memberctl leader: {} also runs on {}, without the lease. Stop it there.",
                 printable(service), printable(member)));

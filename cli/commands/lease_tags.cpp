@@ -26,27 +26,27 @@ struct LeaseNews {
     std::map<std::string, AnnouncedEnd> ends;  // by the holder's time of the term's begin
 };
 
-bool has_role(const Document& member, const char* tag, const std::string& service) {
-    const std::string names = '/' + text_at(at(member, "tags"), tag) + '/';
+bool has_role(const MemberInfo& member, const char* tag, const std::string& service) {
+    const std::string names = '/' + tag_of(member, tag) + '/';
     return names.contains('/' + service + '/');
 }
 
-std::string maintenance_suffix(const Document& member) {
-    const std::string reason = text_at(at(member, "tags"), "maintenance");
-    if (reason.empty() || text_at(member, "health") == "ready") {
+std::string maintenance_suffix(const MemberInfo& member) {
+    const std::string reason = tag_of(member, "maintenance");
+    if (reason.empty() || member.health == Health::Ready) {
         return "";
     }
     return ", during maintenance" + (reason == "on" ? "" : " (" + reason + ')');
 }
 
 // Why the member's recent terms have ended, by the time of their begin.
-std::map<std::string, std::string> announced_ends(const Document& member,
+std::map<std::string, std::string> announced_ends(const MemberInfo& member,
                                                   const std::string& service) {
     std::map<std::string, std::string> ends;
     const std::string infix = ' ' + service + '/';
     for (int number = 1;; ++number) {
         const std::string key = "memberd-ended-" + std::to_string(number);
-        const std::string value = text_at(at(member, "tags"), key);
+        const std::string value = tag_of(member, key);
         const std::size_t space = value.find(' ');
         if (space == std::string::npos) {
             return ends;
@@ -58,7 +58,7 @@ std::map<std::string, std::string> announced_ends(const Document& member,
 }
 
 void add_lease_news(WallTime time,
-                    const Document& member,
+                    const MemberInfo& member,
                     const std::string& service,
                     LeaseNews& news) {
     if (!news.competes_since && competes_for(member, service)) {
@@ -126,35 +126,36 @@ std::vector<Term> without_restarts(std::vector<Term> terms,
 
 }  // namespace
 
-bool competes_for(const Document& member, const std::string& service) {
+bool competes_for(const MemberInfo& member, const std::string& service) {
     const auto tags = {kHolderTag, "memberd-waits", "memberd-unfit", "memberd-stale",
                        "memberd-off"};
     return std::any_of(tags.begin(), tags.end(),
                        [&](const char* tag) { return has_role(member, tag, service); });
 }
 
-std::string latest_end_of_term(const Document& member, const std::string& service) {
+std::string latest_end_of_term(const MemberInfo& member, const std::string& service) {
     const auto ends = announced_ends(member, service);
     return ends.empty() ? "" : ends.rbegin()->second;
 }
 
-std::string latest_end_of_term(const TypedEvents& history,
+std::string latest_end_of_term(const ShownEvents& history,
                                const std::string& member,
                                const std::string& service) {
     std::string latest;
     for (auto event = history.rbegin(); event != history.rend() && latest.empty(); ++event) {
-        latest = event->member_name == member ? latest_end_of_term(*event->member, service) : "";
+        latest =
+            event->subject().name == member ? latest_end_of_term(event->subject(), service) : "";
     }
     return latest;
 }
 
 std::vector<Term> terms_as_announced(std::vector<Term> terms,
                                      const std::string& service,
-                                     const TypedEvents& history) {
+                                     const ShownEvents& history) {
     std::map<std::string, LeaseNews> news;
-    for (const TypedEvent& event : history) {
-        if (event.time) {
-            add_lease_news(*event.time, *event.member, service, news[event.member_name]);
+    for (const ShownEvent& event : history) {
+        if (event.at) {
+            add_lease_news(*event.at, event.subject(), service, news[event.subject().name]);
         }
     }
     std::set<const Term*> explained;

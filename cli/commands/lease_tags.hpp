@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "cli/commands/typed_event.hpp"
+#include "cli/commands/shown_event.hpp"
 #include "cli/terminal/document.hpp"
 
 namespace memberd::ctl {
@@ -31,11 +31,11 @@ inline constexpr std::chrono::seconds kNewsSkew{3};
 inline constexpr const char* kAgentStopped = "its agent was stopped";
 
 // Whether the member announces that it holds a lease of the service, or is a candidate for one.
-bool competes_for(const Document& member, const std::string& service);
+bool competes_for(const MemberInfo& member, const std::string& service);
 
 // Why the member's latest term has ended. Empty if its tags, or those in the history, don't tell.
-std::string latest_end_of_term(const Document& member, const std::string& service);
-std::string latest_end_of_term(const TypedEvents& history,
+std::string latest_end_of_term(const MemberInfo& member, const std::string& service);
+std::string latest_end_of_term(const ShownEvents& history,
                                const std::string& member,
                                const std::string& service);
 
@@ -43,6 +43,6 @@ std::string latest_end_of_term(const TypedEvents& history,
 // the lease, with the reasons that they have announced. Members without such tags keep their terms.
 std::vector<Term> terms_as_announced(std::vector<Term> terms,
                                      const std::string& service,
-                                     const TypedEvents& history);
+                                     const ShownEvents& history);
 
 }  // namespace memberd::ctl

@@ -29,17 +29,12 @@ Result<std::string> ask_for_name(Session& session) {
 
 // Why a member isn't in service. Empty: it is.
 std::string obstacle_of(const MemberList& members, const std::string& name) {
-    for (const MemberEntry& member : members) {
-        if (member.name != name) {
-            continue;
-        }
-        const std::string& state = member.state;
-        const std::string& health = member.health;
-        return state != "alive"    ? "is " + state
-               : health != "ready" ? "is " + health + ", as `memberctl members --wide` shows"
-                                   : "";
-    }
-    return "is no member now";
+    const MemberInfo* const member = members.find(name);
+    return member == nullptr                     ? "is no member now"
+           : member->state != MemberState::Alive ? "is " + std::string(to_string(member->state))
+           : member->health != Health::Ready     ? "is " + std::string(to_string(member->health)) +
+                                                   ", as `memberctl members --wide` shows"
+                                             : "";
 }
 
 // Describes a member after its cordon has ended. Without a name, it is this machine.

@@ -13,36 +13,24 @@
 #include "cli/terminal/format.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
-#include "membership/config/ephemeral_tag.hpp"
 
 namespace memberd::ctl {
 namespace {
 
 // The position in the list: members that need attention have low numbers.
-int rank_of(const MemberEntry& member) {
-    const std::string& state = member.state;
-    const std::string& health = member.health;
-    if (state == "suspect") {
-        return 0;
+int rank_of(const MemberInfo& member) {
+    if (member.state != MemberState::Alive) {
+        return member.state == MemberState::Suspect ? 0 : member.state == MemberState::Dead ? 1 : 5;
     }
-    if (state == "dead") {
-        return 1;
-    }
-    if (state == "left") {
-        return 5;
-    }
-    return health == "unhealthy" || !member.cause.empty() ? 2 : health == "draining" ? 3 : 4;
+    return member.health == Health::Unhealthy || !member.cause.empty() ? 2
+           : member.health == Health::Draining                         ? 3
+                                                                       : 4;
 }
 
-Style style_of_health(const std::string& health) {
-    return health == "unhealthy"  ? Style::Bad
-           : health == "draining" ? Style::Warning
-                                  : Style::Plain;
-}
-
-bool is_gone(const MemberEntry& member) {
-    const std::string& state = member.state;
-    return state == "dead" || state == "left";
+Style style_of_health(Health health) {
+    return health == Health::Unhealthy  ? Style::Bad
+           : health == Health::Draining ? Style::Warning
+                                        : Style::Plain;
 }
 
 std::string text_or_dash(const std::optional<double>& value, std::string (*text)(double)) {
@@ -50,13 +38,13 @@ std::string text_or_dash(const std::optional<double>& value, std::string (*text)
 }
 
 // What runs on a member: "web:8080 store:5432 (draining)", or "-".
-Cell services_of(const MemberEntry& member) {
+Cell services_of(const MemberInfo& member) {
     std::vector<ListItem> items;
-    if (!is_gone(member)) {
-        for (const InstanceEntry& instance : member.services) {
-            const std::string& state = instance.state;
+    if (member.is_on_ring()) {
+        for (const ServiceInstance& instance : member.services) {
+            const std::string state(to_string(instance.state));
             const std::uint64_t port = instance.port;
-            if (state != "ended" && instance.service != store::kSetupService) {
+            if (instance.state != ServiceState::Ended && instance.service != store::kSetupService) {
                 items.push_back({fmt::format("{}{}{}", instance.service,
                                              port == 0 ? "" : ":" + std::to_string(port),
                                              state == "ready" ? "" : " (" + state + ")"),
@@ -71,8 +59,8 @@ constexpr std::size_t kAddressMax = 47;  // the longest IPv6 address, with its p
 
 // What the cells of one member are made from.
 struct MemberRow {
-    const MemberEntry& member;
-    Document details;  // null without --wide
+    const MemberInfo& member;
+    const Versions& versions;
     WallTime now;
     bool is_own = false;  // the member of the agent that has answered
 };
@@ -93,21 +81,24 @@ Cell restart_count(const MemberRow& row) {
 }
 
 Cell version_or_unknown(const MemberRow& row) {
-    const std::string version = text_at(row.details, "version");
-    return {version.empty() ? "unknown" : version};
+    const auto found = row.versions.find(row.member.name);
+    const bool is_known =
+        found != row.versions.end() && found->second.is_string() && found->second != "";
+    return {is_known ? found->second.get<std::string>() : "unknown"};
 }
 
 // Without --wide, the table shows the address only if no member has services.
-std::vector<MemberColumn> member_columns(const std::vector<const MemberEntry*>& shown,
+std::vector<MemberColumn> member_columns(const std::vector<const MemberInfo*>& shown,
                                          bool is_wide) {
-    const bool has_services = std::any_of(shown.begin(), shown.end(), [](const MemberEntry* each) {
+    const bool has_services = std::any_of(shown.begin(), shown.end(), [](const MemberInfo* each) {
         return services_of(*each).text != "-";
     });
     return {
         {name_column(), [](const MemberRow& row) { return Cell{row.member.name}; }},
         {{.title = "STATE", .whole_up_to = 7},
          [](const MemberRow& row) {
-             return Cell{row.member.state, style_of(row.member.state)};
+             const std::string state(to_string(row.member.state));
+             return Cell{state, style_of(state)};
          }},
         {{"FOR", Align::Left, 0, 6}, time_in_state},
         {{"SERVICES", Align::Left, 2, 12, "-"},
@@ -117,29 +108,26 @@ std::vector<MemberColumn> member_columns(const std::vector<const MemberEntry*>& 
         {{"ZONE", Align::Left, 2, 6, ""},
          [](const MemberRow& row) { return Cell{row.member.zone}; }},
         {{"EPHEMERAL", Align::Left, 0, 4, ""},
-         [](const MemberRow& row) {
-             return Cell{ephemeral_tag_text(row.member.tags.text(kEphemeralTag).value_or(""))};
-         }},
+         [](const MemberRow& row) { return Cell{ephemeral_time_text(row.member)}; }},
         {{"HEALTH", Align::Left, 0, 4, "ready"},
          [](const MemberRow& row) {
-             return Cell{row.member.health, style_of_health(row.member.health)};
+             return Cell{std::string(to_string(row.member.health)),
+                         style_of_health(row.member.health)};
          }},
         {{"RESTARTS", Align::Left, 0, 4, "0"}, restart_count},
         {{"CAUSE", Align::Left, 1, 10, ""},
          [](const MemberRow& row) { return Cell{row.member.cause}; }},
         {{"WEIGHT", Align::Right, 0, 4, std::nullopt, !is_wide},
-         [](const MemberRow& row) { return Cell{weight_of(row.details)}; }},
+         [](const MemberRow& row) { return Cell{weight_of(row.member)}; }},
         {{"PHI", Align::Right, 0, 4, std::nullopt, !is_wide},
-         [](const MemberRow& row) {
-             return Cell{text_or_dash(number_at(row.details, "phi"), phi_text)};
-         }},
+         [](const MemberRow& row) { return Cell{text_or_dash(row.member.phi, phi_text)}; }},
         {{"RTT", Align::Right, 0, 4, std::nullopt, !is_wide},
          [](const MemberRow& row) {
-             return Cell{text_or_dash(number_at(row.details, "rtt_ms"), round_trip_text)};
+             return Cell{text_or_dash(row.member.rtt_ms, round_trip_text)};
          }},
         {{"VERSION", Align::Left, 0, 4, std::nullopt, !is_wide}, version_or_unknown},
         {{"TAGS", Align::Left, 3, 6, std::nullopt, !is_wide},
-         [](const MemberRow& row) { return Cell{tags_text(at(row.details, "tags"))}; }},
+         [](const MemberRow& row) { return Cell{tags_text(row.member.tags)}; }},
     };
 }
 
@@ -150,43 +138,18 @@ Table empty_table(const std::vector<MemberColumn>& columns) {
     return Table(std::move(layouts));
 }
 
-std::vector<const MemberEntry*> sorted(const MemberList& members, const Options& options) {
-    std::vector<std::pair<int, const MemberEntry*>> ranked;
-    for (const MemberEntry* const member : asked_for(members, options)) {
+std::vector<const MemberInfo*> sorted(const MemberList& members, const Options& options) {
+    std::vector<std::pair<int, const MemberInfo*>> ranked;
+    for (const MemberInfo* const member : asked_for(members, options)) {
         ranked.emplace_back(rank_of(*member), member);
     }
     std::stable_sort(ranked.begin(), ranked.end(), [](const auto& a, const auto& b) {
         return a.first != b.first ? a.first < b.first : a.second->name < b.second->name;
     });
-    std::vector<const MemberEntry*> shown(ranked.size());
+    std::vector<const MemberInfo*> shown(ranked.size());
     std::transform(ranked.begin(), ranked.end(), shown.begin(),
                    [](const auto& each) { return each.second; });
     return shown;
-}
-
-bool is_asked_for(const MemberEntry& member, const Options& options) {
-    const auto& states = options.members.states;
-    if (!states.empty() && std::find(states.begin(), states.end(), member.state) == states.end()) {
-        return false;
-    }
-    if (options.members.zone && member.zone != *options.members.zone) {
-        return false;
-    }
-    return std::all_of(
-        options.members.tags.begin(), options.members.tags.end(),
-        [&member](const Tag& tag) { return member.tags.text(tag.first) == tag.second; });
-}
-
-// What JSON and the columns of --wide show.
-Document member_details(const MemberEntry& member,
-                        const Options& options,
-                        const Versions& versions) {
-    Document details = member.whole.document();
-    if (options.members.wide && details.is_object()) {
-        const auto version = versions.find(member.name);
-        details["version"] = version == versions.end() ? Document() : version->second;
-    }
-    return details;
 }
 
 }  // namespace
@@ -199,14 +162,28 @@ Style style_of(const std::string& state) {
                                 : Style::Plain;
 }
 
-std::string place_of(const Document& member) {
-    const std::string zone = text_at(member, "zone");
-    return text_at(member, "address") + (zone.empty() ? "" : ", zone " + zone);
+std::string place_of(const MemberInfo& member) {
+    return member.address + (member.zone.empty() ? "" : ", zone " + member.zone);
 }
 
-std::vector<const MemberEntry*> asked_for(const MemberList& members, const Options& options) {
-    std::vector<const MemberEntry*> result;
-    for (const MemberEntry& member : members) {
+bool is_asked_for(const MemberInfo& member, const Options& options) {
+    const auto& states = options.members.states;
+    if (!states.empty() &&
+        std::find(states.begin(), states.end(), to_string(member.state)) == states.end()) {
+        return false;
+    }
+    if (options.members.zone && member.zone != *options.members.zone) {
+        return false;
+    }
+    return std::all_of(
+        options.members.tags.begin(), options.members.tags.end(), [&member](const Tag& tag) {
+            return member.tags.contains(tag.first) && member.tags.at(tag.first) == tag.second;
+        });
+}
+
+std::vector<const MemberInfo*> asked_for(const MemberList& members, const Options& options) {
+    std::vector<const MemberInfo*> result;
+    for (const MemberInfo& member : members) {
         if (is_asked_for(member, options)) {
             result.push_back(&member);
         }
@@ -218,8 +195,13 @@ std::string members_json(const MemberList& members,
                          const Options& options,
                          const Versions& versions) {
     JsonArray array(options.members.watch ? JsonArray::Layout::Line : JsonArray::Layout::Pretty);
-    for (const MemberEntry* const member : asked_for(members, options)) {
-        array.add(member_details(*member, options, versions));
+    for (const MemberInfo* const member : asked_for(members, options)) {
+        Document details = as_document(members.sent(*member));
+        if (options.members.wide) {
+            const auto version = versions.find(member->name);
+            details["version"] = version == versions.end() ? Document() : version->second;
+        }
+        array.add(std::move(details));
     }
     return array.finish();
 }
@@ -230,17 +212,17 @@ std::string members_text(const MemberList& members,
                          const Look& look,
                          const Document& status,
                          const Versions& versions) {
-    const std::vector<const MemberEntry*> shown = sorted(members, options);
+    const std::vector<const MemberInfo*> shown = sorted(members, options);
     const std::vector<MemberColumn> columns = member_columns(shown, options.members.wide);
     Table table = empty_table(columns);
     const std::string agent = text_at(at(members.rest(), "info"), "name");
-    for (const MemberEntry* const member : shown) {
-        const MemberRow row{
-            *member, options.members.wide ? member_details(*member, options, versions) : Document(),
-            now, member->name == agent};
+    for (const MemberInfo* const member : shown) {
+        const MemberRow row{*member, versions, now, member->name == agent};
         std::vector<Cell> cells(columns.size());
         std::transform(columns.begin(), columns.end(), cells.begin(),
-                       [&row](const MemberColumn& column) { return column.cell_of(row); });
+                       [&row](const MemberColumn& column) {
+                           return column.layout.is_hidden ? Cell() : column.cell_of(row);
+                       });
         table.add(std::move(cells));
     }
     const std::string headline = headline_text(status, look);
@@ -293,7 +275,7 @@ int run_members(Session& session) {
     }
     if (session.options().format == Format::Names) {
         std::string names;
-        for (const MemberEntry* const member : asked_for(*members, session.options())) {
+        for (const MemberInfo* const member : asked_for(*members, session.options())) {
             names += printable(member->name) + '\n';
         }
         return session.print({}, names);

@@ -18,8 +18,10 @@ class Session;
 // By member: its version of memberd, if that is known.
 using Versions = std::map<std::string, Document>;
 
-// The members that pass the filters --state, --tag and --zone, in the same order. O(members).
-std::vector<const MemberEntry*> asked_for(const MemberList& members, const Options& options);
+// True if the member passes the filters --state, --tag and --zone.
+bool is_asked_for(const MemberInfo& member, const Options& options);
+// The members that pass them, in the same order. O(members).
+std::vector<const MemberInfo*> asked_for(const MemberList& members, const Options& options);
 
 // The same members as JSON; with --watch, on one line.
 std::string members_json(const MemberList& members,
@@ -43,7 +45,7 @@ Result<MemberList> ask_for_members(Session& session);
 
 Style style_of(const std::string& state);
 // The address and zone of a member: "10.0.0.1:7747, zone a".
-std::string place_of(const Document& member);
+std::string place_of(const MemberInfo& member);
 
 // Runs the command and returns its exit code. The other run_ functions do the same.
 int run_members(Session& session);

@@ -25,10 +25,8 @@ void print_changes(const Batch& batch, Session& session) {
     Options any_state = session.options();
     any_state.members.states.clear();  // Also show members that leave the wanted state.
     for (const Event& event : batch.events) {
-        const Document document = to_document(event);
-        if (event.member &&
-            !asked_for(Document::array({at(document, "member")}), any_state).empty()) {
-            session.console().print(event_text(document, session.console().look()) + '\n');
+        if (event.member && is_asked_for(*event.member, any_state)) {
+            session.console().print(event_line(ShownEvent(event), session.console().look()) + '\n');
         }
     }
 }

@@ -68,9 +68,10 @@ Status check_unmounted(Session& session, const std::string& holder) {
     if (!members || !members->has_value()) {
         return members ? Status() : members.error();
     }
-    for (const Document& instance : instances_of(**members, session.options().run.offer.service)) {
-        const std::string fault = failed_start_of(instance);
-        if (text_at(instance, "member") == holder && text_at(instance, "member_state") == "alive" &&
+    for (const ShownInstance& shown :
+         shown_instances(**members, session.options().run.offer.service)) {
+        const std::string fault = failed_start_of(*shown.instance);
+        if (shown.member->name == holder && shown.member->state == MemberState::Alive &&
             reason_code(ReasonField::Disk, fault) == ReasonCode::StillMounted) {
             return Error{ErrorCode::Conflict,
                          fmt::format("on {0}, {1}: switch {0} off first", holder, fault)};
@@ -181,19 +182,18 @@ std::string why_refused(Session& session,
                         bool follows) {
     const std::string& to = session.options().run.to;
     if (const auto members = session.members_quietly()) {
-        for (const Document& instance : instances_of(*members, service)) {
-            const std::string why = failed_start_of(instance);
-            if (text_at(instance, "member") == to && !why.empty()) {
+        for (const ShownInstance& shown : shown_instances(*members, service)) {
+            const std::string why = failed_start_of(*shown.instance);
+            if (shown.member->name == to && !why.empty()) {
                 return fmt::format("{} doesn't run on {}: {}", service, to, why);
             }
         }
-        const MemberEntry* const found = members->find(to);
+        const MemberInfo* const found = members->find(to);
         if (found == nullptr) {
             return fmt::format("there is no member {}{}", to, suggestion_for(to, members->names()));
         }
-        const std::string& state = found->state;
-        if (state == "dead" || state == "left") {
-            return fmt::format("{} {}", to, state == "dead" ? "is dead" : "has left the cluster");
+        if (!found->is_on_ring()) {
+            return to + (found->state == MemberState::Dead ? " is dead" : " has left the cluster");
         }
     }
     if (!unfit.empty()) {
@@ -210,9 +210,9 @@ std::string why_refused(Session& session,
 std::string reason_of_holder(Session& session, const std::string& holder) {
     const std::string& service = session.options().run.offer.service;
     if (const auto members = session.members_with(service)) {
-        for (const Document& instance : instances_of(*members, service)) {
-            if (text_at(instance, "member") == holder) {
-                return text_at(instance, "reason");
+        for (const ShownInstance& shown : shown_instances(*members, service)) {
+            if (shown.member->name == holder) {
+                return shown.reason();
             }
         }
     }

@@ -12,36 +12,35 @@ namespace {
 
 constexpr std::chrono::seconds kSameFaultWithin{3};
 
-using LatestEvents = std::map<std::string, const TypedEvent*>;  // by member
+using LatestEvents = std::map<std::string, const ShownEvent*>;  // by member
 
 Members with_events(Members members, const LatestEvents& events) {
     for (const auto& [name, event] : events) {
         members.erase(name);
-        if (auto member = member_from_document(*event->member);
-            member && event->type != TypedEvent::Type::Forgotten) {
-            members.emplace(name, *std::move(member));
+        if (event->type != EventType::Forgotten) {
+            members.emplace(name, event->subject());
         }
     }
     return members;
 }
 
-bool is_death_near(const TypedEvent& event, const std::optional<WallTime>& time) {
-    return event.type == TypedEvent::Type::Dead && event.time && time &&
-           std::chrono::abs(*event.time - *time) <= kSameFaultWithin;
+bool is_death_near(const ShownEvent& event, const std::optional<WallTime>& time) {
+    return event.type == EventType::Dead && event.at && time &&
+           std::chrono::abs(*event.at - *time) <= kSameFaultWithin;
 }
 
 // The present members that have no event since `history[start]`, and so haven't changed.
-Members without_events(Members present, const TypedEvents& history, std::size_t start) {
+Members without_events(Members present, const ShownEvents& history, std::size_t start) {
     for (std::size_t i = start; i < history.size(); ++i) {
-        present.erase(history[i].member_name);
+        present.erase(history[i].subject().name);
     }
     return present;
 }
 
 // The index of the event before which the history lacks routine churn; 0 if it lacks none.
-std::size_t end_of_pruning(const TypedEvents& history) {
+std::size_t end_of_pruning(const ShownEvents& history) {
     for (std::size_t i = 0; i < history.size(); ++i) {
-        if (history[i].type == TypedEvent::Type::Pruned) {
+        if (history[i].is_pruning_mark()) {
             return i;
         }
     }
@@ -50,7 +49,7 @@ std::size_t end_of_pruning(const TypedEvents& history) {
 
 }  // namespace
 
-std::optional<std::size_t> start_of_run(const TypedEvents& history, std::size_t index) {
+std::optional<std::size_t> start_of_run(const ShownEvents& history, std::size_t index) {
     for (std::size_t i = index + 1; i-- > 0;) {
         if (history[i].seq == 1U) {
             return i;
@@ -64,7 +63,7 @@ std::optional<std::size_t> start_of_run(const TypedEvents& history, std::size_t 
 // are gone, or its earlier churn, a member without an earlier event is known only if it hasn't
 // changed since. An event before the mark `pruned` counts only for a lost member: for any other, a
 // deploy that the history has dropped may have outdated it.
-std::optional<PastMembers> members_around(const TypedEvents& history,
+std::optional<PastMembers> members_around(const ShownEvents& history,
                                           std::size_t index,
                                           const Members& present) {
     std::optional<std::size_t> start = start_of_run(history, index);
@@ -74,12 +73,12 @@ std::optional<PastMembers> members_around(const TypedEvents& history,
         return std::nullopt;
     }
     start = pruned > first ? std::nullopt : start;
-    const std::optional<WallTime> time = history[index].time;
+    const std::optional<WallTime> time = history[index].at;
     LatestEvents before_mark;
     LatestEvents earlier;
     LatestEvents losses;
     for (std::size_t i = first; i < history.size(); ++i) {
-        const std::string& name = history[i].member_name;
+        const std::string& name = history[i].subject().name;
         if (name.empty()) {
             continue;
         }

@@ -29,7 +29,8 @@ int run_ready(Session& session) {
     std::string others;  // instances that still aren't ready, and why
     for (const Document& instance : array_at(*answer, "instances")) {
         if (const std::string state = text_at(instance, "state"); state != "ready") {
-            const std::string reason = reason_of_instance(instance);
+            const std::string reason =
+                reason_of_instance(text_at(instance, "reason"), text_at(instance, "problem"));
             others +=
                 fmt::format("{}{} is {}{}{}", others.empty() ? ", but " : ", ",
                             text_at(instance, "name"), state, reason.empty() ? "" : ": ", reason);

@@ -107,7 +107,7 @@ std::string ring_text(const Document& ring, const Look& look) {
         const auto vnodes = count_at(*member, "vnodes");
         table.add({{text_at(*member, "name")},
                    {vnodes ? std::to_string(*vnodes) : "-"},
-                   {weight_of(*member)},
+                   {weight_of(read_member(*member))},
                    {text_at(*member, "zone")},
                    {share_or_dash(*member, "share")}});
     }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include <fmt/format.h>
@@ -11,11 +12,11 @@
 #include "cli/commands/history_query.hpp"
 #include "cli/commands/info.hpp"
 #include "cli/commands/store_admin/settings.hpp"
-#include "cli/commands/typed_event.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
 #include "membership/addons/failover/units/wait_notes.hpp"
 #include "membership/local_api/reason_codes.hpp"
+#include "membership/service_document.hpp"
 #include "membership/view/service_share.hpp"
 
 namespace memberd::ctl {
@@ -35,66 +36,56 @@ std::string place_of_instance(const ShownInstance& shown) {
     return port == 0 ? shown.member->name : fmt::format("{}:{}", shown.member->name, port);
 }
 
-// Why this machine sends the instance no requests, although other machines do. Empty: no reason.
-std::string unreached_reason(const Document& instance) {
-    return text_at(instance, "link") == "broken"
-               ? text_at(instance, "member") + " answers others, but not this machine"
-           : true_at(instance, "rests") ? "requests from this machine fail"
-                                        : "";
-}
-
-// Shows instances that this machine can't reach as draining, so that programs that read the list
-// send them no requests. The instances retain their keys.
-Document with_member(const ShownInstance& shown) {
-    Document result = shown.instance->whole.document();
-    result["member"] = shown.member->name;
-    result["member_state"] = shown.member->state;
-    result["zone"] = shown.member->zone;
-    result["link"] = shown.member->link;
-    if (shown.is_unreached) {
-        result["state"] = "draining";
-        result["reason"] = unreached_reason(result);
-    }
-    return result;
-}
-
-Document instance_documents(const std::vector<ShownInstance>& instances) {
-    Document result = Document::array();
+// Passes the JSON of each instance to `take`. See instances_of().
+void for_each_document(const MemberList& members,
+                       const std::vector<ShownInstance>& instances,
+                       const auto& take) {
+    std::map<const MemberInfo*, std::vector<local::PackedValue>> sent;
     for (const ShownInstance& shown : instances) {
-        result.push_back(with_member(shown));
+        const MemberInfo& member = *shown.member;
+        auto& of_member = sent[&member];
+        if (of_member.empty()) {
+            of_member = members.sent_instances(member);
+        }
+        const auto index = static_cast<std::size_t>(shown.instance - member.services.data());
+        Document result = as_document(of_member.at(index));
+        result["member"] = member.name;
+        result["member_state"] = to_string(member.state);
+        result["zone"] = member.zone;
+        result["link"] = member.has_broken_link ? "broken" : "";
+        if (shown.is_unreached) {
+            result["state"] = to_string(shown.state());
+            result["reason"] = shown.reason();
+        }
+        take(std::move(result));
     }
-    return result;
 }
 
-std::string instances_json(const std::vector<ShownInstance>& instances) {
+std::string instances_json(const MemberList& members, const std::vector<ShownInstance>& instances) {
     JsonArray array;
-    for (const ShownInstance& shown : instances) {
-        array.add(with_member(shown));
-    }
+    for_each_document(members, instances, [&array](Document each) { array.add(std::move(each)); });
     return array.finish();
 }
 
-bool is_unreached(const Document& instance) {
-    const std::string reason = unreached_reason(instance);
-    return text_at(instance, "state") == "draining" && !reason.empty() &&
-           text_at(instance, "reason") == reason;
+std::string state_word(const ShownInstance& shown) {
+    return std::string(shown.is_unreached ? "unreached" : to_string(shown.instance->state));
 }
 
 // Finds the instances that have ended, one by one or with their member. The event of a death
 // doesn't list what the member offered, so earlier events have to tell.
-void add_gone(const TypedEvents& history, std::map<std::string, ServiceRow>& rows) {
-    using Type = TypedEvent::Type;
-    std::map<std::string, const Document*> offered;  // by member
-    for (const TypedEvent& event : history) {
-        const Document*& known = offered[event.member_name];
-        if (event.type == Type::Service && event.change == ServiceChange::Ended) {
-            rows[event.instance.service].gone.insert(event.instance.name);
-        } else if (known != nullptr && (event.type == Type::Dead || event.type == Type::Left)) {
-            for (const Document& instance : *known) {
-                rows[text_at(instance, "service")].gone.insert(text_at(instance, "name"));
+void add_gone(const ShownEvents& history, std::map<std::string, ServiceRow>& rows) {
+    std::map<std::string, const MemberInfo*> latest;  // by name
+    for (const ShownEvent& event : history) {
+        const MemberInfo& member = event.subject();
+        const MemberInfo* const known = std::exchange(latest[member.name], &member);
+        if (event.instance && event.service_change == ServiceChange::Ended) {
+            rows[event.instance->service].gone.insert(instance_name(member.name, *event.instance));
+        } else if (known != nullptr &&
+                   (event.type == EventType::Dead || event.type == EventType::Left)) {
+            for (const ServiceInstance& instance : known->services) {
+                rows[instance.service].gone.insert(instance_name(member.name, instance));
             }
         }
-        known = &array_at(*event.member, "services");
     }
 }
 
@@ -109,57 +100,59 @@ Style style_of_instance(const std::string& state) {
 }  // namespace
 
 Document instances_of(const MemberList& members, const std::string& service) {
-    return instance_documents(shown_instances(members, service));
+    Document all = Document::array();
+    for_each_document(members, shown_instances(members, service),
+                      [&all](Document each) { all.push_back(std::move(each)); });
+    return all;
 }
 
-std::string reason_of_instance(const Document& instance) {
-    const std::string problem = text_at(instance, "problem");
-    const std::string reason = text_at(instance, "reason");
+std::string reason_of_instance(const std::string& reason, const std::string& problem) {
     return reason + (reason.empty() || problem.empty() ? "" : "; ") + problem;
 }
 
-std::string failed_start_of(const Document& instance) {
+std::string failed_start_of(const ServiceInstance& instance) {
     // An instance reports a failed start in `reason`, or in `problem` while maintenance drains it.
-    for (const char* const key : {"reason", "problem"}) {
-        if (const std::string text = text_at(instance, key);
-            reason_code(ReasonField::Instance, text) == ReasonCode::DoesNotRun) {
+    for (const std::string& text : {instance.reason, instance.problem}) {
+        if (reason_code(ReasonField::Instance, text) == ReasonCode::DoesNotRun) {
             return std::string(without_wording(ReasonCode::DoesNotRun, text));
         }
     }
     return "";
 }
 
-std::vector<std::string> failed_starts(const Document& members, const std::string& service) {
+std::vector<std::string> failed_starts(const MemberList& members, const std::string& service) {
     std::vector<std::string> result;
-    for (const Document& instance : instances_of(members, service)) {
-        if (const std::string why = failed_start_of(instance); !why.empty()) {
-            result.push_back(fmt::format("{} doesn't run on {}: {}", text_at(instance, "service"),
-                                         text_at(instance, "member"), why));
+    for (const ShownInstance& shown : shown_instances(members, service)) {
+        if (const std::string why = failed_start_of(*shown.instance); !why.empty()) {
+            result.push_back(fmt::format("{} doesn't run on {}: {}", shown.instance->service,
+                                         shown.member->name, why));
         }
     }
     return result;
 }
 
 std::vector<std::string> ask_for_failed_starts(Session& session, const std::string& service) {
-    const Result<Document> members = session.members_with(service);
+    const Result<MemberList> members = session.members_with(service);
     return members ? failed_starts(*members, service) : std::vector<std::string>();
 }
 
-int badness_of_instance(const std::string& state) {
+int badness_of_instance(std::string_view state) {
     return state == "ready" ? 0 : state == "draining" ? 1 : 2;
 }
 
 std::string services_text(const std::vector<ShownInstance>& instances,
-                          const Document& history,
+                          const std::optional<ShownEvents>& history,
                           const Look& look) {
     std::map<std::string, ServiceRow> rows;
-    add_gone(read_events(history), rows);
+    if (history) {
+        add_gone(*history, rows);
+    }
     for (const ShownInstance& shown : instances) {
         ServiceRow& row = rows[shown.instance->service];
-        const std::string state = shown.is_unreached ? "unreached" : shown.instance->state;
-        row.gone.erase(shown.instance->name);
+        const std::string state = state_word(shown);
+        row.gone.erase(shown.name);
         if (state == "ended") {
-            row.gone.insert(shown.instance->name);
+            row.gone.insert(shown.name);
             continue;
         }
         ++row.by_state[state];
@@ -174,7 +167,7 @@ std::string services_text(const std::vector<ShownInstance>& instances,
                  {"DRAINING"},
                  {"UNHEALTHY", Align::Left, 0, 4, "0"},
                  {"UNREACHED", Align::Left, 0, 4, "0"},
-                 {"GONE (1 h)", Align::Left, 0, 4, std::nullopt, !history.is_array()},
+                 {"GONE (1 h)", Align::Left, 0, 4, std::nullopt, !history},
                  {"INSTANCES", Align::Left, 2, 12}});
     for (auto& [service, row] : rows) {
         table.add({{service},
@@ -189,7 +182,9 @@ std::string services_text(const std::vector<ShownInstance>& instances,
     return table.render(look);
 }
 
-std::string instances_text(const Document& instances, const Look& look) {
+std::string instances_text(const std::vector<ShownInstance>& instances,
+                           const Look& look,
+                           const std::vector<OwnWait>& waits) {
     Table table({name_column(),
                  {"STATE"},
                  {"ADDRESS", Align::Left, 1, 15},
@@ -198,17 +193,28 @@ std::string instances_text(const Document& instances, const Look& look) {
                  {"MEMBER", Align::Left, 0, 4, "alive"},
                  {"REASON", Align::Left, 3, 6, ""},
                  {"TAGS", Align::Left, 3, 6, ""}});
-    for (const Document& instance : instances) {
-        const std::string state = is_unreached(instance) ? "unreached" : text_at(instance, "state");
-        const std::string member_state = text_at(instance, "member_state");
-        table.add({{text_at(instance, "name")},
-                   {state, style_of_instance(state)},
-                   {text_at(instance, "address")},
-                   {text_at(instance, "zone")},
+    for (const ShownInstance& shown : instances) {
+        const MemberInfo& member = *shown.member;
+        const ServiceInstance& instance = *shown.instance;
+        table.add({{shown.name},
+                   {state_word(shown), style_of_instance(state_word(shown))},
+                   {service_address(member.address, instance)},
+                   {member.zone},
                    {weight_of(instance)},
-                   {member_state, member_state == "alive" ? Style::Plain : Style::Warning},
-                   {reason_of_instance(instance)},
-                   {tags_text(at(instance, "tags"))}});
+                   {std::string(to_string(member.state)),
+                    member.state == MemberState::Alive ? Style::Plain : Style::Warning},
+                   {reason_of_instance(shown.reason(), instance.problem)},
+                   {tags_text({instance.tags.begin(), instance.tags.end()})}});
+    }
+    for (const OwnWait& wait : waits) {
+        table.add({{wait.name},
+                   {wait.state, Style::Faint},
+                   {""},
+                   {""},
+                   {"1"},
+                   {"alive"},
+                   {wait.reason},
+                   {""}});
     }
     return table.render(look);
 }
@@ -216,35 +222,28 @@ std::string instances_text(const Document& instances, const Look& look) {
 namespace {
 
 // For --share: keeps only the instances that the ring of `among` assigns to this machine.
-Status keep_share(const Document& overview,
+Status keep_share(const MemberList& members,
+                  const std::string& member,
                   const std::string& among,
                   std::vector<ShownInstance>& instances) {
-    const Result<View> view = view_from_snapshot(overview);
-    if (!view) {
-        return view.error();
-    }
-    const std::string member = text_at(at(overview, "info"), "name");
-    const ServiceShare share(*view, among, member);
+    const ServiceShare share(View(0, 0, "", members.by_name()), among, member);
     if (!share.is_there()) {
         return Error{ErrorCode::NotFound, fmt::format("{} has no instance of {}", member, among)};
     }
-    std::erase_if(instances, [&share](const ShownInstance& shown) {
-        return !share.has(shown.instance->name);
-    });
+    std::erase_if(instances,
+                  [&share](const ShownInstance& shown) { return !share.has(shown.name); });
     return {};
 }
 
-// Adds a table row that says why the service doesn't run here. JSON lists only running instances.
-void add_own_wait(const std::string& service, const std::string& member, Document& instances) {
+std::vector<OwnWait> own_waits(const std::string& service, const std::string& member) {
+    std::vector<OwnWait> waits;
     for (const units::WaitNote& note : units::wait_notes()) {
         if (note.service == service && !note.reason.empty()) {
-            instances.push_back({{"name", member + '/' + note.name},
-                                 {"state", note.is_stopped() ? "stopped" : "waits"},
-                                 {"member_state", "alive"},
-                                 {"weight", 1},
-                                 {"reason", note.reason}});
+            waits.push_back(
+                {member + '/' + note.name, note.is_stopped() ? "stopped" : "waits", note.reason});
         }
     }
+    return waits;
 }
 
 // Why the service has no instance, if the agents know: ": its unit has failed on ash", for example.
@@ -272,7 +271,7 @@ Document parts_for_services(const Session& session) {
                                 "id",
                                 "address",
                                 "since",
-                                "services.number",
+                                "services.name",
                                 "services.address",
                                 "services.host",
                                 "services.weight",
@@ -288,7 +287,7 @@ Document parts_for_services(const Session& session) {
 
 int run_services(Session& session) {
     const std::string& service = session.options().services.service;
-    Document history;
+    std::optional<ShownEvents> history;
     if (service.empty() && !session.is_json()) {
         auto past = ask_for_history(session, {{"since_s", kHistorySeconds}});
         if (!past) {
@@ -302,11 +301,11 @@ int run_services(Session& session) {
     }
     const Document overview = members->rest();
     warn_of_problem(session, at(overview, "info"));
+    const std::string self = text_at(at(overview, "info"), "name");
     std::vector<ShownInstance> listed = shown_instances(*members, service);
     const bool has_any_instance = !listed.empty();
     if (!session.options().services.share.empty()) {
-        const Status is_kept =
-            keep_share(members->document(), session.options().services.share, listed);
+        const Status is_kept = keep_share(*members, self, session.options().services.share, listed);
         if (!is_kept) {
             return session.fail(is_kept.error());
         }
@@ -314,27 +313,25 @@ int run_services(Session& session) {
     const Look& look = session.console().look();
     const bool is_share_empty = has_any_instance && listed.empty();
     if (service.empty()) {
-        session.console().print(session.is_json() ? instances_json(listed)
+        session.console().print(session.is_json() ? instances_json(*members, listed)
                                 : is_share_empty  ? "This machine's share has no instance.\n"
                                                   : services_text(listed, history, look));
         return kExitDone;
     }
-    const Document instances = instance_documents(listed);
-    Document shown = instances;
-    const std::string self = text_at(at(overview, "info"), "name");
-    add_own_wait(service, self, shown);
-    if (shown.empty() && !session.is_json()) {
+    // JSON lists only running instances.
+    const std::vector<OwnWait> waits = own_waits(service, self);
+    if (listed.empty() && waits.empty() && !session.is_json()) {
         return session.refuse(is_share_empty
                                   ? "this machine's share has no instance of " + service
                                   : fmt::format("no member runs an instance of {}{}", service,
                                                 cause_of_absence(service, at(overview, "status"))));
     }
-    session.print(
-        instances,
-        instances_text(shown, look) +
-            (session.is_json() ? "" : check_output_text(session, service, self, instances)));
-    const bool runs = std::any_of(instances.begin(), instances.end(), [](const Document& instance) {
-        return failed_start_of(instance).empty();
+    session.console().print(session.is_json()
+                                ? instances_json(*members, listed)
+                                : instances_text(listed, look, waits) +
+                                      check_output_text(session, service, self, listed));
+    const bool runs = std::any_of(listed.begin(), listed.end(), [](const ShownInstance& shown) {
+        return failed_start_of(*shown.instance).empty();
     });
     return runs ? kExitDone : kExitNo;
 }

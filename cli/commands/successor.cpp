@@ -18,21 +18,20 @@ namespace memberd::ctl {
 namespace {
 
 // An instance that an operator has drained runs too, unless it has a problem, or hangs in its stop.
-bool is_only_drained(const InstanceEntry& instance) {
-    return instance.state == "draining" && instance.whole.text("problem").value_or("").empty() &&
-           reason_code(ReasonField::Stop, instance.whole.text("reason").value_or("")) ==
-               ReasonCode::Other;
+bool is_only_drained(const ServiceInstance& instance) {
+    return instance.state == ServiceState::Draining && instance.problem.empty() &&
+           reason_code(ReasonField::Stop, instance.reason) == ReasonCode::Other;
 }
 
-bool runs_service(const MemberEntry& member, const std::string& service) {
-    return member.state == "alive" &&
+bool runs_service(const MemberInfo& member, const std::string& service) {
+    return member.state == MemberState::Alive &&
            std::any_of(member.services.begin(), member.services.end(), [&](const auto& instance) {
                return instance.service == service &&
-                      (instance.state == "ready" || is_only_drained(instance));
+                      (instance.state == ServiceState::Ready || is_only_drained(instance));
            });
 }
 
-const MemberEntry* member_in_store(const MemberList& members, const std::string& name) {
+const MemberInfo* member_in_store(const MemberList& members, const std::string& name) {
     const auto found = std::find_if(members.begin(), members.end(), [&name](const auto& member) {
         return failover::name_in_store(member.name) == name;
     });
@@ -85,7 +84,7 @@ Result<Successor::Sighting> Successor::look(failover::StoreClient& store,
             continue;
         }
         // A holder without an agent lists no instance, so its lease is all that can be seen.
-        const MemberEntry* const member = member_in_store(*members, failover::name_in_store(name));
+        const MemberInfo* const member = member_in_store(*members, failover::name_in_store(name));
         const std::uint64_t token = count_at(holder, "token").value_or(0);
         if (member != nullptr && !runs_service(*member, service_)) {
             problem = fmt::format("{} has stopped {}, and isn't ready on {}, which holds the lease",
@@ -114,20 +113,19 @@ Result<bool> Successor::detect_finish(const MemberList& members, const failover:
         const failover::LeaseRecord record = failover::parse_record(entry.value);
         const bool is_released = failover::is_lease_key(key) && record.member != former_ &&
                                  record.state == failover::RecordState::Free;
-        const MemberEntry* const last =
+        const MemberInfo* const last =
             is_released ? member_in_store(members, record.member) : nullptr;
         if (last == nullptr) {
             continue;
         }
-        std::string end = latest_end_of_term(last->whole.document(), service_);
+        std::string end = latest_end_of_term(*last, service_);
         if (end.empty() && entry.revision > searched_revision_) {
             const Result<HistoryAnswer> history = ask_for_history(session_);
             if (!history) {
                 return history.error();
             }
             searched_revision_ = entry.revision;
-            end_in_history_ =
-                latest_end_of_term(read_events(history->events), last->name, service_);
+            end_in_history_ = latest_end_of_term(history->events, last->name, service_);
         }
         if (reason_code(ReasonField::Term, end.empty() ? end_in_history_ : end) ==
             ReasonCode::Finished) {

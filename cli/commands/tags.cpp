@@ -19,7 +19,7 @@ int tags_answered(Session& session, const Result<Document>& answer) {
 }  // namespace
 
 std::string tags_answer_text(const Document& answer, const Look& look) {
-    const std::string tags = tags_text(at(answer, "tags"));
+    const std::string tags = tags_text(read_member(answer).tags);
     return wrapped(printable(tags.empty() ? "no tags" : "tags: " + tags), 0, look.columns) + '\n';
 }
 

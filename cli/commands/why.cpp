@@ -6,7 +6,6 @@
 #include "cli/commands/history_query.hpp"
 #include "cli/commands/info.hpp"
 #include "cli/commands/members.hpp"
-#include "cli/commands/typed_event.hpp"
 #include "cli/commands/why_service.hpp"
 #include "cli/terminal/format.hpp"
 #include "cli/terminal/session.hpp"
@@ -21,7 +20,7 @@ using namespace std::chrono_literals;
 constexpr Duration kOthersTake = 1500ms;
 
 bool is_known_service(const Case& about, const std::string& name) {
-    const StatusReport status = read_status(at(about.overview, "status"));
+    const StatusReport status = read_status(at(about.overview.rest(), "status"));
     return std::ranges::count(status.services, name, &ListedService::service) > 0 ||
            !terms_of(name, about.history).empty();
 }
@@ -46,15 +45,15 @@ int run_why(Session& session) {
     const bool is_listed = !text_at(about.why, "state").empty();
     if (!session.is_json() || !why) {
         // Only the impact of a loss needs the instances, and only an unknown name the status.
-        auto overview =
-            session.overview(text_at(about.why, "state") == "alive"
-                                 ? Document{{"omit", Document::array({"status", "services"})}}
-                                 : Document{{"detail", 0}});
+        auto overview = session.listed_overview(
+            text_at(about.why, "state") == "alive"
+                ? Document{{"omit", Document::array({"status", "services"})}}
+                : Document{{"detail", 0}});
         if (!overview) {
             return session.fail(overview.error());
         }
         about.overview = *std::move(overview);
-        warn_of_problem(session, at(about.overview, "info"));
+        warn_of_problem(session, at(about.overview.rest(), "info"));
     }
     if (!session.is_json() || !is_listed) {
         auto history = ask_for_history(session);
@@ -64,7 +63,7 @@ int run_why(Session& session) {
         about.history = std::move(history->events);
     }
     if (const Document former =
-            is_listed ? Document() : former_member(options.why.member, read_events(about.history));
+            is_listed ? Document() : former_member(options.why.member, about.history);
         !former.is_null()) {
         about.why["name"] = text_at(former, "name");
         about.why["last_listed"] = former;

@@ -6,6 +6,7 @@
 
 #include <string>
 
+#include "cli/commands/shown_event.hpp"
 #include "cli/terminal/document.hpp"
 #include "cli/terminal/table.hpp"
 
@@ -15,10 +16,10 @@ class Session;
 
 // What the agent says about a member. Only `why` is required. If the agent no longer lists the
 // member, run_why() adds the field `last_listed` to `why`: the member as it was when it ended.
-struct Case {           // NOLINT(bugprone-exception-escape): moving a Document doesn't throw
-    Document why;       // the answer of the op `why`
-    Document overview;  // of the op `overview`
-    Document history;   // events, oldest first
+struct Case {             // NOLINT(bugprone-exception-escape): moving a Document doesn't throw
+    Document why;         // the answer of the op `why`
+    MemberList overview;  // of the op `overview`
+    ShownEvents history;
 };
 
 // Describes the latest incident (gossip/detection/incidents.hpp), and lists the earlier ones.

@@ -32,20 +32,19 @@ constexpr auto kLookAtServiceEvery = std::chrono::milliseconds(100);
 constexpr auto kFirstView = std::chrono::seconds(10);  // An agent then knows all members.
 constexpr Duration kStoreTimeout = std::chrono::seconds(3);
 
-bool offers(const Document& member, const std::string& service) {
-    const Document& services = array_at(member, "services");
-    return std::any_of(services.begin(), services.end(), [&service](const Document& instance) {
-        return text_at(instance, "service") == service && text_at(instance, "state") != "ended" &&
+bool offers(const MemberInfo& member, const std::string& service) {
+    return std::ranges::any_of(member.services, [&service](const ServiceInstance& instance) {
+        return instance.service == service && instance.state != ServiceState::Ended &&
                failed_start_of(instance).empty();
     });
 }
 
 // Why a member that was running the service runs nothing any more, or an empty text.
-std::string loss_text(const TypedEvent& event) {
-    if (event.type != TypedEvent::Type::Dead) {
-        return event.type == TypedEvent::Type::Left ? kAgentStopped : "";
+std::string loss_text(const ShownEvent& event) {
+    if (event.type != EventType::Dead) {
+        return event.type == EventType::Left ? kAgentStopped : "";
     }
-    const std::string cause = text_at(*event.member, "cause");
+    const std::string& cause = event.subject().cause;
     return "the member died" + (cause.empty() ? "" : " (" + cause + ')');
 }
 
@@ -81,13 +80,13 @@ class RestartFinder {
   public:
     // Call this for each event, oldest first. True if the asked agent, or that of the event's
     // member, had just started.
-    bool detect_learning(const TypedEvent& event) {
-        const Document& member = *event.member;
-        const auto time = event.time;
-        auto& [id, restarted_at] = runs_[event.member_name];
-        if (const std::string now = text_at(member, "id"); now != id) {
+    bool detect_learning(const ShownEvent& event) {
+        const MemberInfo& member = event.subject();
+        const auto time = event.at;
+        auto& [id, restarted_at] = runs_[event.subject().name];
+        if (member.id != id) {
             restarted_at = id.empty() ? std::nullopt : time;
-            id = now;
+            id = member.id;
         }
         return here_.detect_learning(event) ||
                (time && restarted_at && *time - *restarted_at < kFirstView);
@@ -102,14 +101,14 @@ class RestartFinder {
 // `is_learning`: an agent has just started, and may not have announced its running instances yet.
 void add_event(std::vector<Term>& terms,
                const std::string& service,
-               const TypedEvent& event,
+               const ShownEvent& event,
                std::optional<WallTime> begin,
                bool is_learning) {
-    const Document& member = *event.member;
-    const std::string& name = event.member_name;
-    const auto time = event.time;
-    const bool is_service = event.instance.service == service;
-    const bool has_ended = is_service && event.change == ServiceChange::Ended;
+    const MemberInfo& member = event.subject();
+    const std::string& name = event.subject().name;
+    const auto time = event.at;
+    const bool is_service = event.subject_instance().service == service;
+    const bool has_ended = is_service && event.service_change == ServiceChange::Ended;
     Term* term = open_term(terms, name);
     if (term == nullptr && !has_ended && offers(member, service)) {
         term = interrupted_term(terms, name, time);
@@ -120,7 +119,7 @@ void add_event(std::vector<Term>& terms,
         } else {
             // Shortly after its start, the agent learns of terms that began earlier. Their start
             // time is unknown, unless the event says "started".
-            const bool is_start = is_service && event.change == ServiceChange::Started;
+            const bool is_start = is_service && event.service_change == ServiceChange::Started;
             const bool is_old = !is_start && (!time || !begin || *time < *begin + kFirstView);
             terms.push_back({name, is_old ? std::nullopt : time, std::nullopt, ""});
             term = &terms.back();
@@ -130,12 +129,12 @@ void add_event(std::vector<Term>& terms,
         return;
     }
     if (is_service) {
-        term->reason = event.instance.reason;
+        term->reason = event.subject_instance().reason;
     }
     const std::string loss = loss_text(event);
     // No event reports an instance's end while its agent is down, so check the member's services
     // too.
-    const bool is_gone = member.contains("services") && !offers(member, service);
+    const bool is_gone = !offers(member, service);
     if (has_ended || is_gone || !loss.empty()) {
         term->end = time;
         term->reason = loss.empty() ? term->reason : loss;
@@ -197,22 +196,9 @@ std::string timed_lines_text(const std::vector<TimedLine>& lines, WallTime now, 
     return text;
 }
 
-// The members that have an instance of the service, or compete for its lease.
-Document members_concerned(const MemberList& members, const std::string& service) {
-    const auto is_its = [&service](const InstanceEntry& each) { return each.service == service; };
-    Document concerned = Document::array();
-    for (const MemberEntry& member : members) {
-        if (std::ranges::any_of(member.services, is_its) ||
-            competes_for({{"tags", member.tags.document()}}, service)) {
-            concerned.push_back(member.whole.document());
-        }
-    }
-    return concerned;
-}
-
 Document obstacles_of(const ServiceCase& about) {
     Document found = Document::array();
-    for (const Document& obstacle : array_at(at(about.overview, "status"), "obstacles")) {
+    for (const Document& obstacle : array_at(about.status, "obstacles")) {
         if (text_at(obstacle, "service") == about.service) {
             found.push_back(obstacle);
         }
@@ -225,8 +211,7 @@ std::string obstacles_text(const ServiceCase& about, const Look& look) {
     const auto add = [&](const std::string& sentence) {
         text += wrapped(printable(sentence), 0, look.columns) + '\n';
     };
-    for (const Document& fault :
-         faults_with_code(at(about.overview, "status"), obstacle_kind::kSurplus)) {
+    for (const Document& fault : faults_with_code(about.status, obstacle_kind::kSurplus)) {
         if (text_at(fault, "service") == about.service) {
             add(text_at(fault, "text"));
         }
@@ -241,22 +226,22 @@ std::string obstacles_text(const ServiceCase& about, const Look& look) {
 // Whether the name may belong to a lease: it has or had candidates, or a holder. A name that has
 // never had an instance, and has no fault, counts too, because it may be a lock.
 bool may_have_lease(const ServiceCase& about,
-                    const TypedEvents& history,
+                    const ShownEvents& history,
                     const std::vector<Term>& terms) {
-    const Document& members = array_at(about.overview, "members");
-    const auto competes = [&about](const Document& member) {
+    const MemberList& members = about.members;
+    const auto competes = [&about](const MemberInfo& member) {
         return competes_for(member, about.service);
     };
     if ((about.holders && !about.holders->empty()) || !obstacles_of(about).empty() ||
         std::any_of(members.begin(), members.end(), competes)) {
         return true;
     }
-    const bool has_fault = std::ranges::count(read_status(at(about.overview, "status")).faults,
-                                              about.service, &Fault::service) > 0;
-    return instances_of(members, about.service).empty() &&
+    const bool has_fault =
+        std::ranges::count(read_status(about.status).faults, about.service, &Fault::service) > 0;
+    return shown_instances(members, about.service).empty() &&
            ((terms.empty() && !has_fault) ||
-            std::ranges::any_of(history,
-                                [&](const TypedEvent& event) { return competes(*event.member); }));
+            std::ranges::any_of(
+                history, [&](const ShownEvent& event) { return competes(event.subject()); }));
 }
 
 std::string with_reason(const std::string& words, const std::string& reason) {
@@ -267,26 +252,26 @@ std::string with_reason(const std::string& words, const std::string& reason) {
 // missing during an agent's restart.
 class InstanceChanges {
   public:
-    void add(const std::string& service, const TypedEvent& event) {
+    void add(const std::string& service, const ShownEvent& event) {
         const bool is_learning = restarts_.detect_learning(event);
-        const Document& member = *event.member;
-        const auto time = event.time;
-        if (event.type == TypedEvent::Type::Pruned) {
+        const MemberInfo& member = event.subject();
+        const auto time = event.at;
+        if (event.is_pruning_mark()) {
             lines_.push_back({time,
                               "up to here, the history lacks deploys and changes of ephemeral "
                               "members, so a line above may be later than its change"});
         }
         const std::string loss = loss_text(event);
-        auto& known = members_[event.member_name];
+        auto& known = members_[event.subject().name];
         std::set<std::string> present;
-        for (const Document& instance : array_at(member, "services")) {
-            if (loss.empty() && event.member_state != MemberState::Dead &&
-                text_at(instance, "service") == service && text_at(instance, "state") != "ended") {
-                const std::string name = text_at(instance, "name");
+        for (const ServiceInstance& instance : member.services) {
+            if (loss.empty() && member.state != MemberState::Dead && instance.service == service &&
+                instance.state != ServiceState::Ended) {
+                const std::string name = instance_name(member.name, instance);
                 present.insert(name);
                 note_present(time,
-                             with_reason(name + " is " + text_at(instance, "state"),
-                                         text_at(instance, "reason")),
+                             with_reason(fmt::format("{} is {}", name, to_string(instance.state)),
+                                         instance.reason),
                              known[name]);
             }
         }
@@ -294,7 +279,10 @@ class InstanceChanges {
             if (!last.is_present || present.contains(name)) {
                 continue;
             }
-            const std::string reason = event.instance.name == name ? event.instance.reason : "";
+            const std::string reason =
+                event.instance && instance_name(member.name, *event.instance) == name
+                    ? event.instance->reason
+                    : "";
             last.is_present = false;
             last.doubtful_end = is_learning && loss.empty() && reason.empty()
                                     ? std::optional(lines_.size())
@@ -335,27 +323,26 @@ class InstanceChanges {
 };
 
 std::string text_without_lease(const ServiceCase& about,
-                               const TypedEvents& history,
+                               const ShownEvents& history,
                                WallTime now,
                                const Look& look) {
     std::set<std::string> ready;
-    for (const Document& instance :
-         instances_of(array_at(about.overview, "members"), about.service)) {
-        if (text_at(instance, "state") == "ready") {
-            ready.insert(text_at(instance, "member"));
+    for (const ShownInstance& shown : shown_instances(about.members, about.service)) {
+        if (shown.state() == ServiceState::Ready) {
+            ready.insert(shown.member->name);
         }
     }
     std::string words =
         about.service + (ready.empty()
                              ? " has no ready instance."
                              : " is ready on " + few_of({ready.begin(), ready.end()}) + '.');
-    for (const Fault& fault : read_status(at(about.overview, "status")).faults) {
+    for (const Fault& fault : read_status(about.status).faults) {
         if (fault.service == about.service) {
             words += ' ' + fault.text;
         }
     }
     InstanceChanges changes;
-    for (const TypedEvent& event : history) {
+    for (const ShownEvent& event : history) {
         changes.add(about.service, event);
     }
     return wrapped(printable(words), 0, look.columns) + (changes.lines().empty() ? "\n" : "\n\n") +
@@ -363,12 +350,11 @@ std::string text_without_lease(const ServiceCase& about,
 }
 
 // A holder that returns from a partition is at first listed with the instance that it had before.
-bool may_be_stale(const TypedEvent& event, const std::vector<Term>& terms) {
+bool may_be_stale(const ShownEvent& event, const std::vector<Term>& terms) {
     const auto before =
         std::find_if(std::next(terms.rbegin()), terms.rend(),
                      [&terms](const Term& term) { return term.member == terms.back().member; });
-    return event.type != TypedEvent::Type::Service && before != terms.rend() &&
-           before->is_member_lost;
+    return event.type != EventType::Service && before != terms.rend() && before->is_member_lost;
 }
 
 // The news of a term's end may arrive just after that of its successor's begin, or seconds later if
@@ -464,13 +450,13 @@ std::string failing_items_text(const Document& failing, const Look& look) {
 
 }  // namespace
 
-std::vector<Term> terms_of(const std::string& service, const TypedEvents& history) {
+std::vector<Term> terms_of(const std::string& service, const ShownEvents& history) {
     std::vector<Term> terms;
     RestartFinder restarts;
     std::set<std::pair<std::string, std::optional<WallTime>>> doubtful;  // member and begin
-    for (const TypedEvent& event : history) {
+    for (const ShownEvent& event : history) {
         const std::size_t count = terms.size();
-        add_event(terms, service, event, history.front().time, restarts.detect_learning(event));
+        add_event(terms, service, event, history.front().at, restarts.detect_learning(event));
         if (terms.size() > count && may_be_stale(event, terms)) {
             doubtful.emplace(terms.back().member, terms.back().begin);
         }
@@ -482,12 +468,8 @@ std::vector<Term> terms_of(const std::string& service, const TypedEvents& histor
     return terms_as_announced(std::move(terms), service, history);
 }
 
-std::vector<Term> terms_of(const std::string& service, const Document& history) {
-    return terms_of(service, read_events(history));
-}
-
 std::string why_service_text(const ServiceCase& about, WallTime now, const Look& look) {
-    const TypedEvents history = read_events(about.history);
+    const ShownEvents& history = about.history;
     const std::vector<Term> terms = terms_of(about.service, history);
     if (!may_have_lease(about, history, terms)) {
         return text_without_lease(about, history, now, look);
@@ -546,21 +528,20 @@ Result<std::string> read_holders(Session& session, ServiceCase& about) {
 }  // namespace
 
 int run_why_service(Session& session, const std::string& service) {
-    ServiceCase about{service, std::nullopt, Document::array()};
+    ServiceCase about{service, std::nullopt, {}};
     auto history = ask_for_history(session);
     if (!history) {
         return session.fail(history.error());
     }
     about.history = std::move(history->events);
-    const auto members = session.unless_absent(session.listed_overview({{"detail", 0}}));
+    auto members = session.unless_absent(session.listed_overview({{"detail", 0}}));
     if (!members) {
         return session.fail(members.error());
     }
-    if (members->has_value()) {
-        about.overview = (*members)->rest();
-        about.overview["members"] = members_concerned(**members, about.service);
-        warn_of_problem(session, at(about.overview, "info"));
-    }
+    about.members = std::move(*members).value_or(MemberList());
+    const Document overview = about.members.rest();
+    about.status = at(overview, "status");
+    warn_of_problem(session, at(overview, "info"));
     const Result<std::string> stuck = read_holders(session, about);
     if (!stuck) {
         return session.fail(stuck.error());
@@ -578,8 +559,8 @@ int run_why_service(Session& session, const std::string& service) {
          {"failing_items", *failing}},
         why_service_text(about, os_wall_time(), session.console().look()) +
             failing_items_text(*failing, session.console().look()) +
-            check_output_text(session, about.service, text_at(at(about.overview, "info"), "name"),
-                              instances_of(array_at(about.overview, "members"), about.service)) +
+            check_output_text(session, about.service, text_at(at(overview, "info"), "name"),
+                              shown_instances(about.members, about.service)) +
             (stuck->empty() ? "" : '\n' + printable(*stuck) + ".\n") +
             (reason.empty() ? "" : "\nOn this machine: " + reason + ".\n"));
 }

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "cli/commands/lease_tags.hpp"
-#include "cli/commands/typed_event.hpp"
+#include "cli/commands/shown_event.hpp"
 #include "cli/terminal/document.hpp"
 #include "cli/terminal/table.hpp"
 
@@ -18,14 +18,14 @@ class Session;
 struct ServiceCase {
     std::string service;
     std::optional<Document> holders;  // as Holders::list(); empty: no store answers
-    Document history;                 // events, oldest first
-    bool has_store = true;            // false: there is no lease store to ask
-    Document overview = {};           // as Session::overview()
+    ShownEvents history;
+    bool has_store = true;  // false: there is no lease store to ask
+    MemberList members = {};
+    Document status = {};
 };
 
 // The times in which a member ran the service, oldest first.
-std::vector<Term> terms_of(const std::string& service, const TypedEvents& history);
-std::vector<Term> terms_of(const std::string& service, const Document& history);
+std::vector<Term> terms_of(const std::string& service, const ShownEvents& history);
 
 std::string why_service_text(const ServiceCase& about, WallTime now, const Look& look);
 

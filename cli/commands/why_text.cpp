@@ -13,7 +13,7 @@
 #include "cli/commands/info.hpp"
 #include "cli/commands/members.hpp"
 #include "cli/commands/setup_start.hpp"
-#include "cli/commands/typed_event.hpp"
+#include "cli/commands/shown_event.hpp"
 #include "cli/commands/why.hpp"
 #include "cli/commands/why_cause.hpp"
 #include "cli/commands/why_phi.hpp"
@@ -107,12 +107,11 @@ std::optional<WallTime> time_of(const SourcedEvidence& piece) {
 }
 
 // Explains a broken link by packet loss, if a member at either end reports that of itself.
-std::string link_text(const Findings& found, const std::string& name, const Document& overview) {
+std::string link_text(const Findings& found, const std::string& name, const MemberList& overview) {
     NameSet lossy;
-    for (const Document& member : array_at(overview, "members")) {
-        const std::string each = printable(text_at(member, "name"));
-        if (text_at(member, "cause") == kCauseLosesPackets &&
-            (each == name || found.unlinked.contains(each))) {
+    for (const MemberInfo& member : overview) {
+        const std::string each = printable(member.name);
+        if (member.cause == kCauseLosesPackets && (each == name || found.unlinked.contains(each))) {
             lossy.insert(each);
         }
     }
@@ -123,12 +122,11 @@ std::string link_text(const Findings& found, const std::string& name, const Docu
 }
 
 // A member also counts as left when another member takes its address, even after a crash.
-std::string departure_text(const Document& member, const Document& overview) {
-    for (const Document& other : array_at(overview, "members")) {
-        if (text_at(other, "state") == "alive" && !text_at(other, "address").empty() &&
-            text_at(other, "address") == text_at(member, "address")) {
-            return "its agent has ended, and " + printable(text_at(other, "name")) +
-                   " has its address now";
+std::string departure_text(const MemberInfo& member, const MemberList& overview) {
+    for (const MemberInfo& other : overview) {
+        if (other.state == MemberState::Alive && !other.address.empty() &&
+            other.address == member.address) {
+            return "its agent has ended, and " + printable(other.name) + " has its address now";
         }
     }
     // The agent of join() announces the same leave however its program ends.
@@ -156,18 +154,18 @@ std::string stretch_text(const Findings& found) {
 }
 
 // Only a crash loop makes a member announce that it is unhealthy.
-bool is_in_crash_loop(const std::string& state, const Document& member) {
-    return state == "alive" && text_at(member, "health") == "unhealthy";
+bool is_in_crash_loop(const std::string& state, const MemberInfo& member) {
+    return state == "alive" && member.health == Health::Unhealthy;
 }
 
 // What to do or to look at, and where. A loopback address has no network to look at.
 std::string next_text(Cause cause,
                       bool is_holding_back,
                       const std::string& state,
-                      const Document& member) {
-    const auto parts = split_host_port(text_at(member, "address"));
-    const bool is_loopback = is_loopback_address(text_at(member, "address"));
-    if (parts && !is_loopback && text_at(member, "cause") == kCauseLosesPackets) {
+                      const MemberInfo& member) {
+    const auto parts = split_host_port(member.address);
+    const bool is_loopback = is_loopback_address(member.address);
+    if (parts && !is_loopback && member.cause == kCauseLosesPackets) {
         return fmt::format("on {}: ip -s link; look at its network card, its cable and its switch",
                            parts->host);
     }
@@ -414,14 +412,12 @@ void add_fact(std::string& text,
     }
 }
 
-const Document& member_in(const Document& snapshot, const std::string& name) {
-    static const Document nothing;
-    for (const Document& member : array_at(snapshot, "members")) {
-        if (text_at(member, "name") == name) {
-            return member;
-        }
-    }
-    return nothing;
+// The member in question, as it is listed or was listed last. Without a name if neither is known.
+MemberInfo member_of(const Case& about) {
+    const MemberInfo* const listed = about.overview.find(text_at(about.why, "name"));
+    return about.why.contains("last_listed") || listed == nullptr
+               ? read_member(at(about.why, "last_listed"))
+               : *listed;
 }
 
 // The members that were asked for evidence, but did not answer. The one in question is expected to
@@ -439,16 +435,16 @@ std::string silent_text(const Document& why) {
 }
 
 std::string present_text(const Case& about,
-                         const TypedEvents& history,
-                         const Document& member,
+                         const ShownEvents& history,
+                         const MemberInfo& member,
                          WallTime now,
                          const Look& look) {
     const std::string name = text_at(about.why, "name");
     const std::string state = last_state(about.why);
     std::string text = headline(shortened_name(printable(name), look.columns / 2), state,
-                                time_at(member, "since"), now, look) +
+                                parse_time(member.since), now, look) +
                        '\n' + listing_text(about.why, member) + pruning_text(about.why, history);
-    if (text_at(member, "link") == "broken") {
+    if (member.has_broken_link) {
         text +=
             wrapped(fmt::format("It answers other members, but not {}, so programs there send it "
                                 "no requests.",
@@ -456,8 +452,8 @@ std::string present_text(const Case& about,
                     0, look.columns) +
             '\n';
     }
-    if (const std::string reason = text_at(at(member, "tags"), "maintenance");
-        !reason.empty() && text_at(member, "health") == "draining") {
+    if (const std::string reason = tag_of(member, "maintenance");
+        !reason.empty() && member.health == Health::Draining) {
         text +=
             wrapped("It is in maintenance" + (reason == "on" ? "" : ": " + printable(reason)) + '.',
                     0, look.columns) +
@@ -467,12 +463,13 @@ std::string present_text(const Case& about,
         text += wrapped(printable(name) + std::string(kCrashLoopText), 0, look.columns) + '\n';
     }
     // The cause of an alive member is its own report.
-    const std::string trouble = state == "alive" ? text_at(member, "cause") : "";
+    const std::string trouble = state == "alive" ? member.cause : "";
     if (!trouble.empty() && trouble != kCauseRestarting) {
         text += "It " + printable(trouble) + ".\n";
     }
     for (const std::string& patience :
-         {more_time_text(about.why), lower_threshold_text(about.why, at(about.overview, "info"))}) {
+         {more_time_text(about.why),
+          lower_threshold_text(about.why, at(about.overview.rest(), "info"))}) {
         text += patience.empty() ? "" : wrapped(patience, 0, look.columns) + '\n';
     }
     if (const std::string evened = evened_text(name, history);
@@ -483,7 +480,7 @@ std::string present_text(const Case& about,
 }
 
 std::string latest_cause_text(const Case& about,
-                              const Document& member,
+                              const MemberInfo& member,
                               Cause cause,
                               const Findings& found) {
     const std::string name = text_at(about.why, "name");
@@ -498,8 +495,8 @@ std::string latest_cause_text(const Case& about,
         return fmt::format("unknown: {}", kIncompleteText);
     }
     // For the agent's own member, `restarts` counts returns.
-    const bool is_new_run = count_at(member, "restarts").value_or(0) > 0 && state == "alive" &&
-                            name != text_at(about.why, "agent");
+    const bool is_new_run =
+        member.restarts > 0 && state == "alive" && name != text_at(about.why, "agent");
     // Closed connections suggest a crash, but a member that is back without a restart had none.
     const bool may_have_run =
         state == "alive" && !is_new_run && cause == Cause::ProcessEnded && !found.has_new_boot;
@@ -524,10 +521,9 @@ bool has_held_back_since(const Incident& incident,
 std::string why_text(const Case& about, bool is_verbose, WallTime now, const Look& full) {
     const Look look{full.colour, std::min(full.columns, kProseColumns)};
     const std::string name = text_at(about.why, "name");
-    const Document member = about.why.contains("last_listed") ? about.why["last_listed"]
-                                                              : member_in(about.overview, name);
+    const MemberInfo member = member_of(about);
     const std::string state = last_state(about.why);
-    const TypedEvents history = read_events(about.history);
+    const ShownEvents& history = about.history;
     std::string text = present_text(about, history, member, now, look);
     const Evidence evidence = evidence_in(about.why);
     const bool has_left = state == "left";
@@ -541,7 +537,7 @@ std::string why_text(const Case& about, bool is_verbose, WallTime now, const Loo
     const Findings found = findings_of(evidence.pieces, latest);
     const std::vector<PastDeath> deaths = deaths_of(name, history);
     const PastDeath* const death = recorded_death(latest, evidence, deaths);
-    const std::string listed = text_at(member, "cause");
+    const std::string& listed = member.cause;
     const Cause cause = cause_of(found, listed.empty() && death != nullptr ? death->cause : listed);
     if (state == "alive" && count > 0 && time_of(evidence.pieces[latest.first])) {
         text += incident_text(cause, found, *time_of(evidence.pieces[latest.first]));
@@ -557,13 +553,13 @@ std::string why_text(const Case& about, bool is_verbose, WallTime now, const Loo
     add_fact(text, "Load", stretch_text(found), look);
     if (state == "dead" || has_left) {
         const auto trouble =
-            has_left ? time_at(member, "since") : time_of(evidence.pieces[latest.first]);
+            has_left ? parse_time(member.since) : time_of(evidence.pieces[latest.first]);
         for (const std::string& impact :
              impact_of(name, about.overview, history, trouble.value_or(WallTime::max()))) {
             add_fact(text, "Impact", impact, look);
         }
     } else {
-        const Document& info = at(about.overview, "info");
+        const Document info = at(about.overview.rest(), "info");
         add_fact(text, "Tuning", threshold_advice(evidence.pieces, latest, about.why, info), look);
     }
     const bool is_holding_back = has_held_back_since(latest, evidence, name);

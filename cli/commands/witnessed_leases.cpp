@@ -33,8 +33,8 @@ failover::FindWitnessedLeases witnessed_leases_of(Session& session, const std::s
         if (!members->has_value()) {
             return result;
         }
-        for (const MemberEntry& member : **members) {
-            if (member.state == "alive") {
+        for (const MemberInfo& member : **members) {
+            if (member.state == MemberState::Alive) {
                 result.alive.insert(failover::name_in_store(member.name));
             }
         }

@@ -176,8 +176,8 @@ std::pair<ZoneSurvey, ZoneSurvey> sample_and_rest(const MemberList& members,
                                                   const std::string& self) {
     std::map<std::string, std::size_t> counts;            // by zone
     std::set<std::pair<std::size_t, std::string>> order;  // the rank in its zone, and the name
-    for (const MemberEntry& member : members) {
-        if (member.state == "alive") {
+    for (const MemberInfo& member : members) {
+        if (member.state == MemberState::Alive) {
             const std::string& name = member.name;
             order.emplace(name == self ? 0 : ++counts[member.zone], name);
         }
@@ -187,8 +187,8 @@ std::pair<ZoneSurvey, ZoneSurvey> sample_and_rest(const MemberList& members,
         sampled.insert(each->second);
     }
     std::pair<ZoneSurvey, ZoneSurvey> parts;
-    for (const MemberEntry& member : members) {
-        if (member.state == "alive") {
+    for (const MemberInfo& member : members) {
+        if (member.state == MemberState::Alive) {
             const std::string& name = member.name;
             (sampled.contains(name) ? parts.first : parts.second).add(name, member.zone, {});
         }

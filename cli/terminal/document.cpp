@@ -27,12 +27,12 @@ std::optional<WallTime> time_at(const Document& document, std::string_view key) 
     return parse_time(text_at(document, key));
 }
 
-std::string weight_of(const Document& entry) {
-    const auto announced = number_at(entry, "weight");
-    // Members have `set_weight`, instances `request_weight`. Stored events may have neither.
-    const auto set =
-        number_at(entry, entry.contains("set_weight") ? "set_weight" : "request_weight");
-    return announced ? weight_text(*announced == 0 ? 0 : set.value_or(*announced)) : "-";
+std::string weight_of(const MemberInfo& member) {
+    return weight_text(member.weight_milli == 0 ? 0 : ring_member(member).fair_weight() / 1000.0);
+}
+
+std::string weight_of(const ServiceInstance& instance) {
+    return weight_text(instance.weight_milli == 0 ? 0 : instance.request_weight() / 1000.0);
 }
 
 StatusReport read_status(const Document& status) {
@@ -53,28 +53,18 @@ std::vector<Document> faults_with_code(const Document& status, std::string_view 
     return found;
 }
 
-std::string tags_text(const Document& tags) {
+std::string tags_text(const std::map<std::string, std::string>& tags) {
     std::string result;
-    if (tags.is_object()) {
-        for (const auto& [key, value] : tags.items()) {
-            if (is_internal_tag(key)) {
-                continue;
-            }
-            if (!result.empty()) {
-                result += ' ';
-            }
-            result += key + '=' + (value.is_string() ? value.get<std::string>() : "?");
+    for (const auto& [key, value] : tags) {
+        if (!is_internal_tag(key)) {
+            result.append(result.empty() ? "" : " ").append(key).append("=").append(value);
         }
     }
     return result;
 }
 
-std::string ephemeral_time_text(const Document& member) {
-    return ephemeral_tag_text(text_at(at(member, "tags"), kEphemeralTag));
-}
-
-std::string ephemeral_tag_text(std::string_view tag) {
-    const auto count = leading_number<std::uint32_t>(tag).value_or(0);
+std::string ephemeral_time_text(const MemberInfo& member) {
+    const auto count = leading_number<std::uint32_t>(tag_of(member, kEphemeralTag)).value_or(0);
     return count == 0 ? "" : duration_text(std::chrono::seconds(count));
 }
 

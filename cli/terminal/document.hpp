@@ -3,12 +3,14 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "cli/terminal/format.hpp"
+#include "cli/terminal/member_list.hpp"
 #include "membership/addons/status/status_report.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/print_json.hpp"
@@ -32,15 +34,14 @@ StatusReport read_status(const Document& status);
 std::vector<Document> faults_with_code(const Document& status, std::string_view code);
 
 // Formats tags: "role=store version=7". Leaves out memberd's own.
-std::string tags_text(const Document& tags);
+std::string tags_text(const std::map<std::string, std::string>& tags);
 
 // How long after its death the cluster forgets an ephemeral member. Empty for a permanent one.
-std::string ephemeral_time_text(const Document& member);
-// The same from the value of its tag.
-std::string ephemeral_tag_text(std::string_view tag);
+std::string ephemeral_time_text(const MemberInfo& member);
 
-// The configured weight of a member or an instance, as text. "-" if it has none.
-std::string weight_of(const Document& entry);
+// The configured weight, as text. It is 0 for a member or instance that owns no keys.
+std::string weight_of(const MemberInfo& member);
+std::string weight_of(const ServiceInstance& instance);
 
 // pretty_json() or json_line() for an array that is given one element at a time, because a Document
 // of a long one would take many times the memory of its text.

@@ -1,146 +1,43 @@
 #include "cli/terminal/member_list.hpp"
 
 #include <algorithm>
-#include <span>
 #include <utility>
 
-#include <msgpack/object.hpp>
-#include <msgpack/unpack.hpp>
-#include <nlohmann/json.hpp>
+#include "membership/local_api/member_fields.hpp"
 
 namespace memberd::ctl {
 namespace {
 
-using Packed = msgpack::object;
+using PackedValues = std::vector<local::PackedValue>;
 
-std::span<const Packed> elements_in(const Packed& value) {
-    return value.type == msgpack::type::ARRAY ? std::span(value.via.array.ptr, value.via.array.size)
-                                              : std::span<Packed>();
-}
+constexpr local::Described kPartly{local::kAnyFields};
 
-std::span<const msgpack::object_kv> entries_in(const Packed& value) {
-    return value.type == msgpack::type::MAP ? std::span(value.via.map.ptr, value.via.map.size)
-                                            : std::span<msgpack::object_kv>();
-}
-
-std::string_view chars_in(const Packed& value) {
-    return value.type == msgpack::type::STR
-               ? std::string_view(value.via.str.ptr, value.via.str.size)
-               : "";
-}
-
-std::uint64_t count_in(const Packed& value) {
-    return value.type == msgpack::type::POSITIVE_INTEGER ? value.via.u64 : 0;
-}
-
-// Nil if the map has no such key.
-const Packed& field_of(const Packed& map, std::string_view key) {
-    static const Packed nil;
-    for (const msgpack::object_kv& entry : entries_in(map)) {
-        if (chars_in(entry.key) == key) {
-            return entry.val;
-        }
+// Removes the array at this key from the entries, and returns its elements.
+PackedValues take_array(local::PackedEntries& entries, std::string_view key) {
+    const auto found = std::find_if(entries.begin(), entries.end(),
+                                    [key](const auto& entry) { return entry.first == key; });
+    if (found == entries.end()) {
+        return {};
     }
-    return nil;
-}
-
-std::string text_field(const Packed& map, std::string_view key) {
-    return std::string(chars_in(field_of(map, key)));
-}
-
-// NOLINTNEXTLINE(misc-no-recursion): an answer is at most kDepthMax deep
-Document document_in(const Packed& value) {
-    Document result;
-    if (value.type == msgpack::type::MAP) {
-        result = Document::object();
-        auto& entries = result.get_ref<Document::object_t&>();
-        // Callers add a few keys, and an ordered map that grows copies its values.
-        entries.reserve(value.via.map.size == 0 ? 0 : value.via.map.size + 4);
-        for (const msgpack::object_kv& entry : entries_in(value)) {
-            entries.emplace_back(chars_in(entry.key), document_in(entry.val));
-        }
-    } else if (value.type == msgpack::type::ARRAY) {
-        result = Document::array();
-        for (const Packed& element : elements_in(value)) {
-            result.push_back(document_in(element));
-        }
-    } else if (value.type == msgpack::type::STR) {
-        result = std::string(chars_in(value));
-    } else if (value.type == msgpack::type::BOOLEAN) {
-        result = value.via.boolean;
-    } else if (value.type == msgpack::type::POSITIVE_INTEGER) {
-        result = value.via.u64;
-    } else if (value.type == msgpack::type::NEGATIVE_INTEGER) {
-        result = value.via.i64;
-    } else if (value.type == msgpack::type::FLOAT32 || value.type == msgpack::type::FLOAT64) {
-        result = value.via.f64;
-    }
-    return result;
-}
-
-std::vector<InstanceEntry> instance_entries(const Packed& array) {
-    std::vector<InstanceEntry> instances;
-    instances.reserve(elements_in(array).size());
-    for (const Packed& map : elements_in(array)) {
-        if (map.type == msgpack::type::MAP) {
-            const Packed& rests = field_of(map, "rests");
-            instances.push_back({.service = text_field(map, "service"),
-                                 .name = text_field(map, "name"),
-                                 .state = text_field(map, "state"),
-                                 .port = count_in(field_of(map, "port")),
-                                 .rests = rests.type == msgpack::type::BOOLEAN && rests.via.boolean,
-                                 .whole = SentValue(map)});
-        }
-    }
-    return instances;
-}
-
-MemberEntry member_entry(const Packed& map) {
-    return {.name = text_field(map, "name"),
-            .address = text_field(map, "address"),
-            .state = text_field(map, "state"),
-            .zone = text_field(map, "zone"),
-            .health = text_field(map, "health"),
-            .cause = text_field(map, "cause"),
-            .since = text_field(map, "since"),
-            .link = text_field(map, "link"),
-            .restarts = count_in(field_of(map, "restarts")),
-            .services = instance_entries(field_of(map, "services")),
-            .tags = SentValue(field_of(map, "tags")),
-            .whole = SentValue(map)};
+    const local::PackedValue array = found->second;
+    entries.erase(found);
+    return elements_in(array).value_or(PackedValues());
 }
 
 }  // namespace
 
-Document SentValue::document() const {
-    return document_in(*value_);
-}
-
-std::optional<std::string> SentValue::text(std::string_view key) const {
-    const Packed& value = field_of(*value_, key);
-    return value.type == msgpack::type::STR ? std::optional<std::string>(chars_in(value))
-                                            : std::nullopt;
-}
-
-struct MemberList::Unpacked {
-    std::vector<std::uint8_t> bytes;
-    msgpack::object_handle root;  // Its strings point into `bytes`.
-};
-
 MemberList MemberList::decode(std::vector<std::uint8_t> answer) {
-    const auto unpacked = std::make_shared<Unpacked>();
-    unpacked->bytes = std::move(answer);
-    const msgpack::unpack_reference_func refer_to_all = [](auto, auto, auto) { return true; };
-    unpacked->root = msgpack::unpack(reinterpret_cast<const char*>(unpacked->bytes.data()),
-                                     unpacked->bytes.size(), refer_to_all);
-    const Packed& root = unpacked->root.get();
-    const auto members =
-        elements_in(root.type == msgpack::type::MAP ? field_of(root, "members") : root);
     MemberList list;
-    list.unpacked_ = unpacked;
-    list.members_.reserve(members.size());
-    for (const Packed& member : members) {
-        list.members_.push_back(member_entry(member));
+    list.answer_ = std::make_shared<const std::vector<std::uint8_t>>(std::move(answer));
+    const local::PackedValue root{*list.answer_};
+    list.rest_ = entries_in(root).value_or(local::PackedEntries());
+    list.sent_ = elements_in(root).value_or(take_array(list.rest_, "members"));
+    list.members_.reserve(list.sent_.size());
+    for (const local::PackedValue sent : list.sent_) {
+        MemberInfo& member = list.members_.emplace_back();
+        const Status read =
+            kPartly.read_fields(sent, member, member, local::InstancesOfMember{kPartly});
+        list.is_understood_ = list.is_understood_ && read;
     }
     return list;
 }
@@ -148,30 +45,52 @@ MemberList MemberList::decode(std::vector<std::uint8_t> answer) {
 MemberList::MemberList(const Document& members)
     : MemberList(decode(Document::to_msgpack(members))) {}
 
-const MemberEntry* MemberList::find(std::string_view name) const {
+const MemberInfo* MemberList::find(std::string_view name) const {
     const auto found =
-        std::find_if(begin(), end(), [name](const MemberEntry& each) { return each.name == name; });
+        std::find_if(begin(), end(), [name](const MemberInfo& each) { return each.name == name; });
     return found == end() ? nullptr : &*found;
 }
 
 std::vector<std::string> MemberList::names() const {
     std::vector<std::string> all(members_.size());
-    std::transform(begin(), end(), all.begin(), [](const MemberEntry& each) { return each.name; });
+    std::transform(begin(), end(), all.begin(), [](const MemberInfo& each) { return each.name; });
     return all;
+}
+
+Members MemberList::by_name() const {
+    Members all;
+    for (const MemberInfo& member : members_) {
+        all.emplace_hint(all.end(), member.name, member);
+    }
+    return all;
+}
+
+local::PackedValue MemberList::sent(const MemberInfo& member) const {
+    return sent_.at(static_cast<std::size_t>(&member - members_.data()));
+}
+
+PackedValues MemberList::sent_instances(const MemberInfo& member) const {
+    local::PackedEntries entries = entries_in(sent(member)).value_or(local::PackedEntries());
+    return take_array(entries, "services");
 }
 
 Document MemberList::rest() const {
     Document others = Document::object();
-    for (const msgpack::object_kv& entry : entries_in(unpacked_->root.get())) {
-        if (chars_in(entry.key) != "members") {
-            others[std::string(chars_in(entry.key))] = document_in(entry.val);
-        }
+    for (const auto& [key, value] : rest_) {
+        others[std::string(key)] = as_document(value);
     }
     return others;
 }
 
-Document MemberList::document() const {
-    return document_in(unpacked_->root.get());
+MemberInfo read_member(const Document& document) {
+    MemberInfo member;
+    local::Described().read(document, member);
+    return member;
+}
+
+std::string tag_of(const MemberInfo& member, std::string_view key) {
+    const auto found = member.tags.find(std::string(key));
+    return found == member.tags.end() ? "" : found->second;
 }
 
 }  // namespace memberd::ctl

@@ -1,90 +1,62 @@
-// The members in an answer of the agent, as typed records. msgpack-c reads them, several times
-// faster than a Document of all members is built. As in document.hpp, a value that is missing or
-// has the wrong type counts as absent.
+// The members in an answer of the agent, read straight from its bytes.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include <msgpack/object_fwd_decl.hpp>
-
+#include "detector/base/result.hpp"
 #include "membership/document.hpp"
+#include "membership/local_api/values.hpp"
+#include "membership/view.hpp"
 
 namespace memberd::ctl {
 
-// A value of the answer, with all that the agent has sent. Valid as long as its MemberList.
-class SentValue {
-  public:
-    explicit SentValue(const msgpack::object& value) : value_(&value) {}
-
-    [[nodiscard]] Document document() const;
-    // The string at this key of a map.
-    [[nodiscard]] std::optional<std::string> text(std::string_view key) const;
-
-  private:
-    const msgpack::object* value_;
-};
-
-// The fields of both records are those of LOCAL_API.md. States are text, because memberctl also
-// shows those of a later agent.
-struct InstanceEntry {
-    std::string service;
-    std::string name;
-    std::string state;
-    std::uint64_t port = 0;
-    bool rests = false;
-    SentValue whole;
-};
-
-struct MemberEntry {
-    std::string name;
-    std::string address;
-    std::string state;
-    std::string zone;
-    std::string health;
-    std::string cause;
-    std::string since;
-    std::string link;
-    std::uint64_t restarts = 0;
-    std::vector<InstanceEntry> services;
-    SentValue tags;
-    SentValue whole;
-
-    [[nodiscard]] bool is_on_ring() const { return state == "alive" || state == "suspect"; }
-};
-
+// A field that the request has omitted has its default.
 class MemberList {
   public:
+    MemberList() = default;
+
     // `answer` is valid MessagePack: an array of members, or a map that has one at `members`.
     static MemberList decode(std::vector<std::uint8_t> answer);
 
-    // For members that are decoded already, such as that of an event.
+    // For members that are decoded already.
     MemberList(const Document& members);  // NOLINT(google-explicit-constructor)
+
+    // False if a field has a value that this version doesn't know. It then has its default too.
+    [[nodiscard]] bool is_understood() const { return is_understood_; }
 
     [[nodiscard]] auto begin() const { return members_.begin(); }
 
     [[nodiscard]] auto end() const { return members_.end(); }
 
     // Nullptr if there is no such member. O(members).
-    [[nodiscard]] const MemberEntry* find(std::string_view name) const;
+    [[nodiscard]] const MemberInfo* find(std::string_view name) const;
     [[nodiscard]] std::vector<std::string> names() const;
+    [[nodiscard]] Members by_name() const;
+
+    // For JSON: all that the agent has sent of one of these members, or of each of its instances,
+    // also the keys of a later version. Valid as long as this list.
+    [[nodiscard]] local::PackedValue sent(const MemberInfo& member) const;
+    [[nodiscard]] std::vector<local::PackedValue> sent_instances(const MemberInfo& member) const;
 
     // The other keys of a map, such as the `info` and `status` of an overview.
     [[nodiscard]] Document rest() const;
-    [[nodiscard]] Document document() const;
 
   private:
-    struct Unpacked;
-
-    MemberList() = default;
-
-    std::shared_ptr<const Unpacked> unpacked_;  // The records of all copies point into it.
-    std::vector<MemberEntry> members_;
+    std::shared_ptr<const std::vector<std::uint8_t>> answer_;  // All copies point into it.
+    local::PackedEntries rest_;
+    std::vector<local::PackedValue> sent_;  // for each of members_
+    std::vector<MemberInfo> members_;
+    bool is_understood_ = true;
 };
+
+// The fields of a member that the document has, such as the answer to `info`.
+MemberInfo read_member(const Document& document);
+
+// Empty if the member has no such tag.
+std::string tag_of(const MemberInfo& member, std::string_view key);
 
 }  // namespace memberd::ctl

@@ -50,6 +50,11 @@ Error refusal(const ClientInternals::EncodedAnswer& answer) {
     return {code, answer.message.empty() ? "the agent refused without a reason" : answer.message};
 }
 
+Error not_understood() {
+    return {ErrorCode::Unsupported,
+            "the agent's answer is not what this version of memberctl understands"};
+}
+
 Result<Document> as_document(const Result<local::MessageBytes>& answer) {
     if (!answer) {
         return answer.error();
@@ -61,7 +66,8 @@ Result<MemberList> as_member_list(Result<local::MessageBytes> answer) {
     if (!answer) {
         return answer.error();
     }
-    return MemberList::decode(*std::move(answer));
+    MemberList members = MemberList::decode(*std::move(answer));
+    return members.is_understood() ? Result<MemberList>(std::move(members)) : not_understood();
 }
 
 }  // namespace
@@ -171,8 +177,7 @@ Session::Encoded Session::send(std::string_view op,
     } catch (const std::exception&) {
         // The document had an unexpected shape. Report it as below.
     }
-    return Error{ErrorCode::Unsupported,
-                 "the agent's answer is not what this version of memberctl understands"};
+    return not_understood();
 }
 
 Session::Encoded Session::send_with_progress(std::string_view op,
@@ -192,13 +197,18 @@ Result<MemberList> Session::members_quietly() {
     return as_member_list(send("members", Document::value_t::array, Document::object()));
 }
 
-Result<Document> Session::members_with(std::string_view service) {
-    auto members = ask_quietly("members", Document::value_t::array, {{"service", service}});
+Result<MemberList> Session::members_with(std::string_view service) {
+    auto members =
+        as_member_list(send("members", Document::value_t::array, {{"service", service}}));
     if (members || members.error().code != ErrorCode::TooLarge) {
         return members;
     }
     // A busy agent refuses the argument, but makes one whole list for all who ask.
-    return ask_quietly("members", Document::value_t::array);
+    return members_quietly();
+}
+
+Result<local::MessageBytes> Session::history(const Document& arguments) {
+    return send_with_progress("history", Document::value_t::array, arguments);
 }
 
 Result<Document> Session::overview(const Document& parts) {

@@ -85,12 +85,15 @@ class Session {
     Result<MemberList> members_quietly();
 
     // The members that have an instance of the service, and perhaps others.
-    Result<Document> members_with(std::string_view service);
+    Result<MemberList> members_with(std::string_view service);
+
+    // The answer to `history`, not yet decoded. Use ask_for_history().
+    Result<local::MessageBytes> history(const Document& arguments);
 
     // The agent's state at one moment, so that the parts of one screen agree. See LOCAL_API.md for
     // its keys, and for the arguments in `parts`. The result may have more than those parts.
     Result<Document> overview(const Document& parts = Document::object());
-    // The same with the members as typed records.
+    // The same with the members as structs.
     Result<MemberList> listed_overview(const Document& parts);
 
     // The connected client, for commands that follow changes. Errors as above.

@@ -1,6 +1,7 @@
 #include "cli/terminal/shown_instances.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <map>
 
 #include "membership/client/balancer/eligibility.hpp"
@@ -9,16 +10,13 @@ namespace memberd::ctl {
 namespace {
 
 Eligibility reach_of(const ShownInstance* shown) {
-    return shown->member->state != "alive"   ? Eligibility::Suspect
-           : shown->member->link == "broken" ? Eligibility::Broken
-           : shown->instance->rests          ? Eligibility::Ejected
-                                             : Eligibility::Good;
+    return eligibility_of(*shown->member, *shown->instance);
 }
 
 void mark_unreached(std::vector<ShownInstance>& of_service) {
     std::vector<ShownInstance*> ready;
     for (ShownInstance& shown : of_service) {
-        if (shown.instance->state == "ready") {
+        if (shown.instance->state == ServiceState::Ready) {
             shown.is_unreached = reach_of(&shown) != Eligibility::Suspect;
             ready.push_back(&shown);
         }
@@ -31,22 +29,29 @@ void mark_unreached(std::vector<ShownInstance>& of_service) {
 
 }  // namespace
 
+std::string ShownInstance::reason() const {
+    return !is_unreached             ? instance->reason
+           : member->has_broken_link ? member->name + " answers others, but not this machine"
+                                     : "requests from this machine fail";
+}
+
 std::vector<ShownInstance> shown_instances(const MemberList& members, const std::string& service) {
     std::map<std::string, std::vector<ShownInstance>> by_service;
-    for (const MemberEntry& member : members) {
-        for (const InstanceEntry& instance : member.services) {
+    for (const MemberInfo& member : members) {
+        for (const ServiceInstance& instance : member.services) {
             if (member.is_on_ring() && (service.empty() || instance.service == service)) {
-                by_service[instance.service].push_back({&member, &instance});
+                by_service[instance.service].push_back(
+                    {&member, &instance, instance_name(member.name, instance)});
             }
         }
     }
     std::vector<ShownInstance> all;
     for (auto& [name, instances] : by_service) {
-        std::stable_sort(instances.begin(), instances.end(), [](const auto& a, const auto& b) {
-            return a.instance->name < b.instance->name;
-        });
+        std::stable_sort(instances.begin(), instances.end(),
+                         [](const auto& a, const auto& b) { return a.name < b.name; });
         mark_unreached(instances);
-        all.insert(all.end(), instances.begin(), instances.end());
+        all.insert(all.end(), std::move_iterator(instances.begin()),
+                   std::move_iterator(instances.end()));
     }
     return all;
 }

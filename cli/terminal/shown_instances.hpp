@@ -10,10 +10,19 @@ namespace memberd::ctl {
 
 // Valid as long as its MemberList.
 struct ShownInstance {
-    const MemberEntry* member = nullptr;
-    const InstanceEntry* instance = nullptr;
+    const MemberInfo* member = nullptr;
+    const ServiceInstance* instance = nullptr;
+    std::string name = {};
     // It is ready, but this machine sends it no requests, although other machines do.
     bool is_unreached = false;
+
+    // An unreached instance counts as draining, so that programs that read the list send it no
+    // requests. It retains its keys.
+    [[nodiscard]] ServiceState state() const {
+        return is_unreached ? ServiceState::Draining : instance->state;
+    }
+
+    [[nodiscard]] std::string reason() const;
 };
 
 // The instances on all members that have not failed or left, sorted by service and name. An empty

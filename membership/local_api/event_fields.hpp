@@ -6,10 +6,10 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "membership/local_api/fields.hpp"
 #include "membership/local_api/member_fields.hpp"
+#include "membership/local_api/moved_summary.hpp"
 #include "membership/view.hpp"
 
 namespace memberd::local {
@@ -132,19 +132,14 @@ void visit_fields(Is<Event> auto& event, auto& field) {
     visit_body(event, field);
 }
 
-// The history's form of a ring event has these in place of the ranges.
-struct MovedKeys {
-    std::optional<double> share;          // of all keys; empty if the ranges were too many to list
-    std::vector<RingTransfer> transfers;  // the largest; an empty name means no owner
-};
-
 void visit_fields(Is<RingTransfer> auto& transfer, auto& field) {
     field.lenient("from", transfer.from);
     field.lenient("to", transfer.to);
     field.lenient("share", transfer.share);
 }
 
-void visit_fields(Is<MovedKeys> auto& moved, auto& field, Is<Event> auto& event) {
+// The history's form of a ring event.
+void visit_fields(Is<MovedSummary> auto& moved, auto& field, Is<Event> auto& event) {
     visit_head(event, field);
     field.lenient("digest", event.ring_digest);
     field.lenient("truncated", event.truncated);

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <map>
 #include <random>
 #include <unistd.h>
+#include <utility>
 
 #include <fmt/format.h>
 
@@ -15,6 +17,7 @@
 #include "cli/terminal/text.hpp"
 #include "membership/addons/keys/files/key_file_access.hpp"
 #include "membership/os/os_clock.hpp"
+#include "membership/service_document.hpp"
 
 namespace memberd::store {
 
@@ -28,26 +31,23 @@ std::vector<std::string> DiscoveredStore::endpoints() const {
     return result;
 }
 
-DiscoveredStore find_store(const Document& members, const std::string& self) {
+DiscoveredStore find_store(const ctl::MemberList& members, const std::string& self) {
     DiscoveredStore result;
-    for (const Document& member : members) {
-        const std::string name = ctl::text_at(member, "name");
-        const std::string state = ctl::text_at(member, "state");
-        for (const Document& instance : ctl::array_at(member, "services")) {
-            const Document& tags = ctl::at(instance, "tags");
-            const std::string id = ctl::text_at(tags, "id");
-            const bool has_tls = ctl::text_at(tags, "tls") == "yes";
-            if (ctl::text_at(instance, "service") != kStoreService || id.empty() ||
-                id < result.id) {
+    for (const MemberInfo& member : members) {
+        const std::string& name = member.name;
+        for (const ServiceInstance& instance : member.services) {
+            std::map<std::string, std::string> tags(instance.tags.begin(), instance.tags.end());
+            const std::string& id = tags["id"];
+            const bool has_tls = tags["tls"] == "yes";
+            if (instance.service != kStoreService || id.empty() || id < result.id) {
                 continue;
             }
             if (id != result.id) {
                 result = {id, has_tls, {}, !has_tls && name != self};
             }
-            const std::string condition = ctl::text_at(instance, "state");
-            const bool runs = (state == "alive" || state == "suspect") && condition != "ended";
+            const bool runs = member.is_on_ring() && instance.state != ServiceState::Ended;
             // Without TLS, etcd listens on loopback, which the agent doesn't publish.
-            const std::string endpoint = has_tls        ? ctl::text_at(instance, "address")
+            const std::string endpoint = has_tls        ? service_address(member.address, instance)
                                          : name == self ? fmt::format("127.0.0.1:{}", kClientPort)
                                                         : "";
             result.hosts.push_back({name, endpoint, runs});
@@ -126,36 +126,34 @@ failover::StoreAddress ClusterFacts::store() const {
 bool ClusterFacts::sees_majority() const {
     std::size_t seen = 0;
     std::size_t expected = 0;
-    for (const Document& each : members) {
-        const std::string state = ctl::text_at(each, "state");
-        seen += state == "alive" ? 1 : 0;
-        expected += state == "left" ? 0 : 1;
+    for (const MemberInfo& each : members) {
+        seen += each.state == MemberState::Alive ? 1 : 0;
+        expected += each.state == MemberState::Left ? 0 : 1;
     }
     return 2 * seen > expected;
 }
 
 std::string ClusterFacts::state_of(const std::string& etcd_name) const {
-    for (const Document& each : members) {
-        if (name_in_etcd(ctl::text_at(each, "name")) == etcd_name) {
-            return ctl::text_at(each, "state");
+    for (const MemberInfo& each : members) {
+        if (name_in_etcd(each.name) == etcd_name) {
+            return std::string(to_string(each.state));
         }
     }
     return "";
 }
 
 bool ClusterFacts::is_unreached(const std::string& etcd_name) const {
-    return std::any_of(members.begin(), members.end(), [&](const Document& each) {
-        return name_in_etcd(ctl::text_at(each, "name")) == etcd_name &&
-               ctl::text_at(each, "link") == "broken";
+    return std::any_of(members.begin(), members.end(), [&](const MemberInfo& each) {
+        return name_in_etcd(each.name) == etcd_name && each.has_broken_link;
     });
 }
 
 Result<ClusterFacts> ask_for_facts(ctl::Session& session) {
-    const auto overview = session.overview({{"omit", Document::array({"status"})}});
+    auto overview = session.listed_overview({{"omit", Document::array({"status"})}});
     if (!overview) {
         return overview.error();
     }
-    const Document& info = ctl::at(*overview, "info");
+    const Document info = ctl::at(overview->rest(), "info");
     const auto keys = session.ask_quietly("keys", Document::value_t::object);
     if (!keys) {
         return keys.error();
@@ -164,7 +162,7 @@ Result<ClusterFacts> ask_for_facts(ctl::Session& session) {
     result.member = ctl::text_at(info, "name");
     result.configured = ctl::text_at(info, "store");
     result.key_folder = ctl::text_at(*keys, "directory");
-    result.members = ctl::array_at(*overview, "members");
+    result.members = *std::move(overview);
     result.may_be_wrong = !ctl::text_at(info, "problem_kind").empty();
     result.clock_behind = from_seconds(number_at(info, "clock_behind_s").value_or(0));
     result.found = find_store(result.members, result.member);

@@ -6,6 +6,7 @@
 
 #include "cli/commands/store_admin/settings.hpp"
 #include "cli/terminal/document.hpp"
+#include "cli/terminal/member_list.hpp"
 #include "detector/base/result.hpp"
 #include "detector/base/time.hpp"
 #include "membership/addons/failover/store/store_address.hpp"
@@ -35,7 +36,7 @@ struct DiscoveredStore {
 // Finds the lease store in the agent's answer to `members`. A store without TLS is usable only if
 // it runs on `self`. Of several stores the newest wins, because a machine that was down during a
 // restore may return with the replaced store.
-DiscoveredStore find_store(const Document& members, const std::string& self);
+DiscoveredStore find_store(const ctl::MemberList& members, const std::string& self);
 
 // Fails if this process couldn't use the lease store even while etcd runs: the store serves only
 // another machine, or this machine lacks the certificates. `found` must have a host.
@@ -48,13 +49,12 @@ std::string new_store_id(const std::string& old);
 failover::StoreAddress address_of(const DiscoveredStore& found, const std::string& key_folder);
 
 // What the commands about the store need to know from the agent.
-// clang-tidy wrongly believes that moving a Document can throw.
-struct ClusterFacts {        // NOLINT(bugprone-exception-escape)
+struct ClusterFacts {
     std::string member;      // the name of this machine's agent
     std::string configured;  // its setting `store`; empty: none
     std::string key_folder;  // empty: the cluster has no keys
     StoreMachine self;
-    Document members;
+    ctl::MemberList members;
     bool may_be_wrong = false;  // The agent itself says that its view may be stale.
     DiscoveredStore found;      // the store as the cluster knows it
     DiscoveredStore own;        // the store that this machine belongs to, with this machine only

@@ -179,13 +179,11 @@ class StoreSetup {
         if (Status known = poll(); !known) {
             return known;  // before anything takes long
         }
-        for (const Document& member : facts_.members) {
-            if (text_at(member, "name") == facts_.member &&
-                ctl::at(member, "tags").contains(kEphemeralTag)) {
-                return Error{ErrorCode::Conflict,
-                             "a machine of the lease store can't be ephemeral: first remove that "
-                             "setting from memberd.toml, and run `systemctl reload memberd`"};
-            }
+        if (const MemberInfo* const self = facts_.members.find(facts_.member);
+            self != nullptr && self->tags.contains(std::string(kEphemeralTag))) {
+            return Error{ErrorCode::Conflict,
+                         "a machine of the lease store can't be ephemeral: first remove that "
+                         "setting from memberd.toml, and run `systemctl reload memberd`"};
         }
         say("installing etcd ...");
         return installation::install_etcd();

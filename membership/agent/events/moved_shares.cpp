@@ -38,7 +38,7 @@ Document MovedShares::take_document(const Event& event) {
                           return std::tie(a->second, a->first) > std::tie(b->second, b->first);
                       });
     largest.resize(count);
-    local::MovedKeys keys{is_truncated ? std::nullopt : std::optional(std::min(moved, 1.0)), {}};
+    MovedSummary keys{is_truncated ? std::nullopt : std::optional(std::min(moved, 1.0)), {}};
     for (const Transfer* transfer : largest) {
         keys.transfers.push_back({transfer->first.first, transfer->first.second, transfer->second});
     }

@@ -11,7 +11,7 @@
 
 #include "cli/commands/former_member.hpp"
 #include "cli/commands/past_members.hpp"
-#include "cli/commands/typed_event.hpp"
+#include "cli/commands/shown_event.hpp"
 #include "cli/commands/why_service.hpp"
 #include "membership/agent/events/churn_filter.hpp"
 #include "membership/agent/events/history.hpp"
@@ -395,7 +395,7 @@ TEST_F(ChurnTest, TheTermOfALeaseOutlastsDeploysAlthoughItsEndArrivesLate) {
     deploy();
     restart();
 
-    const auto terms = ctl::terms_of("db", kept());
+    const auto terms = ctl::terms_of("db", ctl::read_events(kept()));
     ASSERT_EQ(terms.size(), 2U);
     EXPECT_TRUE(terms[0].end == ended);
     EXPECT_EQ(terms[1].member, "elm");

@@ -55,7 +55,7 @@ TEST(CtlServices, AMachineThatCannotStartAServiceIsNamedWithTheReason) {
 TEST(CtlServices, TheTableCountsWhatIsReadyAndWhatHasGone) {
     const MemberList members = three_members();
     const auto instances = shown_instances(members, "");
-    EXPECT_EQ(services_text(instances, nullptr, {}),
+    EXPECT_EQ(services_text(instances, std::nullopt, {}),
               "SERVICE  READY  DRAINING  INSTANCES\n"
               "store    1      1         ash:5432 elm:5433\n"
               "web      1      0         ash:8080\n");
@@ -68,19 +68,21 @@ TEST(CtlServices, TheTableCountsWhatIsReadyAndWhatHasGone) {
                          {{"type", "dead"}, {"member", member_document("oak", "dead")}},
                          {{"type", "service"},
                           {"change", "ended"},
+                          {"member", member_document("elm", "alive")},
                           {"instance", instance_document("elm", "web", 8080)}},
                          {{"type", "service"},
                           {"change", "ended"},
+                          {"member", member_document("ash", "alive")},
                           {"instance", instance_document("ash", "web", 8080)}}});
-    EXPECT_EQ(services_text(instances, history, {}),
+    EXPECT_EQ(services_text(instances, read_events(history), {}),
               "SERVICE  READY  DRAINING  GONE (1 h)  INSTANCES\n"
               "store    1      1         0           ash:5432 elm:5433\n"
               "web      1      0         2           ash:8080\n");
-    EXPECT_EQ(services_text({}, nullptr, {}), "No service is registered.\n");
+    EXPECT_EQ(services_text({}, std::nullopt, {}), "No service is registered.\n");
 }
 
 TEST(CtlServices, TheInstancesOfOneServiceHaveTheirAddressesAndReasons) {
-    EXPECT_EQ(instances_text(instances_of(three_members(), "store"), {}),
+    EXPECT_EQ(instances_text(shown_instances(three_members(), "store"), {}),
               "NAME         STATE     ADDRESS         ZONE  MEMBER   REASON\n"
               "ash/store/1  ready     127.0.0.1:5432  a     alive\n"
               "elm/store/1  draining  127.0.0.1:5433        suspect  deploy\n");
@@ -89,7 +91,7 @@ TEST(CtlServices, TheInstancesOfOneServiceHaveTheirAddressesAndReasons) {
 TEST(CtlServices, ADrainedInstanceThatIsUnhealthyTooHasBothReasons) {
     Document members = three_members();
     members[1]["services"][0]["problem"] = "its check fails";
-    const std::string text = instances_text(instances_of(members, "store"), {});
+    const std::string text = instances_text(shown_instances(members, "store"), {});
     EXPECT_NE(text.find("deploy; its check fails"), std::string::npos) << text;
 }
 

@@ -17,9 +17,9 @@
 #include "cli/commands/ping.hpp"
 #include "cli/commands/ring.hpp"
 #include "cli/commands/services.hpp"
+#include "cli/commands/shown_event.hpp"
 #include "cli/commands/status.hpp"
 #include "cli/commands/tags.hpp"
-#include "cli/commands/typed_event.hpp"
 #include "cli/commands/version.hpp"
 #include "cli/commands/why.hpp"
 #include "membership/config/version.hpp"
@@ -36,6 +36,10 @@ class CtlShow : public testing::Test {
         ::tzset();                 // NOLINT(concurrency-mt-unsafe)
     }
 };
+
+std::string event_text(const Document& event, const Look& look) {
+    return event_line(read_event(event), look);
+}
 
 Document five_members() {
     Document unwell = member_document("cedar", "alive");
@@ -59,7 +63,7 @@ TEST_F(CtlShow, WhoSetsUpTheStoreOffersNoServiceForPeople) {
     const Document members = Document::array({ash});
     EXPECT_EQ(members_text(members, {}, test_now(), {}).find("memberd-store-setup"),
               std::string::npos);
-    EXPECT_EQ(services_text(shown_instances(members, ""), nullptr, {}),
+    EXPECT_EQ(services_text(shown_instances(members, ""), std::nullopt, {}),
               "No service is registered.\n");
     EXPECT_EQ(instances_of(members, "").size(), 1U) << "programs still see it";
 }
@@ -119,9 +123,10 @@ TEST_F(CtlShow, AnAgentThatStartsLearnsWhoOwnsTheKeys) {
 
     Document ring = event(2, "02");
     ring["type"] = "ring";
-    ring["learning"] = true;
     ring["transfers"] = Document::array({{{"from", ""}, {"to", "oak"}, {"share", 1.0}}});
-    EXPECT_EQ(event_text(ring, {}).find("nobody"), std::string::npos) << event_text(ring, {});
+    ShownEvent shown = read_event(ring);
+    shown.is_learning = true;
+    EXPECT_EQ(event_line(shown, {}).find("nobody"), std::string::npos) << event_line(shown, {});
 }
 
 TEST_F(CtlShow, MembersBeginsWithTheProblems) {
@@ -339,11 +344,14 @@ TEST_F(CtlShow, PlanShowsWhatMovesBetweenWhom) {
 }
 
 TEST_F(CtlShow, TablesHaveTheWeightThatPeopleHaveSet) {
-    EXPECT_EQ(weight_of({{"weight", 1.043}, {"set_weight", 1.0}}), "1");
-    EXPECT_EQ(weight_of({{"weight", 0.46}, {"request_weight", 0.5}}), "0.5");
-    EXPECT_EQ(weight_of({{"weight", 0.0}, {"request_weight", 0.5}}), "0") << "it owns no keys";
-    EXPECT_EQ(weight_of({{"weight", 2.0}}), "2") << "as in a stored event of an early release";
-    EXPECT_EQ(weight_of({}), "-");
+    EXPECT_EQ(weight_of(read_member({{"weight", 1.043}, {"set_weight", 1.0}})), "1");
+    EXPECT_EQ(weight_of(read_member({{"weight", 2.0}})), "2") << "as in an early stored event";
+    ServiceInstance instance;
+    instance.weight_milli = 460;
+    instance.requests_milli = 500;
+    EXPECT_EQ(weight_of(instance), "0.5");
+    instance.weight_milli = 0;
+    EXPECT_EQ(weight_of(instance), "0") << "it owns no keys";
 }
 
 TEST_F(CtlShow, EachEventIsOneLine) {
@@ -359,11 +367,14 @@ TEST_F(CtlShow, EachEventIsOneLine) {
     updated["type"] = "updated";
     EXPECT_EQ(event_text(updated, {}),
               "03:04:05.678  updated    ash  127.0.0.1:7751, zone a, ready, weight 1, role=store");
-    EXPECT_EQ(event_text(snapshot_event(member, 9), {}),
+    EXPECT_EQ(event_line(snapshot_event(read_member(member), 9), {}),
               "02:56:48.000  alive      ash  127.0.0.1:7751, zone a  (present)");
-    EXPECT_EQ(json_line(snapshot_event(Document{{"state", "left"}, {"since", "t"}}, 9)),
-              "{\"seq\":9,\"time\":\"t\",\"type\":\"left\",\"snapshot\":true,\"member\":{\"state\":"
-              "\"left\",\"since\":\"t\"}}\n");
+    EXPECT_EQ(json_line(snapshot_event(read_member(member), 9).document()),
+              json_line({{"seq", 9},
+                         {"time", member["since"]},
+                         {"type", "alive"},
+                         {"snapshot", true},
+                         {"member", to_document(read_member(member))}}));
     EXPECT_EQ(
         event_text(gap_event({false, true, false, 12}, 20, test_now()), {}),
         "03:00:00.000  gap        events 13 to 20 were missed; a list of all members follows");
@@ -386,16 +397,15 @@ TEST_F(CtlShow, ARingEventShowsHowMuchMoved) {
                                                      {"end", "6000000000000000"},
                                                      {"from", "ash"},
                                                      {"to", ""}}})}};
-    EXPECT_DOUBLE_EQ(moved_share(read_event(event).ring).value_or(0), 0.375);
     EXPECT_EQ(event_text(event, {}),
               "03:04:05.678  ring       37.5% of the keys moved: 25.0% ash to nobody, 12.5% "
               "ash to elm; digest 012…");
     Document whole = event;
     whole["moved"] = Document::array(
         {{{"start", "0000000000000007"}, {"end", "0000000000000007"}, {"from", "a"}, {"to", "b"}}});
-    EXPECT_DOUBLE_EQ(moved_share(read_event(whole).ring).value_or(0), 1.0);
+    EXPECT_NE(event_text(whole, {}).find("100.0% of the keys moved"), std::string::npos);
     whole["truncated"] = true;
-    EXPECT_FALSE(moved_share(read_event(whole).ring));
+    EXPECT_NE(event_text(whole, {}).find("any key may have moved"), std::string::npos);
 }
 
 TEST_F(CtlShow, ALinkEventShowsWhoDoesNotAnswer) {
@@ -430,12 +440,12 @@ std::vector<std::string> all_texts(const Document& document, const Look& look) {
             ring_text(document, look),
             lookup_text(list, look),
             plan_text(document, look),
-            why_text({document, document, list}, false, test_now(), look),
-            why_text({document, document, list}, true, test_now(), look),
-            services_text(shown_instances(list, ""), list, look),
-            instances_text(list, look),
+            why_text({document, document, read_events(list)}, false, test_now(), look),
+            why_text({document, document, read_events(list)}, true, test_now(), look),
+            services_text(shown_instances(list, ""), read_events(list), look),
+            instances_text(shown_instances(list, ""), look),
             event_text(document, look) + '\n',
-            event_text(snapshot_event(document, 1), look) + '\n',
+            event_line(snapshot_event(read_member(document), 1), look) + '\n',
             tags_answer_text(document, look)};
 }
 
@@ -475,6 +485,7 @@ TEST_F(CtlShow, NothingIsWiderThanAHundredColumnsEvenWithLongNames) {
         row["from"] = name;
         row["to"] = name;
         hostile["members"] = Document::array({row});
+        hostile["services"] = Document::array({instance_document(name, name, 80)});
         hostile["transfers"] = Document::array({row});
         for (const std::size_t columns : {100U, 40U}) {
             for (const std::string& text : all_texts(hostile, {false, columns})) {
@@ -515,6 +526,17 @@ TEST_F(CtlShow, DocumentsOfAWrongFormCauseNoCrash) {
             EXPECT_FALSE(text.empty());
         }
     }
+}
+
+TEST_F(CtlShow, AListMayLackFieldsButAnUnknownStateIsNotTakenForAlive) {
+    Document members = five_members();
+    members[0]["services"] = Document::array({instance_document("ash", "web", 80)});
+    members[0].erase("id");
+    members[0]["services"][0].erase("number");
+    EXPECT_TRUE(MemberList(members).is_understood());
+
+    members[0]["state"] = "idle";
+    EXPECT_FALSE(MemberList(members).is_understood());
 }
 
 TEST_F(CtlShow, MembersAsJsonHaveAllThatALaterAgentSends) {

@@ -74,7 +74,7 @@ TEST_F(OneDirection, ProgramsThatReadJsonSeeThatItWantsNoRequests) {
     ASSERT_EQ(instances.size(), 3U);
     EXPECT_EQ(instances[0]["state"], "draining");
     EXPECT_EQ(instances[1]["state"], "ready");
-    EXPECT_EQ(ctl::services_text(ctl::shown_instances(members, "web"), nullptr, {}),
+    EXPECT_EQ(ctl::services_text(ctl::shown_instances(members, "web"), std::nullopt, {}),
               "SERVICE  READY  DRAINING  UNREACHED  INSTANCES\n"
               "web      2      0         1          ash:8001 birch:8001 cedar:8001\n");
 }

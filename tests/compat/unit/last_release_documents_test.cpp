@@ -75,7 +75,8 @@ TEST(LastRelease, MemberctlShowsItsDocuments) {
     EXPECT_THAT(ctl::ring_text(answer.at("ring"), {}), HasSubstr("birch"));
     EXPECT_THAT(ctl::lookup_text(answer.at("ring_lookup"), {}), HasSubstr("user:4711"));
     EXPECT_THAT(ctl::members_text(answer.at("members"), {}, {}, {}), HasSubstr("birch"));
-    const ctl::Case about{answer.at("why"), answer.at("snapshot"), answer.at("history")};
+    const ctl::Case about{answer.at("why"), answer.at("snapshot"),
+                          ctl::read_events(answer.at("history"))};
     EXPECT_THAT(ctl::why_text(about, true, {}, {}), HasSubstr("birch"));
     EXPECT_THAT(ctl::plan_text(answer.at("ring_plan"), {}), HasSubstr("birch"));
 }

@@ -68,7 +68,7 @@ TEST(Released, DroppedChurnIsMarkedAs0110Does) {
         return event.at("type") == "pruned" && event.contains("seq") && event.contains("time");
     });
     ASSERT_NE(mark, events.end());
-    EXPECT_THAT(ctl::event_text(*mark, {}), testing::HasSubstr("churn"));
+    EXPECT_THAT(ctl::event_line(ctl::read_event(*mark), {}), testing::HasSubstr("churn"));
 }
 
 TEST(Released, ADeployOf0120IsReadWholeAndItsStartNamesItsDrain) {
@@ -115,7 +115,8 @@ TEST(Released, HangsThat0110HasSavedAreUnderstoodAndWrittenInTheSameWay) {
 }
 
 TEST(Released, TheReasonThat0110AnnouncesForTheEndOfATermIsRead) {
-    const auto terms = ctl::terms_of("db", events_in(file_of("0.11.0", "events.jsonl")));
+    const auto terms =
+        ctl::terms_of("db", ctl::read_events(events_in(file_of("0.11.0", "events.jsonl"))));
 
     ASSERT_EQ(terms.size(), 1U);
     EXPECT_EQ(terms[0].member, "ash");

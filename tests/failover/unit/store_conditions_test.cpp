@@ -105,7 +105,12 @@ TEST_P(StoreConditions, StoreSaysWhoIsMissing) {
 
 TEST_P(StoreConditions, AMemberHasItsPresentNameThere) {
     ClusterFacts facts = with(Condition::Off, GetParam()).facts();
-    facts.members[2]["name"] = "larch";
+    Document members = Document::array();
+    for (const MemberInfo& member : facts.members) {
+        members.push_back(to_document(member));
+    }
+    members[2]["name"] = "larch";
+    facts.members = members;
     facts.found.hosts[2].member = "larch";
 
     EXPECT_THAT(state_sentence(inspect_store(facts)), HasSubstr("but without larch"));

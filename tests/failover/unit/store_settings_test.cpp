@@ -27,7 +27,8 @@ const StoreMachine kAsh{"ash", "10.0.0.1", true};
 Document instance(const std::string& id, const std::string& address, bool has_tls = true) {
     return {{"service", "memberd-store"},
             {"state", "ready"},
-            {"address", address},
+            {"host", address.substr(0, address.find(':'))},
+            {"port", std::stoi(address.substr(address.find(':') + 1))},
             {"tags", {{"id", id}, {"tls", has_tls ? "yes" : "no"}}}};
 }
 
@@ -129,7 +130,7 @@ TEST(StoreDiscovery, AMachineOfTheStoreAlsoAsksItself) {
 }
 
 TEST(StoreDiscovery, OnlyItsOwnMachineUsesAStoreWithoutTls) {
-    const Document members = Document::array({member("ash", instance("7", "", false))});
+    const Document members = Document::array({member("ash", instance("7", ":0", false))});
 
     EXPECT_THAT(find_store(members, "ash").endpoints(), ElementsAre("127.0.0.1:7749"));
     EXPECT_THAT(find_store(members, "birch").endpoints(), IsEmpty());

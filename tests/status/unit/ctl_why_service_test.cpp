@@ -46,11 +46,11 @@ Document death(int second, const std::string& member) {
 
 TEST(CtlWhyService, EachMoveHasItsReason) {
     const ServiceCase about{
-        "db",
-        Document::array({{{"member", "oak"}}}),
-        {service_event(1, "ash", "started"), service_event(10, "ash", "changed", "it moves"),
-         service_event(11, "ash", "ended", "it moves"), service_event(12, "elm", "started"),
-         death(30, "elm"), service_event(35, "oak", "started")}};
+        "db", Document::array({{{"member", "oak"}}}),
+        read_events(
+            {service_event(1, "ash", "started"), service_event(10, "ash", "changed", "it moves"),
+             service_event(11, "ash", "ended", "it moves"), service_event(12, "elm", "started"),
+             death(30, "elm"), service_event(35, "oak", "started")})};
 
     const std::string text =
         why_service_text(about, *parse_time("2026-01-02T03:01:00Z"), Look{false, 100});
@@ -69,7 +69,7 @@ TEST(CtlWhyService, AnAgentThatWasAwayIsNoMove) {
     const Document history{service_event(1, "ash", "started"), death(2, "ash"),
                            service_event(5, "ash", "started")};
 
-    const auto terms = terms_of("db", history);
+    const auto terms = terms_of("db", read_events(history));
 
     ASSERT_EQ(terms.size(), 1U);
     EXPECT_FALSE(terms[0].end);
@@ -87,7 +87,7 @@ TEST(CtlWhyService, ARestartOfAnAgentIsNoMove) {
     Document again = seen(30, "elm", false);
     again["seq"] = 1;  // The agent that is asked has restarted.
     Document history{seen(1, "elm", true), again, service_event(31, "elm", "started")};
-    EXPECT_EQ(terms_of("db", history).size(), 1U);
+    EXPECT_EQ(terms_of("db", read_events(history)).size(), 1U);
 
     // Elm's agent has restarted, and its job says too late that it runs.
     Document updated = seen(30, "elm", true);
@@ -97,19 +97,19 @@ TEST(CtlWhyService, ARestartOfAnAgentIsNoMove) {
     ended["member"]["id"] = started["member"]["id"] = "2";
     history = {seen(1, "elm", true), updated, ended, started};
     history[0]["member"]["id"] = "1";
-    EXPECT_EQ(terms_of("db", history).size(), 1U);
+    EXPECT_EQ(terms_of("db", read_events(history)).size(), 1U);
 
     // But the job itself has restarted if the agent ran all the time.
     history = {seen(1, "elm", true), service_event(35, "elm", "ended"),
                service_event(36, "elm", "started")};
-    EXPECT_EQ(terms_of("db", history).size(), 2U);
+    EXPECT_EQ(terms_of("db", read_events(history)).size(), 2U);
 }
 
 TEST(CtlWhyService, OnlyOneHasItAtATimeThoughTheAgentWasAwayWhenItMoved) {
     const Document history{seen(1, "ash", true),  seen(1, "elm", false),  seen(30, "ash", false),
                            seen(30, "elm", true), seen(55, "elm", false), seen(55, "oak", true)};
 
-    const auto terms = terms_of("db", history);
+    const auto terms = terms_of("db", read_events(history));
 
     ASSERT_EQ(terms.size(), 3U);
     EXPECT_FALSE(terms[0].begin);
@@ -125,14 +125,10 @@ TEST(CtlWhyService, WithoutALeaseAnEndAndADeathAreToldButNoRestartOfAnAgent) {
                      seen(20, "ash", false), service_event(21, "ash", "started"),
                      death(40, "elm"),       service_event(50, "ash", "ended")};
     history[2]["seq"] = 1;
-    for (Document& event : history) {
-        for (Document& instance : event["member"]["services"]) {
-            instance["name"] = event["member"]["name"].get<std::string>() + "/db/1";
-        }
-    }
 
-    const std::string text = why_service_text(
-        {"db", Document::array(), history}, *parse_time("2026-01-02T03:01:00Z"), Look{false, 100});
+    const std::string text =
+        why_service_text({"db", Document::array(), read_events(history)},
+                         *parse_time("2026-01-02T03:01:00Z"), Look{false, 100});
 
     std::string words;
     std::istringstream lines(text);
@@ -157,7 +153,7 @@ TEST(CtlWhyService, OnlyAHolderTakesIt) {
                            tagged(seen(8, "ash", true), "memberd-turns"),
                            tagged(service_event(9, "elm", "ended"), "memberd-waits")};
 
-    const auto terms = terms_of("db", history);
+    const auto terms = terms_of("db", read_events(history));
 
     ASSERT_EQ(terms.size(), 1U);
     EXPECT_EQ(terms[0].member, "ash");
@@ -168,7 +164,7 @@ TEST(CtlWhyService, ACandidatesTermMayEndBeforeItIsAnnounced) {
     const Document history{tagged(seen(1, "ash", false), "memberd-waits"),
                            service_event(20, "ash", "started"), service_event(21, "ash", "ended")};
 
-    EXPECT_EQ(terms_of("db", history).size(), 1U);
+    EXPECT_EQ(terms_of("db", read_events(history)).size(), 1U);
 }
 
 TEST(CtlWhyService, AReplacedHolderThatReturnsWithItsOldInstanceTakesNothing) {
@@ -177,7 +173,7 @@ TEST(CtlWhyService, AReplacedHolderThatReturnsWithItsOldInstanceTakesNothing) {
                            tagged(seen(30, "ash", true), "memberd-turns"),
                            service_event(31, "ash", "ended")};
 
-    const auto terms = terms_of("db", history);
+    const auto terms = terms_of("db", read_events(history));
 
     ASSERT_EQ(terms.size(), 2U);
     EXPECT_EQ(terms[1].member, "elm");
@@ -191,7 +187,7 @@ TEST(CtlWhyService, AnAnnouncedReasonBelongsToOneTermOfOneService) {
         tagged(tagged(service_event(30, "ash", "ended"), "memberd-ended-2", failed),
                "memberd-ended-1", "T2 web/its unit has failed")};
 
-    const auto terms = terms_of("db", history);
+    const auto terms = terms_of("db", read_events(history));
 
     ASSERT_EQ(terms.size(), 2U);
     EXPECT_EQ(terms[0].reason, "its check fails: status 404");
@@ -199,10 +195,9 @@ TEST(CtlWhyService, AnAnnouncedReasonBelongsToOneTermOfOneService) {
 }
 
 TEST(CtlWhyService, LateNewsOfAnEndShowsNoSecondHolder) {
-    const ServiceCase about{"db",
-                            Document::array({{{"member", "elm"}}}),
-                            {service_event(1, "ash", "started"),
-                             service_event(10, "elm", "started"), death(11, "ash")}};
+    const ServiceCase about{"db", Document::array({{{"member", "elm"}}}),
+                            read_events({service_event(1, "ash", "started"),
+                                         service_event(10, "elm", "started"), death(11, "ash")})};
 
     const std::string text = why_service_text(about, *parse_time(at_second(59)), Look{false, 100});
 
@@ -211,7 +206,7 @@ TEST(CtlWhyService, LateNewsOfAnEndShowsNoSecondHolder) {
 
 // The lines of the timeline, without their times.
 std::string timeline(const std::string& holder, const Document& history) {
-    const ServiceCase about{"db", Document::array({{{"member", holder}}}), history};
+    const ServiceCase about{"db", Document::array({{{"member", holder}}}), read_events(history)};
     std::istringstream lines(why_service_text(about, *parse_time(at_second(59)), Look{false, 100}));
     std::string words;
     for (std::string line; std::getline(lines, line);) {
@@ -268,7 +263,7 @@ TEST(CtlWhyService, AHolderKeepsItsLeaseWhileItsAgentIsStopped) {
 }
 
 TEST(CtlWhyService, SaysIfNothingIsKnown) {
-    const ServiceCase about{"db", Document::array(), Document::array()};
+    const ServiceCase about{"db", Document::array(), {}};
 
     EXPECT_EQ(why_service_text(about, WallTime(), Look{false, 100}),
               "No member runs db now.\nThe agent has seen no move. It doesn't see locks.\n");

@@ -21,6 +21,13 @@ struct EventRow {
     double age_ms = 0;
 };
 
+// A Case, as the agent sends it.
+struct Answers {  // NOLINT(bugprone-exception-escape): moving a Document doesn't throw
+    Document why;
+    Document overview;
+    Document history;
+};
+
 class CtlWhy : public testing::Test {
   protected:
     CtlWhy() {
@@ -29,7 +36,7 @@ class CtlWhy : public testing::Test {
     }
 
     // The question is about oak, and ash is asked.
-    static Case oak(const std::string& state, const std::vector<EventRow>& rows) {
+    static Answers oak(const std::string& state, const std::vector<EventRow>& rows) {
         Document evidence = Document::array();
         for (const EventRow& row : rows) {
             evidence.push_back({{"time", std::string("2026-01-02T02:59:") + row.time + "000Z"},
@@ -48,7 +55,7 @@ class CtlWhy : public testing::Test {
             members[name].services = {{.service = "store", .port = 5432, .reason = "", .tags = {}}};
         }
         members["oak"] = *member_from_document(member);
-        Case about;
+        Answers about;
         about.why = {{"name", "oak"},
                      {"agent", "ash"},
                      {"state", state},
@@ -60,8 +67,9 @@ class CtlWhy : public testing::Test {
         return about;
     }
 
-    static std::string text(const Case& about, bool is_verbose = false) {
-        return why_text(about, is_verbose, test_now(), {});
+    static std::string text(const Answers& about, bool is_verbose = false) {
+        return why_text({about.why, about.overview, read_events(about.history)}, is_verbose,
+                        test_now(), {});
     }
 
     const std::vector<EventRow> killed_{
@@ -78,7 +86,7 @@ class CtlWhy : public testing::Test {
 };
 
 TEST_F(CtlWhy, BeginsWithTheAnswer) {
-    Case about = oak("dead", killed_);
+    Answers about = oak("dead", killed_);
     about.history = Document::array(
         {{{"type", "alive"}, {"member", member_document("oak", "alive")}},
          {{"type", "dead"}, {"member", member_document("oak", "dead")}},
@@ -100,9 +108,9 @@ TEST_F(CtlWhy, BeginsWithTheAnswer) {
 }
 
 TEST_F(CtlWhy, NamesTheSameCauseAsTheListOfMembers) {
-    Case about = oak("dead", {{"18.644", "ash", "link-lost"},
-                              {"18.944", "elm", "ping-unanswered"},
-                              {"19.200", "yew", "suspected"}});
+    Answers about = oak("dead", {{"18.644", "ash", "link-lost"},
+                                 {"18.944", "elm", "ping-unanswered"},
+                                 {"19.200", "yew", "suspected"}});
     EXPECT_NE(text(about).find("no connection closed"), std::string::npos) << text(about);
 
     about.overview["members"][2]["cause"] = kCauseProcessEnded;
@@ -130,9 +138,9 @@ TEST_F(CtlWhy, TakesFromTheHistoryEachDeathThatHasNoEvidence) {
     const std::string earlier =
         "\nEarlier\n2026-01-02 02:10:00  it was declared dead (no answer), and was back after 20 "
         "s\n";
-    Case restarted = oak("alive", {});
+    Answers restarted = oak("alive", {});
     restarted.history = {event("10:00", "dead"), event("10:10", "dead"), event("10:20", "alive")};
-    Case dead_again = oak("dead", killed_);
+    Answers dead_again = oak("dead", killed_);
     dead_again.history = restarted.history;
     dead_again.history.push_back(event("59:20", "dead"));
 
@@ -155,8 +163,8 @@ TEST_F(CtlWhy, TakesTheCauseFromTheHistoryIfAPeerHasSentOnlyAPartOfTheEvidence) 
     const Document history{{{"time", "2026-01-02T02:59:02.000000Z"},
                             {"type", "dead"},
                             {"member", {{"name", "oak"}, {"cause", kCauseProcessEnded}}}}};
-    Case latest = oak("alive", rows);
-    Case earlier = oak("left", rows);
+    Answers latest = oak("alive", rows);
+    Answers earlier = oak("left", rows);
     EXPECT_NE(text(latest).find("Cause   unknown: the peers have sent only a part"),
               std::string::npos)
         << text(latest);
@@ -174,7 +182,7 @@ TEST_F(CtlWhy, TakesTheCauseFromTheHistoryIfAPeerHasSentOnlyAPartOfTheEvidence) 
 
 TEST_F(CtlWhy, AssumesNeitherSystemdNorANetworkForALoopbackAddress) {
     const auto next = [](const char* address, const std::vector<EventRow>& rows) {
-        Case about = oak("dead", rows);
+        Answers about = oak("dead", rows);
         about.overview["members"][2]["address"] = address;
         const std::string said = text(about);
         const std::size_t begin = said.find("  Next    ") + 10;
@@ -201,10 +209,10 @@ TEST_F(CtlWhy, SaysByHowMuchLoadHasDelayedADeath) {
 
 TEST_F(CtlWhy, NamesTheThresholdThatWouldHaveToleratedAShortSilence) {
     const auto advice = [&](const char* own_report, double age_ms) {
-        Case about = oak("alive", {{"10.300", "ash", "ping-unanswered", "", 300},
-                                   {"12.800", "ash", "declared-dead", "elm", 2800},
-                                   {"15.000", "oak", own_report, "", age_ms},
-                                   {"17.000", "ash", "returned"}});
+        Answers about = oak("alive", {{"10.300", "ash", "ping-unanswered", "", 300},
+                                      {"12.800", "ash", "declared-dead", "elm", 2800},
+                                      {"15.000", "oak", own_report, "", age_ms},
+                                      {"17.000", "ash", "returned"}});
         about.overview["info"] = {{"profile", "lan"}, {"phi", {{"threshold", 8}}}};
         const std::string all = text(about);
         return all.substr(std::min(all.find("phi_threshold"), all.size()), 18);
@@ -218,9 +226,9 @@ TEST_F(CtlWhy, NamesTheThresholdThatWouldHaveToleratedAShortSilence) {
 }
 
 TEST_F(CtlWhy, TellsAStalledAgentFromALostMachineAndNamesALowerThresholdForIt) {
-    Case about = oak("dead", {{"10.300", "ash", "ping-unanswered", "", 300},
-                              {"11.700", "ash", "machine-answered", "", 1700},
-                              {"16.000", "ash", "declared-dead", "elm", 6000}});
+    Answers about = oak("dead", {{"10.300", "ash", "ping-unanswered", "", 300},
+                                 {"11.700", "ash", "machine-answered", "", 1700},
+                                 {"16.000", "ash", "declared-dead", "elm", 6000}});
     EXPECT_NE(text(about).find("Cause   its machine answered, but its agent didn't"),
               std::string::npos)
         << text(about);
@@ -235,10 +243,10 @@ TEST_F(CtlWhy, TellsAStalledAgentFromALostMachineAndNamesALowerThresholdForIt) {
 }
 
 TEST_F(CtlWhy, NamesTheObserversThatWereLeftAtALowerThreshold) {
-    Case about = oak("alive", {{"10.300", "ash", "ping-unanswered", "", 300},
-                               {"12.800", "ash", "declared-dead", "elm", 2800},
-                               {"15.000", "oak", "stood-still", "", 4000},
-                               {"17.000", "ash", "returned"}});
+    Answers about = oak("alive", {{"10.300", "ash", "ping-unanswered", "", 300},
+                                  {"12.800", "ash", "declared-dead", "elm", 2800},
+                                  {"15.000", "oak", "stood-still", "", 4000},
+                                  {"17.000", "ash", "returned"}});
     const auto says = [&](double own_threshold, const char* words) {
         about.overview["info"] = {{"profile", "lan"}, {"phi", {{"threshold", own_threshold}}}};
         std::string all = text(about);
@@ -264,7 +272,7 @@ TEST_F(CtlWhy, NamesTheObserversThatWereLeftAtALowerThreshold) {
 }
 
 TEST_F(CtlWhy, SaysHowMuchMoreTimeTheLeastPatientObserverGivesAndWhy) {
-    Case about = oak("alive", {});
+    Answers about = oak("alive", {});
     Document& observers = about.why["more_time"];
     observers.push_back({{"silence_ms", 6000}, {"gained_ms", 3200}, {"pause_ms", 4100}});
     EXPECT_NE(text(about).find("more time from 1 observer: 6.0 s"), std::string::npos);
@@ -287,7 +295,7 @@ TEST_F(CtlWhy, SaysHowAMemberThatStaysAwayReturnsAtOnce) {
 }
 
 TEST_F(CtlWhy, TellsWhatTheLossOfAMemberMeansForItsServices) {
-    Case about = oak("dead", killed_);
+    Answers about = oak("dead", killed_);
     Document alive = member_document("oak", "alive");
     alive["services"] = Document::array(
         {instance_document("oak", "mail", 25), instance_document("oak", "store", 5432)});
@@ -309,7 +317,7 @@ Document store_event(const char* name, const std::string& state) {
 }
 
 TEST_F(CtlWhy, ShowsNoShareIfTheHistoryNoLongerTellsWhoWasThere) {
-    Case about = oak("dead", killed_);
+    Answers about = oak("dead", killed_);
     about.history = Document::array({store_event("oak", "alive"), store_event("ash", "alive"),
                                      store_event("oak", "dead"), store_event("elm", "alive")});
     EXPECT_EQ(text(about).find("Impact"), std::string::npos) << text(about);
@@ -320,7 +328,7 @@ TEST_F(CtlWhy, ShowsNoShareIfTheHistoryNoLongerTellsWhoWasThere) {
 }
 
 TEST_F(CtlWhy, MovesNoKeysToAMemberThatDiedInTheSameFault) {
-    Case about = oak("dead", killed_);
+    Answers about = oak("dead", killed_);
     about.history = Document::array({store_event("oak", "alive"), store_event("yew", "alive"),
                                      store_event("oak", "dead"), store_event("yew", "dead")});
     about.history[0]["seq"] = 1U;
@@ -329,7 +337,7 @@ TEST_F(CtlWhy, MovesNoKeysToAMemberThatDiedInTheSameFault) {
 }
 
 TEST_F(CtlWhy, CountsTheTransfersThatTheHistoryHasLeftOut) {
-    Case about = oak("dead", killed_);
+    Answers about = oak("dead", killed_);
     about.history = Document::array(
         {{{"type", "alive"}, {"member", member_document("oak", "alive")}},
          {{"type", "dead"}, {"member", member_document("oak", "dead")}},
@@ -340,7 +348,7 @@ TEST_F(CtlWhy, CountsTheTransfersThatTheHistoryHasLeftOut) {
 }
 
 TEST_F(CtlWhy, NamesWhoHasTakenOverAService) {
-    Case about = oak("dead", killed_);
+    Answers about = oak("dead", killed_);
     const auto event = [](const char* second, const char* name, const char* change) {
         Document member = member_document(name, "alive");
         member["services"] = Document::array({instance_document(name, "store", 5432)});
@@ -473,7 +481,7 @@ TEST_F(CtlWhy, KeepsOldTroubleApartFromADeparture) {
 }
 
 TEST_F(CtlWhy, DoesNotCallItPurposeIfAnotherMemberHasItsAddress) {
-    Case about = oak("left", {});
+    Answers about = oak("left", {});
     Document& members = about.overview["members"];
     members[0]["address"] = members[2]["address"];
     members[0]["state"] = "alive";
@@ -548,7 +556,8 @@ TEST_F(CtlWhy, AlsoListsEarlierIncidentsWithoutAKnownCause) {
 }
 
 TEST_F(CtlWhy, SaysWhatAMemberSaysIsWrongWithIt) {
-    Case about = oak("alive", {{"16.000", "ash", "link-broken"}, {"19.000", "ash", "link-mended"}});
+    Answers about =
+        oak("alive", {{"16.000", "ash", "link-broken"}, {"19.000", "ash", "link-mended"}});
     EXPECT_NE(text(about).find("only the link between them failed"), std::string::npos);
 
     about.overview["members"][2]["cause"] = kCauseLosesPackets;
@@ -567,7 +576,7 @@ TEST_F(CtlWhy, SaysWhatAMemberSaysIsWrongWithIt) {
 }
 
 TEST_F(CtlWhy, NamesThePortOfAMemberThatNobodyReaches) {
-    Case about =
+    Answers about =
         oak("dead", {{"16.000", "ash", "ping-unanswered"}, {"17.000", "elm", "suspected"}});
     EXPECT_NE(text(about).find("TCP port 7747"), std::string::npos) << text(about);
 
@@ -584,7 +593,7 @@ TEST_F(CtlWhy, SaysThatThereIsNothingToExplain) {
     EXPECT_EQ(text(oak("alive", {})),
               "oak has been alive since 02:59:20 (40 s).\nNo member has suspected it lately.\n");
     EXPECT_TRUE(text(oak("left", {})).starts_with("oak left at 02:59:20 (40 s ago).\n"));
-    Case gone = oak("alive", {});
+    Answers gone = oak("alive", {});
     gone.why["state"] = nullptr;
     gone.why["answered"] = Document::array();
     EXPECT_EQ(text(gone),

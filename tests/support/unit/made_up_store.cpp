@@ -107,14 +107,15 @@ ClusterFacts MadeUpStore::facts() const {
     result.member = kNames[0];
     result.own = {"7", true, {{kNames[0], endpoint_of(0)}}};
     result.found = {"7", true, {}};
-    result.members = Document::array();
+    Document members = Document::array();
     for (std::size_t i = 0; i < machines.size(); ++i) {
         const bool runs = machines[i] != Condition::Off;
-        result.members.push_back({{"name", kNames[i]}, {"state", runs ? "alive" : "dead"}});
+        members.push_back({{"name", kNames[i]}, {"state", runs ? "alive" : "dead"}});
         if (machines[i] != Condition::New) {
             result.found.hosts.push_back({kNames[i], endpoint_of(i), runs});
         }
     }
+    result.members = members;
     result.ask = address().ask;
     return result;
 }
