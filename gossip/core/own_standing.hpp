@@ -11,6 +11,8 @@
 //
 // Whatever its states were, a member whose keys peers may have owned tells its programs so when it
 // is back. A refuted death is one reason; gossip/own_absence.hpp has the others.
+//
+// The times here are those of the profile `lan`, whose probe period is 1 s.
 #pragma once
 
 #include <cstddef>
@@ -33,7 +35,8 @@ namespace standing {
 // answers return, it drops its suspicions. The doubt isn't stored here, because it follows from the
 // times of the answers (LocalHealth, RollCall).
 //
-// Next: CutOff, after a wait of `doubt_max` for each doubling of the cluster's size, in which
+// Next: CutOff, after a wait of 10 s (`doubt_max`) for each doubling of the cluster's size. That
+// is 10 s in a pair, 20 s with three or four members, and 70 s with 100. During the whole wait,
 // * no peer has sent a message. This member skips the wait if all peers refuse connections; or
 // * fewer than a quarter of the members have answered its roll call, and no further ones turn up.
 struct Connected {};
@@ -114,7 +117,11 @@ struct DeclaredDead {
 
     // Flap damping: the cluster has removed this member repeatedly, and each return moves keys. The
     // agent therefore gives up this member's keys until `until`. It soon announces that in new
-    // metadata, so the member is back early, but without its keys.
+    // metadata, so the member is back early, but without its keys. Damping lasts 60 s after the
+    // second removal and 10 min after each later one, unless 10 min have passed since the return.
+    //
+    // So that every key has an owner, the member keeps its keys on a ring where too few other
+    // owners would remain, and takes them back if it becomes alone.
     //
     // Next, without that announcement: Asking.
     struct Damped {
