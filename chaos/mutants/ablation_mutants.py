@@ -1,4 +1,4 @@
-"""Mutants that each switch off one rule. Only tests/gossip/sim/ablation_test.cpp may find them, by what a user sees."""
+"""Mutants that each switch off one rule. Only the suite `ablation` may find them, by what a user sees."""
 
 from mutants import Edit, Mutant
 
@@ -63,5 +63,12 @@ ABLATION = (
         "detector/failure_detector.cpp",
         "is_waiting = is_in_extra_time(peer);",
         "is_waiting = false;",
+    ),
+    without(
+        "no-notification-after-healing",
+        "a member tells the accused once more if a partition has healed since it last did",
+        "gossip/claims/pending_deaths.cpp",
+        "found->notifications_left = 1;",
+        "found->notifications_left = 0;",
     ),
 )

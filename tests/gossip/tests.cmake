@@ -8,9 +8,15 @@ memberd_mark_long(sim:lifeguard sim:sweep-short)
 if(NOT MEMBERD_SANITIZE)
   memberd_add_command(sim sweep-from-1 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 48)
   memberd_add_command(sim sweep-from-151 $<TARGET_FILE:memsim> sweep --first-seed 151 --seeds 75)
-  set_tests_properties(sim:sweep-from-1 sim:sweep-from-151 PROPERTIES TIMEOUT 1800 COST 300)  # They take longest, so they begin first.
-  memberd_mark_long(sim:sweep-from-1 sim:sweep-from-151)
-  set_property(TEST sim:sweep-from-1 sim:sweep-from-151 APPEND PROPERTY LABELS system)
+  # The corpus of the sweep: seeds of a scenario that have found a fault. chaos/corpus holds only plans, which can't judge
+  # overloaded members. The mutant `no-notification-after-healing` shows whether the second seed still needs its rule.
+  foreach(seed 586210115 586210119)
+    memberd_add_command(sim busy-partition-${seed} $<TARGET_FILE:memsim> run --scenario busy-partition --n 197 --seed ${seed} --set small=40 --set message_ms=8)
+  endforeach()
+  set(sweeps sim:sweep-from-1 sim:sweep-from-151 sim:busy-partition-586210115 sim:busy-partition-586210119)
+  set_tests_properties(${sweeps} PROPERTIES TIMEOUT 1800 COST 300)  # They take longest, so they begin first.
+  memberd_mark_long(${sweeps})
+  set_property(TEST ${sweeps} APPEND PROPERTY LABELS system)
   add_dependencies(system_test_programs memsim)
 endif()
 
