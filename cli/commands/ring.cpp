@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <unistd.h>
 
 #include <fmt/format.h>
@@ -29,13 +31,15 @@ std::string balance_text(const Document& document, std::string_view key) {
 
 // The largest first.
 std::vector<const Document*> by_share(const Document& array) {
-    std::vector<const Document*> result;
+    std::multimap<double, const Document*, std::greater<>> sorted;
     for (const Document& element : array) {
-        result.push_back(&element);
+        sorted.emplace(number_at(element, "share").value_or(0), &element);
     }
-    std::stable_sort(result.begin(), result.end(), [](const Document* a, const Document* b) {
-        return number_at(*a, "share").value_or(0) > number_at(*b, "share").value_or(0);
-    });
+    std::vector<const Document*> result;
+    result.reserve(sorted.size());
+    for (const auto& [share, element] : sorted) {
+        result.push_back(element);
+    }
     return result;
 }
 

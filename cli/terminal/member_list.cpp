@@ -84,7 +84,7 @@ Document MemberList::rest() const {
 
 MemberInfo read_member(const Document& document) {
     MemberInfo member;
-    local::Described().read(document, member);
+    kPartly.read(document, member);
     return member;
 }
 
