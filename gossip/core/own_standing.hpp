@@ -4,10 +4,13 @@
 // * Has this member given up on its peers? It is Connected, CutOff or Regrown.
 // * Have its peers given up on this member? If it has heard so, it is DeclaredDead.
 //
-// For example, a member that loses its network stops accusing within seconds, and later becomes
-// CutOff. Its peers declare it dead, but it can't know that. When the network returns, their
-// answers make it Connected again, and also DeclaredDead. It tests its network, and refutes the
-// death.
+// For example, a member loses its network. Its peers declare it dead after about 3 s, but it can't
+// know that. After about 5 s it is in doubt, and accuses no peer.
+//
+// * If the network returns soon, the member hears of its death, and is DeclaredDead. It tests its
+//   network, and refutes the death. That counts as a removal.
+// * If the outage lasts, the member becomes CutOff, and is alone. A peer's first message then tells
+//   it of its death, which it refutes at once, and makes it Connected again.
 //
 // Whatever its states were, a member whose keys peers may have owned tells its programs so when it
 // is back. A refuted death is one reason; gossip/own_absence.hpp has the others.
@@ -36,9 +39,10 @@ namespace standing {
 // times of the answers (LocalHealth, RollCall).
 //
 // Next: CutOff, after a wait of 10 s (`doubt_max`) for each doubling of the cluster's size. That
-// is 10 s in a pair, 20 s with three or four members, and 70 s with 100. During the whole wait,
-// * no peer has sent a message. This member skips the wait if all peers refuse connections; or
-// * fewer than a quarter of the members have answered its roll call, and no further ones turn up.
+// is 10 s in a pair, 20 s with three or four members, and 70 s with 100. The wait begins with the
+// doubt, and one of these must hold throughout:
+// * No peer sends a message. This member skips the wait if all peers refuse connections.
+// * Fewer than a quarter of the members answer its roll call, and no further ones turn up.
 struct Connected {};
 
 // This member is alone, or in a small group. It can't know whether the others have failed or it is
@@ -74,7 +78,8 @@ struct Regrown {
 //
 // It enters this state only if it has considered two of the accusers alive ever since the death;
 // missing members count as alive here. Otherwise it refutes at once: a lone accuser may be at
-// fault, and accusers that it has itself held dead were beyond a partition.
+// fault, and accusers that it has itself held dead were beyond a partition. It also refutes at once
+// if it is alone, and so has no peer to ask. Flap damping counts none of these deaths.
 //
 // The state ends with a refutation. Asking has the usual way there. In any step, this member also
 // refutes if two peers that it has pinged consider it alive (one, among at most eight members), if
