@@ -2,10 +2,9 @@
 
 #include <algorithm>
 #include <map>
+#include <string_view>
 #include <utility>
 #include <vector>
-
-#include <fmt/format.h>
 
 #include "cli/commands/services.hpp"
 #include "cli/commands/status.hpp"
@@ -40,17 +39,21 @@ std::string text_or_dash(const std::optional<double>& value, std::string (*text)
 // What runs on a member: "web:8080 store:5432 (draining)", or "-".
 Cell services_of(const MemberInfo& member) {
     std::vector<ListItem> items;
-    if (member.is_on_ring()) {
-        for (const ServiceInstance& instance : member.services) {
-            const std::string state(to_string(instance.state));
-            const std::uint64_t port = instance.port;
-            if (instance.state != ServiceState::Ended && instance.service != store::kSetupService) {
-                items.push_back({fmt::format("{}{}{}", instance.service,
-                                             port == 0 ? "" : ":" + std::to_string(port),
-                                             state == "ready" ? "" : " (" + state + ")"),
-                                 badness_of_instance(state)});
-            }
+    items.reserve(member.services.size());
+    for (const ServiceInstance& instance : member.services) {
+        if (!member.is_on_ring() || instance.state == ServiceState::Ended ||
+            instance.service == store::kSetupService) {
+            continue;
         }
+        const std::string_view state = to_string(instance.state);
+        ListItem item{instance.service, badness_of_instance(state)};
+        if (instance.port != 0) {
+            item.text.append(":").append(std::to_string(instance.port));
+        }
+        if (instance.state != ServiceState::Ready) {
+            item.text.append(" (").append(state).append(")");
+        }
+        items.push_back(std::move(item));
     }
     return items.empty() ? Cell{"-"} : list_cell(std::move(items));
 }
@@ -196,7 +199,7 @@ std::string members_json(const MemberList& members,
                          const Versions& versions) {
     JsonArray array(options.members.watch ? JsonArray::Layout::Line : JsonArray::Layout::Pretty);
     for (const MemberInfo* const member : asked_for(members, options)) {
-        Document details = as_document(members.sent(*member));
+        Document details = extensible_document(members.sent(*member));
         if (options.members.wide) {
             const auto version = versions.find(member->name);
             details["version"] = version == versions.end() ? Document() : version->second;

@@ -48,7 +48,7 @@ void for_each_document(const MemberList& members,
             of_member = members.sent_instances(member);
         }
         const auto index = static_cast<std::size_t>(shown.instance - member.services.data());
-        Document result = as_document(of_member.at(index));
+        Document result = extensible_document(of_member.at(index));
         result["member"] = member.name;
         result["member_state"] = to_string(member.state);
         result["zone"] = member.zone;

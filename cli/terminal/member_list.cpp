@@ -1,6 +1,7 @@
 #include "cli/terminal/member_list.hpp"
 
 #include <algorithm>
+#include <cstddef>
 #include <utility>
 
 #include "membership/local_api/member_fields.hpp"
@@ -80,6 +81,18 @@ Document MemberList::rest() const {
         others[std::string(key)] = as_document(value);
     }
     return others;
+}
+
+Document extensible_document(local::PackedValue map) {
+    constexpr std::size_t kAddedKeysMax = 4;
+    const local::PackedEntries entries = entries_in(map).value_or(local::PackedEntries());
+    Document document(Document::value_t::object);
+    auto& added = document.get_ref<Document::object_t&>();
+    added.reserve(entries.size() + kAddedKeysMax);
+    for (const auto& [key, value] : entries) {
+        added.emplace_back(key, as_document(value));
+    }
+    return document;
 }
 
 MemberInfo read_member(const Document& document) {

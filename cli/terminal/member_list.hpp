@@ -53,6 +53,9 @@ class MemberList {
     bool is_understood_ = true;
 };
 
+// The map, with room for a few more keys: an ordered map that grows copies all its values.
+Document extensible_document(local::PackedValue map);
+
 // The fields of a member that the document has, such as the answer to `info`.
 MemberInfo read_member(const Document& document);
 

@@ -54,6 +54,7 @@ Cell list_cell(std::vector<ListItem> items) {
     }
     std::stable_sort(items.begin(), items.end(),
                      [](const ListItem& a, const ListItem& b) { return a.badness > b.badness; });
+    cell.worst_first.reserve(items.size());
     for (const ListItem& item : items) {
         cell.worst_first.push_back(printable(item.text));
     }
