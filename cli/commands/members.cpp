@@ -85,9 +85,9 @@ Cell restart_count(const MemberRow& row) {
 
 Cell version_or_unknown(const MemberRow& row) {
     const auto found = row.versions.find(row.member.name);
-    const bool is_known =
-        found != row.versions.end() && found->second.is_string() && found->second != "";
-    return {is_known ? found->second.get<std::string>() : "unknown"};
+    const std::string_view version =
+        found == row.versions.end() ? "" : local::text_in(found->second).value_or("");
+    return {std::string(version.empty() ? "unknown" : version)};
 }
 
 // Without --wide, the table shows the address only if no member has services.
