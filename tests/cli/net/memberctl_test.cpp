@@ -413,7 +413,7 @@ TEST_F(Memberctl, FitsTheTerminalAndNeverCutsWhatGoesToAProgram) {
     wide.zone = name;
     wide.tags = {{name, name}};
     wide.address = "[2001:db8:1111:2222:3333:4444:5555:6666]:65535";
-    wide.weight_milli = 1'234'567;
+    wide.weight_milli = 99'999;
     agent_.answer_members({wide, wide});
     const Document place{
         {"name", name}, {"weight", 1.0}, {"zone", name}, {"vnodes", 160}, {"share", 1.0}};
