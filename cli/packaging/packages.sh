@@ -15,7 +15,7 @@ memberd_arm64_packages=("${memberd_arm64_packages[@]/#libevent-dev:arm64/libeven
 memberd_test_packages=(
     libgtest-dev libgmock-dev libnorm-dev libpgm-dev libkrb5-dev libbsd-dev libsodium-dev python3-zmq python3-msgpack python3-xxhash python3-gevent
     python3-greenlet python3-venv python3-setuptools python3-wheel python3-pytest python3-fastapi python3-pydantic python3-prometheus-client
-    adduser openssl procps
+    adduser mypy openssl procps
 )
 memberd_python_packages=(mypy python3-venv) # needed to check Python. tests/run installs ruff from PyPI.
 # Needed to check the format and style of C++ and of shell scripts. Other versions find other mistakes, so this happens on Debian 12 alone.
