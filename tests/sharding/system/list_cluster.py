@@ -28,7 +28,8 @@ from tests.support.waits import poll
 
 PYTHON_STORE = SOURCES / "tests/sharding/programs/list_store.py"
 KEY_COUNT, PORT = 16, 7000
-WRITE_PAUSE_S, STOP_S, SETTLE_S = 0.6, 40, 90
+WRITE_PAUSE_S, SETTLE_S = 0.6, 90
+STOP_S = 45  # In a partition, a replica waits for its `limit` of 10 s, and 30 s more (KEEP.md, "Start and stop").
 OTHER_HISTORY = "founded twice"  # in the problem of an instance that has left the ring
 
 
