@@ -501,6 +501,7 @@ def scenarios():
         yield from ((("append", "delete", "append"), faults) for faults in ((), ("no right",)))
         yield from ((appends, (fault,)) for fault in ("no answer", "other writer", "cancel", "handoff"))
         yield ("append", "raise", "read"), ("no answer",)
+        yield ("delete", "read", "read"), ()
 
 
 BOTH = (ThreadRun, AsyncioRun)

@@ -236,7 +236,8 @@ class Entries:
             if (entry := self._all.get(key)) and entry.is_loaded and entry.version == known:
                 if loaded[1] == known:
                     entry.confirmed_at = max(entry.confirmed_at, began_at)
-                elif not entry.proposed or loaded[1] != entry.proposed:
+                # The query may have overtaken the answer to this entry's save, or to its deletion, which leaves 0.
+                elif not entry.proposed or loaded[1] not in (entry.proposed, 0):
                     entry.expires_at = 0.0
 
     def expire_unless_at(self, key: str, version: int) -> None:
