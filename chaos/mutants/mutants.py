@@ -120,7 +120,7 @@ MEMBERSHIP = (
     mutant("one-word-removes", "a member stays away only if nobody holds it alive",
            ("gossip/claims/removal.cpp",
             "    if (!considers_self_dead) {\n        reporters",
-            "    if (!considers_self_dead && ping.sent > core_.now) {\n        reporters")),
+            "    if (false) {\n        reporters")),
     mutant("names-are-free", "a newcomer can't take the name of a living member",
            ("gossip/joining/joining.cpp",
             "    if (holder == kNoRow) {\n        return true;",
