@@ -55,8 +55,11 @@ SUITES = {
     "rotation-rules": googletest("security_unit_tests", "RotationRules*:RotationAfterALeak.*"),
     "rotation": ["rotation_model --quick"],
     "sharding": googletest("sharding_unit_tests", "-Copies/*"),
-    # Only the larger search needs the confirmation of a fetch.
-    "handoff": ["handoff_model --quick", "handoff_model replicas 2 start(c) crash(a) start(a) delayed"],
+    "handoff": [
+        "handoff_model --quick",
+        "handoff_model replicas 2 start(c) crash(a) start(a) delayed",  # Only it needs the confirmation of a fetch.
+        "handoff_model guarded 3 3 sample",  # Only it needs the wait for a late owner.
+    ],
     "unit": googletest("unit_tests"),
     "sim": googletest("sim_tests"),
     "swarm": [f"memsim swarm --seeds {{swarm_seeds}} --n-max 30 --jobs {os.cpu_count()} --minutes 9 --out ."],
