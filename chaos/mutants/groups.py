@@ -55,10 +55,12 @@ SUITES = {
     "rotation-rules": googletest("security_unit_tests", "RotationRules*:RotationAfterALeak.*"),
     "rotation": ["rotation_model --quick"],
     "sharding": googletest("sharding_unit_tests", "-Copies/*"),
+    # The quick form passes without two rules. The second search needs the confirmation of a fetch, and the third needs
+    # the wait for a late owner.
     "handoff": [
         "handoff_model --quick",
-        "handoff_model replicas 2 start(c) crash(a) start(a) delayed",  # Only it needs the confirmation of a fetch.
-        "handoff_model guarded 3 3 sample",  # Only it needs the wait for a late owner.
+        "handoff_model replicas 2 start(c) crash(a) start(a) delayed",
+        "handoff_model guarded 3 3 sample",
     ],
     "unit": googletest("unit_tests"),
     "sim": googletest("sim_tests"),

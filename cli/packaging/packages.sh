@@ -11,13 +11,12 @@ memberd_quickstart_packages=(python3-msgpack python3-xxhash python3-zmq) # for i
 # Needed to build the same for arm64. libevent-dev can be installed for one architecture only, so it stays the one of this machine.
 memberd_arm64_packages=("${memberd_build_tools[@]}" "${memberd_libraries[@]/%/:arm64}" g++-aarch64-linux-gnu qemu-user-static)
 memberd_arm64_packages=("${memberd_arm64_packages[@]/#libevent-dev:arm64/libevent-dev}" libevent-{core,extra}-2.1-7:arm64)
-# Needed to build and run the tests.
+# Needed to build and run the tests, and to check Python. tests/run installs ruff from PyPI.
 memberd_test_packages=(
     libgtest-dev libgmock-dev libnorm-dev libpgm-dev libkrb5-dev libbsd-dev libsodium-dev python3-zmq python3-msgpack python3-xxhash python3-gevent
     python3-greenlet python3-venv python3-setuptools python3-wheel python3-pytest python3-fastapi python3-pydantic python3-prometheus-client
     adduser mypy openssl procps
 )
-memberd_python_packages=(mypy python3-venv) # needed to check Python. tests/run installs ruff from PyPI.
 # Needed to check the format and style of C++ and of shell scripts. Other versions find other mistakes, so this happens on Debian 12 alone.
 memberd_style_packages=(clang-format-14 clang-tidy-14 shellcheck)
 # Only needed for the system tests: machines with systemd, networks, packages, the web page, alerts, DNS, HAProxy and failover.
