@@ -29,7 +29,8 @@ Random stream(std::uint64_t seed, std::string_view name) {
     return Random(mixed);
 }
 
-// The plan so far, and the random choices for one kind of fault.
+// The plan so far, and the random choices for one kind of fault. Draw in at most one argument of a
+// call: GCC and clang evaluate arguments in different orders, so a seed would mean two plans.
 struct Draft {
     Draft(Plan& made, bool mild, Random seeded)
         : plan(made),
@@ -43,6 +44,12 @@ struct Draft {
         of.at = std::chrono::milliseconds(std::min(at_ms, length_ms));
         of.member = member;
         return of;
+    }
+
+    // The operation hits a random member at a random time.
+    Operation& add_at_random(OperationKind kind) {
+        const Member target = member();
+        return add(kind, time_ms(), target);
     }
 
     // Uniform, both ends included.
@@ -179,7 +186,7 @@ void add_pauses(Draft& draft) {
 
 void add_blocks(Draft& draft) {
     for (std::uint64_t count = draft.some(1); count > 0; --count) {
-        Operation& of = draft.add(OperationKind::Block, draft.time_ms(), draft.member());
+        Operation& of = draft.add_at_random(OperationKind::Block);
         of.length = draft.wide_ms(50, 60'000);
         of.direction = draft.direction();
     }
@@ -187,7 +194,7 @@ void add_blocks(Draft& draft) {
 
 void add_slowness(Draft& draft) {
     for (std::uint64_t count = draft.some(2); count > 0; --count) {
-        Operation& of = draft.add(OperationKind::Slow, draft.time_ms(), draft.member());
+        Operation& of = draft.add_at_random(OperationKind::Slow);
         of.length = draft.wide_ms(500, 120'000);
         of.cpu.per_message = draft.wide_ms(1, 500);
         of.cpu.per_timer = draft.wide_ms(1, 500);
@@ -213,8 +220,8 @@ void add_leaves(Draft& draft) {
 void add_clock_jumps(Draft& draft) {
     for (std::uint64_t count = draft.wide(1, 4); count > 0; --count) {
         const auto far = static_cast<double>(draft.wide(1, 300'000'000));
-        draft.add(OperationKind::JumpClock, draft.time_ms(), draft.member()).jump_seconds =
-            draft.chance(0.5) ? far : -far;
+        const bool is_forward = draft.chance(0.5);
+        draft.add_at_random(OperationKind::JumpClock).jump_seconds = is_forward ? far : -far;
     }
 }
 
@@ -239,8 +246,8 @@ void add_forgets(Draft& draft) {
     }
     for (std::uint64_t count = draft.wide(1, 8); count > 0 && !killed.empty(); --count) {
         const auto [at, member] = killed[draft.random.below(killed.size())];
-        draft.add(OperationKind::Forget, at + draft.wide(3'000, 40'000), draft.member()).other =
-            member;
+        const Member asked = draft.member();
+        draft.add(OperationKind::Forget, at + draft.wide(3'000, 40'000), asked).other = member;
     }
 }
 
@@ -249,7 +256,7 @@ void add_forgets(Draft& draft) {
 void add_cuts(Draft& draft) {
     const auto kind = draft.chance(0.5) ? OperationKind::CutOneWay : OperationKind::Cut;
     for (std::uint64_t count = draft.wide(1, 20); count > 0; --count) {
-        Operation& of = draft.add(kind, draft.time_ms(), draft.member());
+        Operation& of = draft.add_at_random(kind);
         of.other = draft.member();
         of.length = draft.wide_ms(100, 60'000);
     }
@@ -311,7 +318,7 @@ void add_mangling(Draft& draft) {
 
 void add_degradations(Draft& draft) {
     for (std::uint64_t count = draft.some(3); count > 0; --count) {
-        Operation& of = draft.add(OperationKind::Degrade, draft.time_ms(), draft.member());
+        Operation& of = draft.add_at_random(OperationKind::Degrade);
         of.direction = draft.direction();
         of.loss = draft.chance(0.3) ? 1.0 : draft.share(1.0);
         of.length = draft.wide_ms(500, 120'000);
@@ -320,7 +327,7 @@ void add_degradations(Draft& draft) {
 
 void add_flip_flops(Draft& draft) {
     for (std::uint64_t count = draft.some(8); count > 0; --count) {
-        Operation& of = draft.add(OperationKind::FlipFlop, draft.time_ms(), draft.member());
+        Operation& of = draft.add_at_random(OperationKind::FlipFlop);
         of.direction = draft.direction();
         of.on = draft.wide_ms(200, 25'000);
         of.off = draft.wide_ms(200, 25'000);
@@ -330,7 +337,7 @@ void add_flip_flops(Draft& draft) {
 
 void add_firewalls(Draft& draft) {
     for (std::uint64_t count = draft.some(3); count > 0; --count) {
-        Operation& of = draft.add(OperationKind::Reject, draft.time_ms(), draft.member());
+        Operation& of = draft.add_at_random(OperationKind::Reject);
         of.direction = draft.direction();
         of.length = draft.wide_ms(500, 120'000);
     }

@@ -5,6 +5,7 @@
 
 #include "chaos/plan/execution.hpp"
 #include "chaos/plan/generator.hpp"
+#include "detector/base/random.hpp"
 
 namespace memberd::sim {
 namespace {
@@ -75,6 +76,18 @@ TEST(Swarm, MakesTheSamePlanFromTheSameSeed) {
     EXPECT_EQ(generate_plan(7), generate_plan(7));
     EXPECT_FALSE(generate_plan(7) == generate_plan(8));
     EXPECT_LE(generate_plan(7, 5).n, 5U);
+}
+
+// A seed that fails in the CI, under clang, must also fail in GCC's release build. After a change
+// of the generator, take the new digest from one compiler, and check it with the other.
+TEST(Swarm, MakesTheSamePlansWithEachCompiler) {
+    std::uint64_t digest = 0;
+    for (std::uint64_t seed = 1; seed <= 100; ++seed) {
+        for (const char letter : to_json(generate_plan(seed))) {
+            digest = mix64(digest ^ static_cast<unsigned char>(letter));
+        }
+    }
+    EXPECT_EQ(digest, 9914519636038105127U);
 }
 
 TEST(Swarm, ExpectsNoFalsePositivesOnlyForMildFaults) {
