@@ -35,7 +35,10 @@ class EventPrinter {
             return;  // The view already includes the events of the batch.
         }
         for (const Event& event : batch.events) {
-            if (event.type == EventType::Keys || event.type == EventType::Silence) {
+            // These two types tell an operator nothing, but a script would take a missing number
+            // for a lost event.
+            if (!session_.is_json() &&
+                (event.type == EventType::Keys || event.type == EventType::Silence)) {
                 continue;
             }
             ShownEvent shown(event);

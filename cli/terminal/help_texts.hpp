@@ -96,8 +96,10 @@ Types
   gap                          some events were missed, or the agent has restarted. All current
                                members follow, as with --snapshot. Shown with any --type
 
-With --format json, each line is an object with seq, time, type and member. Without --type, seq
-counts up without gaps. A gap has "after", the number of the last event before it.
+With --format json, each line is an object with seq, time and type, and with member if it is about
+one. Without --type, the stream also has the types keys and silence, which the libraries use, so seq
+counts up without gaps. A gap has "after", the number of the last event before it. Among past
+events, numbers may be missing.
 
 Examples
   memberctl events

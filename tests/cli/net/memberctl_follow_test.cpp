@@ -40,6 +40,29 @@ TEST_F(Memberctl, PrintsEventsUntilItIsInterrupted) {
     EXPECT_EQ(events.err(), "");
 }
 
+TEST_F(Memberctl, PrintsTheEventsOfTheLibrariesOnlyAsJson) {
+    Program as_json(setup({"events", "--snapshot", "--format", "json"}));
+    Program as_text(setup({"events", "--snapshot"}));
+    ASSERT_TRUE(as_json.wait_for("elm"));
+    ASSERT_TRUE(as_text.wait_for("elm"));
+    const char* const time = "2026-01-02T03:04:05.000000Z";
+    const Document seeds = Document::array({"10.0.0.9:7747"});
+    agent_.publish({{"time", time}, {"type", "silence"}, {"silence", {{"seeds", seeds}}}});
+    agent_.publish(
+        {{"time", time}, {"type", "keys"}, {"name", "ash/kv/1"}, {"keys", {{"run", 7}}}});
+    agent_.publish(member_event("fir", MemberState::Alive));
+    ASSERT_TRUE(as_json.wait_for("fir"));
+    ASSERT_TRUE(as_text.wait_for("fir"));
+
+    for (const char* const part :
+         {"{\"seq\":1,", "10.0.0.9:7747", "{\"seq\":2,", "ash/kv/1", "{\"seq\":3,"}) {
+        EXPECT_NE(as_json.out().find(part), std::string::npos) << part << '\n' << as_json.out();
+    }
+    as_text.send(SIGTERM);
+    EXPECT_EQ(as_text.wait(), 0);
+    EXPECT_EQ(lines_of(as_text.out()), 3U) << as_text.out();  // ash, elm and fir
+}
+
 TEST_F(Memberctl, PrintsOnlyTheTypesAskedFor) {
     Program events(setup({"events", "--snapshot", "--type", "dead"}));
     ASSERT_TRUE(events.wait_for("elm"));
