@@ -2,6 +2,7 @@
 #include "membership/addons/services/registry/program_reports.hpp"
 
 #include <gtest/gtest.h>
+#include <nlohmann/json.hpp>
 
 namespace memberd {
 namespace {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include <nlohmann/json.hpp>
+
 #include "gossip/wire/service.hpp"
 #include "membership/addons/services/registry/hangs.hpp"
 #include "membership/addons/services/registry/key_loss.hpp"
