@@ -290,9 +290,9 @@ constexpr std::array kCordonSettings{
 // No failure of another member may end a cordon, or bring one back.
 void cordons(Trial& trial) {
     trial.settle();
-    if (!trial->has_views()) {
-        trial.expect(false,
-                     "needs --n 64 or less, and checks: only then is there what programs see");
+    // Members 0 to 4 have parts of their own. Only small clusters keep the programs' views.
+    if (trial->size() < 6 || !trial->has_views()) {
+        trial.expect(false, "needs --n from 6 to 64, and checks");
         return;
     }
     const auto half = static_cast<Member>(trial->size() / 2);

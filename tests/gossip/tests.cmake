@@ -3,7 +3,9 @@ memberd_add_script(unit wire-vectors unit/wire_vectors_check.py ${here}/data/wir
 
 memberd_add_background_test(sim lifeguard $<TARGET_FILE:memsim> lifeguard threshold --n 32 --c 2 --d-ms 16384)
 memberd_add_background_test(sim sweep-short $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 4)
-memberd_mark_long(sim:lifeguard sim:sweep-short)
+memberd_add_command(sim too-few-members $<TARGET_FILE:memsim> run --scenario orders --n 3)
+set_tests_properties(sim:too-few-members PROPERTIES PASS_REGULAR_EXPRESSION "needs --n from 6 to 64")
+memberd_mark_long(sim:lifeguard sim:sweep-short sim:too-few-members)
 # Sanitizers make a sweep over five times as slow, so the CI runs these seeds on the release build, with the system tests.
 if(NOT MEMBERD_SANITIZE)
   memberd_add_command(sim sweep-from-1 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 48)
