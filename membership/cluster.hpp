@@ -372,11 +372,12 @@ class Cluster {
 
     // The members and all that they offer. O(members): it copies them.
     [[nodiscard]] MEMBERD_ABI View view() const;
-    // Calls the function with all events, in order: which member joins, leaves or fails, and why;
-    // and changes of problem(). If the function is too slow, Batch::resynced tells it to read
-    // view(), as it does in the first call. Otherwise as Service::subscribe_moves(). follow.hpp has
-    // Batch. A problem event that the library adds, as for a silent agent, repeats the latest
-    // `seq`.
+    // Calls the function with the agent's events, in order: which member joins, leaves or fails,
+    // and why; and changes of problem(). If the function is too slow, Batch::resynced tells it to
+    // read view(), as it does in the first call. Otherwise as Service::subscribe_moves().
+    // follow.hpp has Batch. Only `resynced` means a loss: `seq` skips the events of type Keys and
+    // Silence, which the library consumes. A problem event that the library adds, as for a silent
+    // agent, repeats the latest `seq`.
     MEMBERD_ABI Subscription subscribe_events(std::function<void(const Batch&)> function);
     // False if the agent has been silent for 5 s. Queries then answer from the last view.
     [[nodiscard]] bool is_current() const;
