@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "cli/terminal/table.hpp"
+#include "cli/terminal/text.hpp"
 #include "tests/support/unit/ctl_documents.hpp"
 
 namespace memberd::ctl {
