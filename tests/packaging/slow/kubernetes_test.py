@@ -77,6 +77,7 @@ def image_files(folder):
     return {
         **files,
         **programs,
+        "/etc/ld.so.cache": "/etc/ld.so.cache",  # A library may be outside the loader's default folders.
         "/usr/lib/python3/dist-packages/memberd": folder / "memberd",
         "/app/chat.py": SOURCES / "membership/examples/chat.py",
     }
