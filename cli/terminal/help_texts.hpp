@@ -97,12 +97,12 @@ Types
                                members follow, as with --snapshot. Shown with any --type
 
 With --format json, each line is an object with seq, time and type, and with member if it is about
-one. Without --type, seq counts up without gaps. For that, the stream also has the types keys and
-silence, which the libraries use, and which --type can't select. Among past events, numbers may be
-missing.
+one. Without --type, seq counts up by one, except at a gap or a snapshot. For that, the stream also
+has the types keys and silence, which the libraries use, and which --type can't select. Among past
+events, numbers may be missing.
 
-An event of type gap has "after", the number of the last event before it. Its own seq is the agent's
-present number, which may be lower after a restart. Events with "snapshot" repeat that number.
+A gap has "after", the number of the last event before it. A gap and all events of a snapshot have
+the same seq: the agent's present number, which may be lower after a restart.
 
 Examples
   memberctl events
