@@ -290,9 +290,10 @@ constexpr std::array kCordonSettings{
 // No failure of another member may end a cordon, or bring one back.
 void cordons(Trial& trial) {
     trial.settle();
-    // Members 0 to 4 have parts of their own. Only small clusters keep the programs' views.
+    // The steps below name members 0 to 4, and need a running one in the second half. They read
+    // the programs' views, which only a small cluster keeps, and only while it is checked.
     if (trial->size() < 6 || !trial->has_views()) {
-        trial.expect(false, "needs --n from 6 to 64, and checks");
+        trial.expect(false, "needs --n from 6 to 64, with the checks switched on");
         return;
     }
     const auto half = static_cast<Member>(trial->size() / 2);
