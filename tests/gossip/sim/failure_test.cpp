@@ -11,11 +11,11 @@ namespace {
 
 using namespace std::chrono_literals;
 
-class Failure : public Sizes {};
+class SingleFailure : public Sizes {};
 
-INSTANTIATE_TEST_SUITE_P(Of, Failure, ::testing::Values(2, 3, 5, 16, 50));
+INSTANTIATE_TEST_SUITE_P(Of, SingleFailure, ::testing::Values(2, 3, 5, 16, 50));
 
-TEST_P(Failure, OfAKilledMemberIsShownByAllAndNobodyElseIsDead) {
+TEST_P(SingleFailure, OfAKilledMemberIsShownByAllAndNobodyElseIsDead) {
     CheckedCluster cluster(options_of(GetParam()));
     cluster.run_for(15s);
     cluster.kill(1);
@@ -27,7 +27,7 @@ TEST_P(Failure, OfAKilledMemberIsShownByAllAndNobodyElseIsDead) {
     EXPECT_EQ(cluster.deaths().size(), GetParam() - 1) << cluster.explain();
 }
 
-TEST_P(Failure, OfAMachineWithoutPowerIsShownByAll) {
+TEST_P(SingleFailure, OfAMachineWithoutPowerIsShownByAll) {
     CheckedCluster cluster(options_of(GetParam()));
     cluster.run_for(15s);
     cluster.power_off(1);
@@ -37,7 +37,7 @@ TEST_P(Failure, OfAMachineWithoutPowerIsShownByAll) {
     EXPECT_EQ(cluster.deaths_except(std::array<Member, 1>{1}), 0U) << cluster.explain();
 }
 
-TEST_P(Failure, IsNotDeclaredForAPauseOfTwoSeconds) {
+TEST_P(SingleFailure, IsNotDeclaredForAPauseOfTwoSeconds) {
     CheckedCluster cluster(options_of(GetParam()));
     cluster.run_for(15s);
     for (int i = 0; i < 10; ++i) {
@@ -71,7 +71,7 @@ TEST(Pauses, ThatAProfileCallsHarmlessCauseNoDeath) {
     }
 }
 
-TEST_P(Failure, IsDeclaredForALongPauseAndEndsAfterIt) {
+TEST_P(SingleFailure, IsDeclaredForALongPauseAndEndsAfterIt) {
     CheckedCluster cluster(options_of(GetParam()));
     cluster.run_for(15s);
     cluster.pause_for(1, 60s);
@@ -83,7 +83,7 @@ TEST_P(Failure, IsDeclaredForALongPauseAndEndsAfterIt) {
     EXPECT_EQ(cluster.deaths_except(std::array<Member, 1>{1}), 0U) << cluster.explain();
 }
 
-TEST_P(Failure, IsNotDeclaredForALeave) {
+TEST_P(SingleFailure, IsNotDeclaredForALeave) {
     CheckedCluster cluster(options_of(GetParam()), TestFaults::None);
     cluster.run_for(15s);
     cluster.leave(1);

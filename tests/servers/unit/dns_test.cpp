@@ -67,7 +67,7 @@ DnsBytes query_for(const std::string& name, std::uint16_t type, bool with_edns =
 }
 
 // An answer, as far as the tests need it.
-struct Reply {
+struct DnsReply {
     int code = -1;
     bool is_truncated = false;
     int answers = 0;
@@ -76,9 +76,9 @@ struct Reply {
     DnsBytes bytes;
 };
 
-Reply ask(const DnsZone& zone, const DnsBytes& query, std::size_t bytes_max = 512) {
+DnsReply ask(const DnsZone& zone, const DnsBytes& query, std::size_t bytes_max = 512) {
     Random random(1);
-    Reply reply;
+    DnsReply reply;
     reply.bytes = zone.answer(query, bytes_max, nullptr, random);
     EXPECT_LE(reply.bytes.size(), bytes_max);
     if (reply.bytes.size() >= 12) {
@@ -152,7 +152,7 @@ TEST(Dns, DeniesNoServiceBeforeTheInitialSyncIsDone) {
                        InitialSyncState::Overdue);
 
     for (const char* const name : {"db.service.prod", "api.service.prod", "birch.member.prod"}) {
-        const Reply reply = ask(zone, query_for(name, dns_type::kA));
+        const DnsReply reply = ask(zone, query_for(name, dns_type::kA));
         EXPECT_EQ(reply.code, 2) << name;
         EXPECT_EQ(reply.authorities, 0) << "a resolver must not cache it";
     }
@@ -189,13 +189,13 @@ TEST(Dns, GivesTheAddressesOfReadyInstancesOnly) {
     serve(suspect, "web", 80);
     const DnsZone zone = zone_of({ash, birch, cedar, dead, suspect});
 
-    const Reply reply = ask(zone, query_for("Web.Service.PROD", dns_type::kA));
+    const DnsReply reply = ask(zone, query_for("Web.Service.PROD", dns_type::kA));
 
     EXPECT_EQ(reply.code, 0);
     EXPECT_EQ(reply.answers, 2);
     EXPECT_TRUE(contains(reply.bytes, {0, 0, 0, 1, 0, 4, 192, 0, 2, 1}));  // TTL 1, length 4
     EXPECT_TRUE(contains(reply.bytes, {0, 0, 0, 1, 0, 4, 192, 0, 2, 3}));
-    const Reply services = ask(zone, query_for("web.service.prod", dns_type::kSrv));
+    const DnsReply services = ask(zone, query_for("web.service.prod", dns_type::kSrv));
     EXPECT_EQ(services.answers, 3);
     EXPECT_EQ(services.additional, 3);
     EXPECT_TRUE(contains(services.bytes, {0, 81, 3, 'a', 's', 'h', 6, 'm', 'e', 'm', 'b', 'e', 'r',
@@ -211,7 +211,7 @@ TEST(Dns, GivesTheAddressWhereAnInstanceReallyListens) {
     const DnsBytes address{0, 0, 0, 1, 0, 4, 192, 0, 2, 99};
 
     EXPECT_TRUE(contains(ask(zone, query_for("db.service.prod", dns_type::kA)).bytes, address));
-    const Reply services = ask(zone, query_for("db.service.prod", dns_type::kSrv));
+    const DnsReply services = ask(zone, query_for("db.service.prod", dns_type::kSrv));
     EXPECT_TRUE(contains(services.bytes, address));
     EXPECT_TRUE(contains(services.bytes, {1, '1', 2, 'd', 'b', 3, 'a', 's', 'h', 6}));
     EXPECT_TRUE(
@@ -225,7 +225,7 @@ TEST(Dns, KnowsServicesByTheirNamesInRfc2782) {
     serve(ash, "_odd._tcp", 81);
     const DnsZone zone = zone_of({ash});
     const auto answers = [&zone](const std::string& name) {
-        const Reply reply = ask(zone, query_for(name, dns_type::kSrv));
+        const DnsReply reply = ask(zone, query_for(name, dns_type::kSrv));
         return reply.code == 0 ? reply.answers : -1;
     };
     EXPECT_EQ(answers("_web._tcp.service.prod"), 1);
@@ -246,7 +246,7 @@ TEST(Dns, AnswersInAZoneThatNobodyElseHas) {
                           3,   'd', 'e', 'v', 7,   'm', 'e', 'm', 'b', 'e', 'r',
                           'd', 8,   'i', 'n', 't', 'e', 'r', 'n', 'a', 'l', 0};
 
-    const Reply reply = ask(zone, query_for("web.service.dev.memberd.internal", dns_type::kSrv));
+    const DnsReply reply = ask(zone, query_for("web.service.dev.memberd.internal", dns_type::kSrv));
 
     EXPECT_EQ(reply.answers, 1);
     EXPECT_TRUE(contains(reply.bytes, inside));
@@ -274,7 +274,7 @@ TEST(Dns, FindsInstancesByTheirTags) {
     MemberInfo birch = member_at("birch", "192.0.2.2:7747");
     serve(birch, "db", 5432);
     const DnsZone zone = zone_of({ash, birch});
-    const Reply primary = ask(zone, query_for("primary.db.service.consul", dns_type::kA));
+    const DnsReply primary = ask(zone, query_for("primary.db.service.consul", dns_type::kA));
     EXPECT_EQ(primary.answers, 1);
     EXPECT_TRUE(contains(primary.bytes, {192, 0, 2, 1}));
     EXPECT_EQ(ask(zone, query_for("_db._primary.service.consul", dns_type::kSrv)).answers, 1);
@@ -301,7 +301,7 @@ TEST(Dns, SaysWhoHasAnAddress) {
     const DnsBytes ash{3,   'a', 's', 'h', 4,   'n', 'o', 'd', 'e', 4,   'p',
                        'r', 'o', 'd', 6,   'c', 'o', 'n', 's', 'u', 'l', 0};
 
-    const Reply reply = ask(zone, query_for("1.2.0.192.in-addr.arpa", dns_type::kPtr));
+    const DnsReply reply = ask(zone, query_for("1.2.0.192.in-addr.arpa", dns_type::kPtr));
     EXPECT_EQ(reply.answers, 1);
     EXPECT_TRUE(contains(reply.bytes, ash));
     const std::string zeros = "0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.";
@@ -320,7 +320,7 @@ TEST(Dns, NamesItselfAsTheServerOfItsZones) {
     view.set_agent("ash");
     const DnsZone zone("prod", view);
     for (const std::string name : {"consul", "prod", "prod.memberd.internal"}) {
-        const Reply reply = ask(zone, query_for(name, dns_type::kNs));
+        const DnsReply reply = ask(zone, query_for(name, dns_type::kNs));
         EXPECT_EQ(reply.answers, 1) << name;
         EXPECT_TRUE(contains(reply.bytes, address)) << name;
         EXPECT_TRUE(contains(ask(zone, query_for("ns." + name, dns_type::kA)).bytes, address));
@@ -337,7 +337,7 @@ TEST(Dns, KeepsWeightsApartAndCountsAPortOnce) {
     ash.services[3].weight_milli = 100;
     ash.services[4].weight_milli = 0;
 
-    const Reply reply = ask(zone_of({ash}), query_for("web.service.prod", dns_type::kSrv));
+    const DnsReply reply = ask(zone_of({ash}), query_for("web.service.prod", dns_type::kSrv));
 
     EXPECT_EQ(reply.answers, 4);
     EXPECT_EQ(weights_in(reply.bytes),
@@ -349,7 +349,7 @@ TEST(Dns, AMemberWithALongNameHasServicesToo) {
     MemberInfo ash = member_at(std::string(64, 'n'), "192.0.2.1:7747");
     serve(ash, "web", 80);
 
-    const Reply reply = ask(zone_of({ash}), query_for("web.service.prod", dns_type::kSrv));
+    const DnsReply reply = ask(zone_of({ash}), query_for("web.service.prod", dns_type::kSrv));
 
     EXPECT_EQ(weights_in(reply.bytes), (std::set<std::pair<int, int>>{{65535, 80}}));
     EXPECT_EQ(reply.additional, 1) << "its address";
@@ -360,7 +360,8 @@ TEST(Dns, SaysTheAddressOfManyInstancesOnce) {
     for (std::uint16_t port = 1; port <= 60; ++port) {
         serve(ash, "web", port);
     }
-    const Reply reply = ask(zone_of({ash}), query_for("web.service.prod", dns_type::kSrv), 65535);
+    const DnsReply reply =
+        ask(zone_of({ash}), query_for("web.service.prod", dns_type::kSrv), 65535);
     EXPECT_EQ(reply.answers, 60);
     EXPECT_EQ(reply.additional, 1);
 }
@@ -369,7 +370,7 @@ TEST(Dns, UsesSuspectedMembersIfAllAreSuspected) {
     MemberInfo ash = member_at("ash", "[2001:db8::1]:7747");
     ash.state = MemberState::Suspect;
     serve(ash, "web", 80);
-    const Reply reply = ask(zone_of({ash}), query_for("web.service.prod", dns_type::kAaaa));
+    const DnsReply reply = ask(zone_of({ash}), query_for("web.service.prod", dns_type::kAaaa));
     EXPECT_EQ(reply.answers, 1);
 }
 
@@ -400,7 +401,7 @@ TEST(Dns, TellsUnknownNamesFromNamesWithoutRecords) {
                                            {"web.service.test", 5},
                                            {"", 5}};
     for (const auto& [name, code] : codes) {
-        const Reply reply = ask(zone, query_for(name, kTxt));
+        const DnsReply reply = ask(zone, query_for(name, kTxt));
         EXPECT_EQ(reply.code, code) << name;
         EXPECT_EQ(reply.answers, 0) << name;
         EXPECT_EQ(reply.authorities, code == 5 ? 0 : 1) << name;  // SOA: for how long "no" is true
@@ -419,10 +420,10 @@ TEST(Dns, SaysWhenAnAnswerIsTruncated) {
     const DnsZone zone = zone_of(members);
     for (const bool with_edns : {false, true}) {
         const DnsBytes query = query_for("web.service.prod", dns_type::kA, with_edns);
-        const Reply small = ask(zone, query, 512);
+        const DnsReply small = ask(zone, query, 512);
         EXPECT_TRUE(small.is_truncated);
         EXPECT_GT(small.answers, 25);
-        const Reply large = ask(zone, query, 65535);
+        const DnsReply large = ask(zone, query, 65535);
         EXPECT_FALSE(large.is_truncated);
         EXPECT_EQ(large.answers, 100);
         EXPECT_EQ(large.additional, with_edns ? 1 : 0);
