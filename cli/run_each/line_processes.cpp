@@ -56,19 +56,23 @@ void LineProcesses::find_groups(const std::vector<Process*>& processes) {
     }
 }
 
+void LineProcesses::begin_stop(Instant now, const std::vector<Process*>& processes) const {
+    find_groups(processes);
+    for (Process* const process : processes) {
+        process->kill_at = now + stop_.timeout;
+        ::kill(process->leader, stop_.signal);
+    }
+}
+
 void LineProcesses::want(Instant now, const Lines& lines) {
     std::vector<Process*> dropped;
     for (auto& [line, process] : processes_) {
         process.is_wanted = lines.contains(line);
         if (!process.is_wanted && process.leader != 0 && process.kill_at == kNever) {
-            process.kill_at = now + stop_.timeout;
             dropped.push_back(&process);
         }
     }
-    find_groups(dropped);
-    for (const Process* const process : dropped) {
-        ::kill(process->leader, stop_.signal);
-    }
+    begin_stop(now, dropped);
     for (const std::string& line : lines) {
         processes_.try_emplace(line);
     }
@@ -112,8 +116,7 @@ void LineProcesses::on_start(Instant now, const WatchdogReport& report) {
         process.groups = {process.leader};
         leaders_[process.leader] = line;
         if (!process.is_wanted) {
-            process.kill_at = now + stop_.timeout;
-            ::kill(process.leader, stop_.signal);
+            begin_stop(now, {&process});
         }
     } else if (has_started_ || report.value == E2BIG) {  // A long item is no wrong command.
         process.last_end = std::generic_category().message(report.value);

@@ -86,6 +86,7 @@ class LineProcesses {
     using Processes = std::map<std::string, Process>;  // by line
 
     static void find_groups(const std::vector<Process*>& processes);
+    void begin_stop(Instant now, const std::vector<Process*>& processes) const;
     void on_start(Instant now, const WatchdogReport& report);
     void on_end(Instant now, const WatchdogReport& report);
     void kill_overdue(Instant now);

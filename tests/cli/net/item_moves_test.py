@@ -18,11 +18,24 @@ from tests.support.work_items import WORKER, WorkItemsCase
 WorkItemsCase.memberd, WorkItemsCase.memberctl = sys.argv[1:3]
 
 
+# Its grandchild ignores SIGTERM in a session of its own, and writes its process id to the journal.
+STUBBORN = """setsid sh -c 'trap "" TERM; echo $$ >>"$0"; exec sleep 9999' "$3" & wait"""
+
+
+def state_of(pid):
+    return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
+
+
 def is_running(pid):
     try:
-        return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] != "Z"
+        return state_of(pid) != "Z"
     except OSError:
         return False
+
+
+def freeze(pid):
+    os.kill(pid, signal.SIGSTOP)
+    wait_until(lambda: state_of(pid) == "T", "the process is frozen")
 
 
 class Moves(WorkItemsCase):
@@ -150,11 +163,10 @@ class Moves(WorkItemsCase):
 
 class Stops(WorkItemsCase):
     def start_stubborn_item(self, *options):
-        """Returns memberctl, and a grandchild that ignores SIGTERM in a session of its own."""
+        """Returns memberctl and the item's grandchild."""
         (self.ash,) = self.start_agents("ash")
         self.write_items(1)
-        script = """setsid sh -c 'trap "" TERM; echo $$ >>"$0"; exec sleep 9999' "$3" & wait"""
-        runner = self.share(self.ash, *options, script=script)
+        runner = self.share(self.ash, *options, script=STUBBORN)
         return runner, int(wait_until(self.journal.read_text, "the item runs"))
 
     def test_a_kill_at_the_stop_timeout_is_reported(self):
@@ -165,6 +177,25 @@ class Stops(WorkItemsCase):
         self.assertGreaterEqual(time.monotonic() - began, 2)
         self.assertFalse(is_running(grandchild))
         self.assertIn("camera-0: the command has not stopped within 2 s, so it is killed", self.said(self.ash))
+
+    def test_a_stop_that_overtakes_the_report_of_a_start_waits_for_the_whole_item(self):
+        (ash,) = self.start_agents("ash")
+        self.write_items(1)
+        script = '[ "$1" = camera-0 ] && echo $PPID >"$3.watchdog" && exec sleep 9999; ' + STUBBORN
+        (pid_file := self.root / "journal.watchdog").touch()
+        runner = self.share(ash, "--stop-timeout", "2s", script=script)
+        watchdog = int(wait_until(pid_file.read_text, "the first item runs"))
+        freeze(watchdog)
+        self.write_items(2)
+        wait_until(lambda: "runs 2 of 2" in self.said(ash), "memberctl wants the second item")
+        time.sleep(0.5)  # memberctl asks the watchdog right after that sentence.
+        freeze(runner.pid)
+        os.kill(watchdog, signal.SIGCONT)
+        wait_until(self.journal.read_text, "the second item runs")
+        runner.terminate()
+        runner.send_signal(signal.SIGCONT)
+        self.assertEqual(runner.wait(20), -signal.SIGTERM)
+        self.assertIn("camera-1: the command has not stopped within 2 s, so it is killed", self.said(ash))
 
     def test_no_process_outlives_a_killed_memberctl(self):
         runner, grandchild = self.start_stubborn_item()
