@@ -16,6 +16,7 @@ from tests.support import SOURCES
 from tests.support.go_toolchain import Go
 from tests.support.release_check.ledger import write_whole
 from tests.support.release_check.runner import ANY_FAILURE, Step
+from tests.support.releases import RELEASES
 
 FUZZ_S = 300
 SWEEP_SEEDS, SWEEP_SEEDS_PER_STEP = 2000, 250
@@ -75,6 +76,11 @@ def toolchain(_: pathlib.Path) -> Iterator[Step]:
 
 def long(_: pathlib.Path) -> Iterator[Step]:
     return ctest_steps("asan", "unit|sim|net", [], "-L", "^release$")
+
+
+def tidy(_: pathlib.Path) -> Iterator[Step]:
+    command = [SOURCES / "tests/python", SOURCES / "tests/tidy.py", "build/asan", [*RELEASES.values()][-1]]
+    yield Step("since-release", ["env", f"--chdir={SOURCES}", *command], ANY_FAILURE)
 
 
 def system(_: pathlib.Path) -> Iterator[Step]:
@@ -137,6 +143,7 @@ PARTS = {
     "sweep": Part(sweep, CORES, ("system", "system")),
     "contract": Part(contract, 1, ("system", "system"), ("system",), needs_root=True),
     "long": Part(long, min(2 * CORES, 8), ("asan", "asan"), ("clang",)),
+    "tidy": Part(tidy, 1, ("asan", "asan"), ("clang", "style")),
     "system": Part(system, min(2 * CORES, 8), ("system", "system"), ("system",), needs_root=True),
     "debian13": Part(debian13, 1, packages=("system",), needs_root=True),
     "containers": Part(containers, 1, packages=("system",), needs_root=True),
