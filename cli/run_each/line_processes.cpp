@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <set>
 #include <system_error>
 #include <unistd.h>
 #include <utility>
@@ -17,8 +18,10 @@ namespace memberd::failover {
 namespace {
 
 constexpr Duration kKillAgain = std::chrono::seconds(1);
-// No event tells of the end of what a process has left behind, or of room in the watchdog's queue.
-constexpr Duration kLookForProcesses = std::chrono::milliseconds(50);
+// No event tells of room in the watchdog's queue.
+constexpr Duration kStartAgain = std::chrono::milliseconds(50);
+// Most items are gone by then. For the others, one reading of /proc finds the orphans of all.
+constexpr Duration kStopOrphansAfter = std::chrono::milliseconds(50);
 // A process that has run for this long resets its count of failures, and so its restart backoff.
 constexpr Duration kWasWell = std::chrono::seconds(60);
 constexpr int kPauseMaxS = 60;
@@ -27,10 +30,6 @@ constexpr int kErrorsMax = 3;          // in a row, until a command doesn't work
 // More would fill the watchdog's queue, which then drops the actions for health checks.
 constexpr std::size_t kStartsAtOnce = 20;
 
-bool is_group_empty(pid_t group) {
-    return ::kill(-group, 0) != 0 && errno == ESRCH;
-}
-
 }  // namespace
 
 LineProcesses::LineProcesses(Watchdog& watchdog, Stop stop, Say say)
@@ -38,59 +37,52 @@ LineProcesses::LineProcesses(Watchdog& watchdog, Stop stop, Say say)
       stop_(stop),
       say_(std::move(say)) {}
 
-// Programs such as `timeout` and `su` start their command in another process group. Only while its
-// parent runs can that group be told from those of other work items.
-void LineProcesses::find_groups(const std::vector<Process*>& processes) {
-    std::set<pid_t> leaders;
-    for (const Process* const process : processes) {
-        leaders.insert(process->leader);
-    }
-    leaders.erase(0);
-    if (leaders.empty()) {
+void LineProcesses::signal_groups(const std::vector<const Process*>& processes, int number) {
+    if (processes.empty()) {
         return;
     }
-    auto found = groups_below(leaders);
-    for (Process* const process : processes) {
-        process->groups.merge(found[process->leader]);
-        process->groups.erase(::getpgrp());
+    std::set<pid_t> subreapers;
+    for (const Process* const process : processes) {
+        subreapers.insert(process->subreaper);
+    }
+    for (const auto& [subreaper, groups] : groups_below(subreapers)) {
+        for (const pid_t group : groups) {
+            if (group != ::getpgrp()) {
+                ::kill(-group, number);
+            }
+        }
     }
 }
 
-void LineProcesses::begin_stop(Instant now, const std::vector<Process*>& processes) const {
-    find_groups(processes);
-    for (Process* const process : processes) {
-        process->kill_at = now + stop_.timeout;
-        ::kill(process->leader, stop_.signal);
-    }
+void LineProcesses::begin_stop(Instant now, Process& process) const {
+    process.kill_at = now + stop_.timeout;
+    ::kill(process.leader, stop_.signal);
 }
 
 void LineProcesses::want(Instant now, const Lines& lines) {
-    std::vector<Process*> dropped;
     for (auto& [line, process] : processes_) {
         process.is_wanted = lines.contains(line);
         if (!process.is_wanted && process.leader != 0 && process.kill_at == kNever) {
-            dropped.push_back(&process);
+            begin_stop(now, process);
         }
     }
-    begin_stop(now, dropped);
     for (const std::string& line : lines) {
         processes_.try_emplace(line);
     }
 }
 
 void LineProcesses::end(Instant now) {
-    std::vector<Process*> all;
     for (auto& [line, process] : processes_) {
         process.is_wanted = false;
         process.kill_at = std::min(process.kill_at, now + stop_.timeout);
-        all.push_back(&process);
     }
-    find_groups(all);
 }
 
 void LineProcesses::signal(int number) const {
-    for (const auto& [leader, line] : leaders_) {
-        ::kill(leader, number);
+    for (const auto& [line, process] : processes_) {
+        if (process.leader != 0) {
+            ::kill(process.leader, number);
+        }
     }
 }
 
@@ -98,6 +90,8 @@ void LineProcesses::on_report(Instant now, const WatchdogReport& report) {
     using Kind = WatchdogReport::Kind;
     if (report.kind == Kind::Ended) {
         on_end(now, report);
+    } else if (report.kind == Kind::Gone) {
+        on_gone(report);
     } else if ((report.kind == Kind::Started || report.kind == Kind::Failed) &&
                !starting_.empty()) {
         on_start(now, report);
@@ -113,10 +107,10 @@ void LineProcesses::on_start(Instant now, const WatchdogReport& report) {
     if (report.kind == WatchdogReport::Kind::Started) {
         has_started_ = true;
         process.leader = report.value;
-        process.groups = {process.leader};
-        leaders_[process.leader] = line;
+        process.subreaper = report.process;
+        subreapers_[process.subreaper] = line;
         if (!process.is_wanted) {
-            begin_stop(now, {&process});
+            begin_stop(now, process);
         }
     } else if (has_started_ || report.value == E2BIG) {  // A long item is no wrong command.
         process.last_end = std::generic_category().message(report.value);
@@ -128,16 +122,15 @@ void LineProcesses::on_start(Instant now, const WatchdogReport& report) {
 }
 
 void LineProcesses::on_end(Instant now, const WatchdogReport& report) {
-    const auto known = leaders_.extract(report.process);
-    if (known.empty()) {
+    const auto known = subreapers_.find(report.process);
+    if (known == subreapers_.end()) {
         return;
     }
-    auto& entry = *processes_.find(known.mapped());
+    auto& entry = *processes_.find(known->second);
     Process& process = entry.second;
     process.leader = 0;
-    for (const pid_t group : process.groups) {
-        ::kill(-group, stop_.signal);  // what the process has left behind
-    }
+    process.has_new_orphans = true;
+    stop_orphans_at_ = std::min(stop_orphans_at_, now + kStopOrphansAfter);
     if (process.kill_at == kNever) {
         process.kill_at = now + stop_.timeout;
         process.last_end = failure_text(report.value);
@@ -145,6 +138,28 @@ void LineProcesses::on_end(Instant now, const WatchdogReport& report) {
         process.errors = is_error ? process.errors + 1 : 0;
         pause(now, entry, end_text(report.value));
     }
+}
+
+void LineProcesses::on_gone(const WatchdogReport& report) {
+    if (const auto known = subreapers_.extract(report.process)) {
+        Process& process = processes_.at(known.mapped());
+        process.subreaper = 0;
+        process.has_new_orphans = false;
+    }
+}
+
+void LineProcesses::stop_orphans(Instant now) {
+    if (now < stop_orphans_at_) {
+        return;
+    }
+    stop_orphans_at_ = kNever;
+    std::vector<const Process*> ended;
+    for (auto& [line, process] : processes_) {
+        if (std::exchange(process.has_new_orphans, false)) {
+            ended.push_back(&process);
+        }
+    }
+    signal_groups(ended, stop_.signal);
 }
 
 void LineProcesses::pause(Instant now,
@@ -159,9 +174,9 @@ void LineProcesses::pause(Instant now,
 }
 
 void LineProcesses::kill_overdue(Instant now) {
-    std::vector<Process*> overdue;
+    std::vector<const Process*> overdue;
     for (auto& [line, process] : processes_) {
-        if (now < process.kill_at) {
+        if (now < process.kill_at || process.subreaper == 0) {
             continue;
         }
         overdue.push_back(&process);
@@ -171,11 +186,8 @@ void LineProcesses::kill_overdue(Instant now) {
                              duration_text(stop_.timeout)));
         }
     }
-    find_groups(overdue);
+    signal_groups(overdue, SIGKILL);
     for (const Process* const process : overdue) {
-        for (const pid_t group : process->groups) {
-            ::kill(-group, SIGKILL);
-        }
         if (process->leader != 0) {
             ::kill(process->leader, SIGKILL);  // It may have left its group.
         }
@@ -184,9 +196,6 @@ void LineProcesses::kill_overdue(Instant now) {
 
 void LineProcesses::work(Instant now) {
     for (auto& [line, process] : processes_) {
-        if (process.leader == 0) {
-            std::erase_if(process.groups, is_group_empty);
-        }
         if (process.runs()) {
             continue;
         }
@@ -201,6 +210,7 @@ void LineProcesses::work(Instant now) {
     std::erase_if(processes_, [](const auto& entry) {
         return !entry.second.is_wanted && !entry.second.runs();
     });
+    stop_orphans(now);
     kill_overdue(now);
 }
 
@@ -245,12 +255,13 @@ bool LineProcesses::has_worked(Instant now) const {
 }
 
 Instant LineProcesses::wake_at(Instant now) const {
-    Instant result = kNever;
+    Instant result = stop_orphans_at_;
     for (const auto& [line, process] : processes_) {
-        result = std::min(result, process.kill_at);
-        if (process.leader == 0 && !process.is_starting) {
-            const bool is_polled = process.runs() || now >= process.start_at;
-            result = std::min(result, is_polled ? now + kLookForProcesses : process.start_at);
+        if (process.subreaper != 0) {
+            result = std::min(result, process.kill_at);
+        } else if (!process.is_starting) {
+            result =
+                std::min(result, now >= process.start_at ? now + kStartAgain : process.start_at);
         }
     }
     return result;

@@ -1,15 +1,13 @@
 // Keeps one process running for each work item, and restarts an ended process with a backoff.
 //
-// One watchdog starts all processes, and kills them if memberctl dies. Each has a process group of
-// its own. An item has ended when that group is empty, and so are the groups that the process's
-// descendants had when it was told to stop. Use from one thread.
+// One watchdog starts all processes, and kills them if memberctl dies. An item has ended when its
+// subreaper has (item_subreapers.hpp), and so all its processes. Use from one thread.
 #pragma once
 
 #include <csignal>
 #include <deque>
 #include <functional>
 #include <map>
-#include <set>
 #include <string>
 #include <sys/types.h>
 #include <vector>
@@ -68,9 +66,10 @@ class LineProcesses {
   private:
     struct Process {
         bool is_wanted = true;
-        bool is_starting = false;  // The watchdog has yet to answer.
-        pid_t leader = 0;          // the process that the watchdog has started; 0: it has ended
-        std::set<pid_t> groups;    // that may still have a process
+        bool is_starting = false;      // The watchdog has yet to answer.
+        pid_t subreaper = 0;           // the ancestor of the item's processes; 0: there is none
+        pid_t leader = 0;              // the command's first process; 0: it has ended
+        bool has_new_orphans = false;  // What the leader has left behind has had no signal yet.
         Instant started_at;
         Instant start_at;
         Instant kill_at = kNever;  // set while the process is stopping
@@ -80,15 +79,17 @@ class LineProcesses {
         Duration last_run{};
         std::string last_end;  // such as "exit code 1"
 
-        [[nodiscard]] bool runs() const { return is_starting || !groups.empty(); }
+        [[nodiscard]] bool runs() const { return is_starting || subreaper != 0; }
     };
 
     using Processes = std::map<std::string, Process>;  // by line
 
-    static void find_groups(const std::vector<Process*>& processes);
-    void begin_stop(Instant now, const std::vector<Process*>& processes) const;
+    static void signal_groups(const std::vector<const Process*>& processes, int number);
+    void begin_stop(Instant now, Process& process) const;
     void on_start(Instant now, const WatchdogReport& report);
     void on_end(Instant now, const WatchdogReport& report);
+    void on_gone(const WatchdogReport& report);
+    void stop_orphans(Instant now);
     void kill_overdue(Instant now);
     void pause(Instant now, Processes::value_type& entry, const std::string& what_happened);
 
@@ -97,9 +98,10 @@ class LineProcesses {
     const Say say_;
     int error_ = 0;
     bool has_started_ = false;
+    Instant stop_orphans_at_ = kNever;
     Processes processes_;
-    std::deque<std::string> starting_;      // in the order of the watchdog's answers
-    std::map<pid_t, std::string> leaders_;  // the line of each
+    std::deque<std::string> starting_;         // in the order of the watchdog's answers
+    std::map<pid_t, std::string> subreapers_;  // the line of each
 };
 
 }  // namespace memberd::failover

@@ -7,7 +7,7 @@ memberd_add_script(net setup net/setup_test.py ${memberd} ${memberctl})
 memberd_add_script(net ignored-signals net/ignored_signals_test.py ${memberd} ${memberctl})
 memberd_add_script(net run-each net/run_each_test.py ${memberd} ${memberctl})
 memberd_add_script(net item-moves net/item_moves_test.py ${memberd} ${memberctl} Moves)
-memberd_add_script(net item-faults net/item_moves_test.py ${memberd} ${memberctl} Stops Faults)
+memberd_add_script(net item-faults net/item_moves_test.py ${memberd} ${memberctl} Stops Orphans Faults)
 memberd_mark_long(net:run-each net:item-moves net:item-faults)
 
 memberd_add_ci_system_test(first-half-hour 300 system/first_half_hour_test.py ${PROJECT_BINARY_DIR} ${go})

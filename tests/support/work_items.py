@@ -17,6 +17,14 @@ sleep 9999 & wait
 """
 
 
+def descendants_of(pid):
+    try:
+        children = pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text(encoding="utf-8").split()
+    except OSError:
+        return []
+    return [each for child in map(int, children) for each in (child, *descendants_of(child))]
+
+
 class WorkItemsCase(unittest.TestCase):
     memberd = memberctl = ""
 

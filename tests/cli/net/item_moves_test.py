@@ -3,8 +3,10 @@
 item_moves_test.py MEMBERD MEMBERCTL [CLASS or TEST]...
 """
 
+import contextlib
 import os
 import pathlib
+import shlex
 import signal
 import sys
 import time
@@ -13,17 +15,27 @@ import unittest
 from tests.support.agents import free_ports
 from tests.support.etcd import FakeEtcd
 from tests.support.waits import wait_until
-from tests.support.work_items import WORKER, WorkItemsCase
+from tests.support.work_items import WORKER, WorkItemsCase, descendants_of
 
 WorkItemsCase.memberd, WorkItemsCase.memberctl = sys.argv[1:3]
 
 
 # Its grandchild ignores SIGTERM in a session of its own, and writes its process id to the journal.
 STUBBORN = """setsid sh -c 'trap "" TERM; echo $$ >>"$0"; exec sleep 9999' "$3" & wait"""
+# A shell that ends at its first signal, and leaves the worker behind in the process group of `timeout`.
+WRAPPED = f'echo $$ >"$3.shell.$1"; timeout 1h sh -c {shlex.quote(WORKER)} sh "$@"; true'
+
+
+def stat_of(pid):
+    return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
 
 
 def state_of(pid):
-    return pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
+    return stat_of(pid)[0]
+
+
+def parent_of(pid):
+    return int(stat_of(pid)[1])
 
 
 def is_running(pid):
@@ -181,10 +193,10 @@ class Stops(WorkItemsCase):
     def test_a_stop_that_overtakes_the_report_of_a_start_waits_for_the_whole_item(self):
         (ash,) = self.start_agents("ash")
         self.write_items(1)
-        script = '[ "$1" = camera-0 ] && echo $PPID >"$3.watchdog" && exec sleep 9999; ' + STUBBORN
-        (pid_file := self.root / "journal.watchdog").touch()
+        script = '[ "$1" = camera-0 ] && echo $PPID >"$3.subreaper" && exec sleep 9999; ' + STUBBORN
+        (pid_file := self.root / "journal.subreaper").touch()
         runner = self.share(ash, "--stop-timeout", "2s", script=script)
-        watchdog = int(wait_until(pid_file.read_text, "the first item runs"))
+        watchdog = parent_of(int(wait_until(pid_file.read_text, "the first item runs")))
         freeze(watchdog)
         self.write_items(2)
         wait_until(lambda: "runs 2 of 2" in self.said(ash), "memberctl wants the second item")
@@ -205,6 +217,51 @@ class Stops(WorkItemsCase):
         except AssertionError:
             os.kill(grandchild, signal.SIGKILL)
             raise
+
+
+class Orphans(WorkItemsCase):
+    def start_wrapped_item(self):
+        """Returns memberctl and the item's shell."""
+        (self.ash,) = self.start_agents("ash")
+        self.write_items(1)
+        runner = self.share(self.ash, script=WRAPPED)
+        self.await_shared("ash")
+        return runner, int((self.root / "journal.shell.camera-0").read_text())
+
+    def expect_a_restart_after_the_stop(self):
+        wait_until(lambda: self.journal.read_text().count("begin") == 2, "the item runs again")
+        self.assertEqual(self.journal.read_text().split()[::3], ["begin", "end", "begin"])
+
+    def test_a_signal_to_all_processes_lets_each_item_end_before_it_moves(self):
+        ash, birch = self.start_agents("ash", "birch")
+        runner = self.share(ash, script=WRAPPED)
+        self.share(birch, script=WRAPPED)
+        self.await_shared("ash", "birch")
+        for pid in *descendants_of(runner.pid), runner.pid:  # as by systemd's KillMode=control-group
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGTERM)
+        self.assertEqual(runner.wait(20), -signal.SIGTERM)
+        self.assertEqual(self.items_of("ash"), [])
+        self.await_shared("birch")
+        self.expect_no_overlap()
+
+    def test_a_forwarded_signal_that_ends_the_shell_stops_its_worker(self):
+        runner, _ = self.start_wrapped_item()
+        runner.send_signal(signal.SIGUSR1)
+        self.expect_a_restart_after_the_stop()
+
+    def test_a_crash_of_the_shell_stops_its_worker(self):
+        _, shell = self.start_wrapped_item()
+        os.kill(shell, signal.SIGKILL)
+        self.expect_a_restart_after_the_stop()
+
+    def test_a_killed_subreaper_leaves_no_process(self):
+        runner, shell = self.start_wrapped_item()
+        processes = descendants_of(runner.pid)
+        os.kill(parent_of(shell), signal.SIGKILL)
+        self.assertEqual(runner.wait(20), 125)
+        self.assertEqual([*filter(is_running, processes)], [])
+        self.assertIn("its helper process was killed", self.said(self.ash))
 
 
 class Faults(WorkItemsCase):

@@ -23,6 +23,7 @@ import time
 from tests.support.agents import Node, agent_command, free_ports
 from tests.support.commands import expect
 from tests.support.waits import wait_until
+from tests.support.work_items import descendants_of
 
 PATIENCE_S = 30
 NO_SHELL = "a b; kill $$ `kill $$` 'c' \"d\" {} \\"
@@ -84,14 +85,6 @@ class Recorder(Node):
         for process in processes:
             process.wait()
         self.agent = self.runner = None
-
-
-def descendants_of(pid):
-    try:
-        children = pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text(encoding="utf-8").split()
-    except OSError:
-        return []
-    return [each for child in map(int, children) for each in (child, *descendants_of(child))]
 
 
 def count(machines):

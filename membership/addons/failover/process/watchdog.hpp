@@ -115,7 +115,8 @@ class Watchdog {
                Instant deadline,
                const std::string& variable = "");
     // Starts the command with `item` in place of each {}. Started or Failed answers each call, in
-    // the order of the calls. False: the watchdog's queue is full, so try again later.
+    // the order of the calls. After Started come Ended for the command, and Gone once all that it
+    // has left behind has ended. False: the watchdog's queue is full, so try again later.
     [[nodiscard]] bool start_item(std::string_view item);
     // The watchdog fences the command at `deadline`, unless the supervisor extends it first.
     void set_deadline(Instant deadline);

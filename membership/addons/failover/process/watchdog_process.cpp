@@ -21,6 +21,7 @@
 #include <utility>
 #include <vector>
 
+#include "membership/addons/failover/process/item_subreapers.hpp"
 #include "membership/addons/failover/process/orderly_stop.hpp"
 #include "membership/addons/failover/process/programs.hpp"
 #include "membership/addons/failover/process/watchdog.hpp"
@@ -70,9 +71,10 @@ class WatchdogProcess {
     [[noreturn]] void run() {
         while (true) {
             const auto events = static_cast<short>(unsent_.empty() ? POLLIN : POLLIN | POLLOUT);
-            std::array<pollfd, 4> ready{{{supervisor_is_gone_ ? -1 : socket_, events, 0},
+            std::array<pollfd, 5> ready{{{supervisor_is_gone_ ? -1 : socket_, events, 0},
                                          {signals_, POLLIN, 0},
                                          {timer_, POLLIN, 0},
+                                         {subreapers_.descriptor(), POLLIN, 0},
                                          {outside_runs_ ? outside_->descriptor() : -1, POLLIN, 0}}};
             ::poll(ready.data(), ready.size(),
                    is_killing_         ? kKillAgainMs
@@ -86,6 +88,7 @@ class WatchdogProcess {
             read_actions();
             drain(signals_);
             drain(timer_);
+            report_item_ends();
             reap();
             go_on_stopping();
             follow_outside();
@@ -207,9 +210,7 @@ class WatchdogProcess {
     void perform(const WatchdogAction& action, const std::string& item) {
         switch (action.kind) {
             case WatchdogAction::Kind::StartItem:
-                note_start(action.program,
-                           start_program(with_item(options_.programs.at(kCommand), item),
-                                         options_.environment));
+                start_item(item);
                 return;
             case WatchdogAction::Kind::Start:
                 start(action);
@@ -319,16 +320,38 @@ class WatchdogProcess {
         if (!is_helper(action.program)) {
             stop_ = OrderlyStop(options_.stop_signal, options_.stop_timeout);
         }
-        note_start(action.program, spawned);
-    }
-
-    void note_start(std::int32_t program, const Spawned& spawned) {
         if (spawned.error != 0) {
-            report(WatchdogReport::Kind::Failed, program, spawned.error);
+            report(WatchdogReport::Kind::Failed, action.program, spawned.error);
             return;
         }
-        children_[spawned.pid] = program;
-        report(WatchdogReport::Kind::Started, program, spawned.pid);
+        children_[spawned.pid] = action.program;
+        report(WatchdogReport::Kind::Started, action.program, spawned.pid);
+    }
+
+    void start_item(const std::string& item) {
+        const WatchdogReport answer = subreapers_.start([&] {
+            ::close(socket_);  // The supervisor must notice the end of the watchdog.
+            return start_program(with_item(options_.programs.at(kCommand), item),
+                                 options_.environment);
+        });
+        report(answer.kind, answer.program, answer.value, answer.process);
+    }
+
+    void report_item_ends() {
+        for (const WatchdogReport& end : subreapers_.take_ends()) {
+            report(end.kind, end.program, end.value, end.process);
+        }
+    }
+
+    void on_subreaper_end(pid_t subreaper, int status) {
+        if (is_killing_) {
+            return;
+        }
+        if (status != 0) {
+            ::_exit(1);  // Nobody knows its item's processes now, so the reaper kills all items.
+        }
+        report_item_ends();
+        report(WatchdogReport::Kind::Gone, 0, 0, subreaper);
     }
 
     // If the watchdog dies, the reaper stops a command that is fenced by its address.
@@ -377,6 +400,9 @@ class WatchdogProcess {
         pid_t pid = 0;
         while ((pid = ::waitpid(-1, &status, WNOHANG)) > 0) {
             own_demotion_ = pid == own_demotion_ ? -1 : own_demotion_;
+            if (subreapers_.forget(pid)) {
+                on_subreaper_end(pid, status);
+            }
             const auto child = children_.find(pid);
             if (child == children_.end()) {
                 continue;
@@ -458,6 +484,7 @@ class WatchdogProcess {
     Instant fenced_at_;        // the latest fence_by_address()
     pid_t own_demotion_ = -1;  // which the supervisor hasn't ordered, and hears nothing of
     std::map<pid_t, std::int32_t> children_;  // program by pid
+    ItemSubreapers subreapers_;
     std::deque<WatchdogReport> unsent_;
     std::vector<char> message_ =
         std::vector<char>(sizeof(WatchdogAction) + (options_.runs_items ? kItemBytesMax : 0));
