@@ -71,7 +71,8 @@ void LineProcesses::want(Instant now, const Lines& lines) {
     }
 }
 
-void LineProcesses::end(Instant now) {
+void LineProcesses::end(Instant now, bool is_by_systemd) {
+    is_ended_by_systemd_ = is_by_systemd;
     for (auto& [line, process] : processes_) {
         process.is_wanted = false;
         process.kill_at = std::min(process.kill_at, now + stop_.timeout);
@@ -159,7 +160,10 @@ void LineProcesses::stop_orphans(Instant now) {
             ended.push_back(&process);
         }
     }
-    signal_groups(ended, stop_.signal);
+    // If systemd has signalled all processes, a second signal would cut their cleanup short.
+    if (!is_ended_by_systemd_ || !watchdog_.has_got(stop_.signal)) {
+        signal_groups(ended, stop_.signal);
+    }
 }
 
 void LineProcesses::pause(Instant now,
@@ -188,6 +192,7 @@ void LineProcesses::kill_overdue(Instant now) {
     }
     signal_groups(overdue, SIGKILL);
     for (const Process* const process : overdue) {
+        ::kill(process->subreaper, SIGCONT);  // A frozen one would never end.
         if (process->leader != 0) {
             ::kill(process->leader, SIGKILL);  // It may have left its group.
         }

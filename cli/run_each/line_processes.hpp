@@ -36,7 +36,7 @@ class LineProcesses {
     // Runs exactly these work items. A dropped item's process gets the stop signal.
     void want(Instant now, const Lines& lines);
     // Like want() with no lines, but the caller sends the signal.
-    void end(Instant now);
+    void end(Instant now, bool is_by_systemd);
     void signal(int number) const;
 
     void on_report(Instant now, const WatchdogReport& report);
@@ -98,6 +98,7 @@ class LineProcesses {
     const Say say_;
     int error_ = 0;
     bool has_started_ = false;
+    bool is_ended_by_systemd_ = false;
     Instant stop_orphans_at_ = kNever;
     Processes processes_;
     std::deque<std::string> starting_;         // in the order of the watchdog's answers

@@ -116,7 +116,7 @@ class EachLine {
             report_at_ = now;
             host_.presence().drain(now, "it is about to stop");
             host_.presence().give_up_keys();
-            processes_.end(now);
+            processes_.end(now, signal.is_from_systemd);
         }
     }
 

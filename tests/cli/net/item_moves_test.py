@@ -45,6 +45,13 @@ def is_running(pid):
         return False
 
 
+def terminate_all(ancestor):
+    """As systemd stops a unit by default."""
+    for pid in ancestor, *descendants_of(ancestor):
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGTERM)
+
+
 def freeze(pid):
     os.kill(pid, signal.SIGSTOP)
     wait_until(lambda: state_of(pid) == "T", "the process is frozen")
@@ -220,11 +227,11 @@ class Stops(WorkItemsCase):
 
 
 class Orphans(WorkItemsCase):
-    def start_wrapped_item(self):
+    def start_wrapped_item(self, *options):
         """Returns memberctl and the item's shell."""
         (self.ash,) = self.start_agents("ash")
         self.write_items(1)
-        runner = self.share(self.ash, script=WRAPPED)
+        runner = self.share(self.ash, *options, script=WRAPPED)
         self.await_shared("ash")
         return runner, int((self.root / "journal.shell.camera-0").read_text())
 
@@ -237,13 +244,30 @@ class Orphans(WorkItemsCase):
         runner = self.share(ash, script=WRAPPED)
         self.share(birch, script=WRAPPED)
         self.await_shared("ash", "birch")
-        for pid in *descendants_of(runner.pid), runner.pid:  # as by systemd's KillMode=control-group
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGTERM)
+        terminate_all(runner.pid)
         self.assertEqual(runner.wait(20), -signal.SIGTERM)
         self.assertEqual(self.items_of("ash"), [])
         self.await_shared("birch")
         self.expect_no_overlap()
+
+    def test_a_stop_by_systemd_does_not_signal_the_cleanup_of_an_orphan(self):
+        (ash,) = self.start_agents("ash")
+        self.write_items(1)
+        cleanup = 'trap - TERM; sleep 1 && echo clean >>"$3"; exit'
+        runner = self.share(ash, script=f"""(trap '{cleanup}' TERM; sleep 9999 & echo begin >>"$3"; wait); true""")
+        wait_until(self.journal.read_text, "the item runs")
+        name = pathlib.Path("/proc/self/comm")  # memberctl knows systemd by the sender's name.
+        self.addCleanup(name.write_text, name.read_text().strip())
+        name.write_text("systemd")
+        terminate_all(runner.pid)
+        self.assertEqual(runner.wait(20), -signal.SIGTERM)
+        self.assertEqual(self.journal.read_text().split(), ["begin", "clean"])
+
+    def test_a_frozen_subreaper_does_not_prevent_the_stop(self):
+        runner, shell = self.start_wrapped_item("--stop-timeout", "1s")
+        freeze(parent_of(shell))
+        runner.terminate()
+        self.assertEqual(runner.wait(20), -signal.SIGTERM)
 
     def test_a_forwarded_signal_that_ends_the_shell_stops_its_worker(self):
         runner, _ = self.start_wrapped_item()

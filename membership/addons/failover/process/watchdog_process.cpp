@@ -71,7 +71,7 @@ class WatchdogProcess {
     [[noreturn]] void run() {
         while (true) {
             const auto events = static_cast<short>(unsent_.empty() ? POLLIN : POLLIN | POLLOUT);
-            std::array<pollfd, 5> ready{{{supervisor_is_gone_ ? -1 : socket_, events, 0},
+            std::array<pollfd, 5> ready{{{supervisor_is_gone_ ? -1 : socket_.get(), events, 0},
                                          {signals_, POLLIN, 0},
                                          {timer_, POLLIN, 0},
                                          {subreapers_.descriptor(), POLLIN, 0},
@@ -116,7 +116,7 @@ class WatchdogProcess {
     // Never waits: a frozen supervisor must not delay the watchdog. Loses no report either, though
     // the ends of a thousand work items overflow the socket's queue.
     void send_reports() {
-        while (!unsent_.empty() && (::send(socket_, &unsent_.front(), sizeof(WatchdogReport),
+        while (!unsent_.empty() && (::send(socket_.get(), &unsent_.front(), sizeof(WatchdogReport),
                                            MSG_DONTWAIT | MSG_NOSIGNAL) >= 0 ||
                                     errno != EAGAIN)) {
             unsent_.pop_front();
@@ -183,10 +183,15 @@ class WatchdogProcess {
     void read_actions() {
         WatchdogAction action;
         while (!supervisor_is_gone_) {
-            const ssize_t size = ::recv(socket_, message_.data(), message_.size(), MSG_DONTWAIT);
+            const ssize_t size =
+                ::recv(socket_.get(), message_.data(), message_.size(), MSG_DONTWAIT);
             if (size >= static_cast<ssize_t>(sizeof action)) {
                 std::memcpy(&action, message_.data(), sizeof action);
                 perform(action, {message_.begin() + sizeof action, message_.begin() + size});
+                if (action.kind == WatchdogAction::Kind::StartItem) {
+                    return;  // A thousand starts take seconds, and must not delay other items'
+                             // ends.
+                }
             } else if (size < 0 && (errno == EAGAIN || errno == EINTR)) {
                 return;
             } else {
@@ -330,7 +335,7 @@ class WatchdogProcess {
 
     void start_item(const std::string& item) {
         const WatchdogReport answer = subreapers_.start([&] {
-            ::close(socket_);  // The supervisor must notice the end of the watchdog.
+            socket_.reset();  // The supervisor must notice the end of the watchdog.
             return start_program(with_item(options_.programs.at(kCommand), item),
                                  options_.environment);
         });
@@ -469,7 +474,7 @@ class WatchdogProcess {
     }
 
     const WatchdogOptions& options_;
-    int socket_;
+    OwnedFd socket_;
     int signals_ = -1;
     int timer_ = -1;
     Containment containment_;
