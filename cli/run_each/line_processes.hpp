@@ -1,7 +1,8 @@
 // Keeps one process running for each work item, and restarts an ended process with a backoff.
 //
 // One watchdog starts all processes, and kills them if memberctl dies. An item has ended when its
-// subreaper has (item_subreapers.hpp), and so all its processes. Use from one thread.
+// subreaper exits, which it does after the item's last process (item_subreapers.hpp). Use from one
+// thread.
 #pragma once
 
 #include <csignal>
@@ -35,7 +36,8 @@ class LineProcesses {
 
     // Runs exactly these work items. A dropped item's process gets the stop signal.
     void want(Instant now, const Lines& lines);
-    // Like want() with no lines, but the caller sends the signal.
+    // Like want() with no lines, but the caller sends the signal. `is_by_systemd`: systemd has sent
+    // memberctl the signal, and so may have sent it to all processes.
     void end(Instant now, bool is_by_systemd);
     void signal(int number) const;
 

@@ -47,9 +47,7 @@ struct WatchdogReport {
     Kind kind = Kind::Dead;
     std::int32_t program = 0;
     std::int32_t value = 0;
-    // The process that has Ended; 0 for a unit, and for a command that was told to stop. In each
-    // report about a work item, its subreaper.
-    pid_t process = 0;
+    pid_t process = 0;  // the subreaper, in a report about a work item; else 0
 };
 
 // A command that is no child of the watchdog, such as the units that systemd runs. The watchdog

@@ -188,9 +188,9 @@ class WatchdogProcess {
             if (size >= static_cast<ssize_t>(sizeof action)) {
                 std::memcpy(&action, message_.data(), sizeof action);
                 perform(action, {message_.begin() + sizeof action, message_.begin() + size});
+                // A thousand starts take seconds, so run() reports ended items between them.
                 if (action.kind == WatchdogAction::Kind::StartItem) {
-                    return;  // A thousand starts take seconds, and must not delay other items'
-                             // ends.
+                    return;
                 }
             } else if (size < 0 && (errno == EAGAIN || errno == EINTR)) {
                 return;
@@ -417,7 +417,7 @@ class WatchdogProcess {
             if (!is_helper(program) && detect_stop()) {
                 left_ = {WatchdogReport::Kind::Ended, program, status};
             } else {
-                report(WatchdogReport::Kind::Ended, program, status, pid);
+                report(WatchdogReport::Kind::Ended, program, status);
             }
         }
     }
