@@ -47,7 +47,10 @@ struct WatchdogReport {
     Kind kind = Kind::Dead;
     std::int32_t program = 0;
     std::int32_t value = 0;
-    pid_t process = 0;  // the subreaper, in a report about a work item; else 0
+    // With Ended: the process, which tells a health check's current run from one that was late. It
+    // is 0 for a unit, and for a command that was told to stop. In each report about a work item:
+    // the item's subreaper.
+    pid_t process = 0;
 };
 
 // A command that is no child of the watchdog, such as the units that systemd runs. The watchdog

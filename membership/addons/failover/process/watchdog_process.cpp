@@ -417,7 +417,7 @@ class WatchdogProcess {
             if (!is_helper(program) && detect_stop()) {
                 left_ = {WatchdogReport::Kind::Ended, program, status};
             } else {
-                report(WatchdogReport::Kind::Ended, program, status);
+                report(WatchdogReport::Kind::Ended, program, status, pid);
             }
         }
     }
