@@ -10,7 +10,7 @@ memberd_add_script(net item-moves net/item_moves_test.py ${memberd} ${memberctl}
 memberd_add_script(net item-faults net/item_moves_test.py ${memberd} ${memberctl} Stops Orphans Faults)
 memberd_mark_long(net:run-each net:item-moves net:item-faults)
 
-memberd_add_ci_system_test(first-half-hour 300 system/first_half_hour_test.py ${PROJECT_BINARY_DIR} ${go})
+memberd_add_system_test(first-half-hour 300 system/first_half_hour_test.py ${PROJECT_BINARY_DIR} ${go})
 memberd_add_system_test(quickstart 200 system/quickstart_test.py ${PROJECT_BINARY_DIR})
 memberd_add_system_test(run-each 45 net/run_each_test.py ${memberd} ${memberctl} --machines 5 --lines 100 --kills 20)
 memberd_add_system_test(item-deploy 40 net/item_moves_test.py ${memberd} ${memberctl} Deploy)

@@ -33,7 +33,8 @@ if(TARGET memberd::member)
   add_dependencies(subject_compat memberd_join memberd_testing)
   memberd_add_command(net find_package ${here}/programs/find_package_example/run ${CMAKE_COMMAND} ${CMAKE_BINARY_DIR} ${CMAKE_CXX_COMPILER}
                       ${sanitize_flag})
-  memberd_mark_long(net:released net:find_package)
+  memberd_mark_long(net:released)
+  memberd_mark_release(net:find_package)
   set_tests_properties(net:find_package PROPERTIES RUN_SERIAL ON)  # It compiles on all cores.
 endif()
 

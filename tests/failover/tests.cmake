@@ -31,8 +31,8 @@ memberd_add_script(net silent-agent net/silent_agent_test.py ${memberctl} ${memb
 memberd_add_script(net lost-holder net/lost_holder_test.py ${memberctl} ${memberd})
 memberd_add_script(net slow-store net/slow_store_test.py ${memberctl} ${memberd})
 memberd_add_script(net store-login net/store_login_test.py ${memberctl} ${memberd})
-memberd_mark_release(net:silent-agent net:slow-store)
-memberd_mark_long(net:wrong-clocks net:run-once net:jobs net:job-results net:store-away net:lost-holder)
+memberd_mark_release(net:silent-agent net:slow-store net:store-away)
+memberd_mark_long(net:wrong-clocks net:run-once net:jobs net:job-results net:lost-holder)
 set_tests_properties(net:store-away PROPERTIES COST 95)  # It mostly waits, so it begins early.
 set_tests_properties(net:run-once PROPERTIES COST 65)  # It waits for a minute, so it begins early.
 

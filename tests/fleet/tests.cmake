@@ -3,7 +3,7 @@ memberd_add_script(net can-go net/can_go_test.py ${memberctl} ${memberd})
 memberd_mark_release(net:can-go)
 memberd_add_script(net cordons net/cordons_test.py ${memberctl} ${memberd})
 memberd_add_script(net ephemeral net/ephemeral_test.py ${memberd} ${memberctl})
-memberd_mark_long(net:cordons net:ephemeral)
+memberd_mark_release(net:cordons net:ephemeral)
 set_tests_properties(net:ephemeral net:maintenance net:cordons PROPERTIES COST 65)  # They wait for a minute, so they begin early.
 
 memberd_add_ci_system_test(cordons 20 system/cordons_test.py ${programs})

@@ -18,13 +18,14 @@ if(NOT MEMBERD_SANITIZE)
   set(sweeps sim:sweep-from-1 sim:sweep-from-151 sim:busy-partition-586210115 sim:busy-partition-586210119)
   set_tests_properties(${sweeps} PROPERTIES TIMEOUT 1800 COST 300)  # They take longest, so they begin first.
   memberd_mark_long(${sweeps})
+  memberd_mark_release(sim:sweep-from-151)
   set_property(TEST ${sweeps} APPEND PROPERTY LABELS system)
   add_dependencies(system_test_programs memsim)
 endif()
 
 memberd_add_script(net silent-peer net/silent_peer_test.py ${memberd})
 memberd_add_script(net phi net/phi_test.py ${memberd} ${memberctl})
-memberd_mark_long(net:phi)
+memberd_mark_release(net:phi)
 memberd_add_script(net malformed-watch net/malformed_watch_test.py ${memberd})
 
 memberd_add_ci_system_test(links 40 system/links_test.py ${memberd} ${memberctl})

@@ -12,11 +12,11 @@ if(TARGET memberd::member)  # keep_endings needs it.
   memberd_mark_release(net:declared-services)
 endif()
 memberd_add_script(net repeated-kills net/repeated_kills_test.py ${memberd} ${memberctl})
-memberd_mark_long(net:repeated-kills)
+memberd_mark_release(net:repeated-kills)
 memberd_add_script(net silent-split net/peer_faults_test.py ${memberd} ${memberctl} Split)
 memberd_add_script(net refused-copy net/peer_faults_test.py ${memberd} ${memberctl} Copy)
 set_tests_properties(net:silent-split net:refused-copy PROPERTIES COST 75)  # They wait for a minute, so they begin early.
-memberd_mark_long(net:silent-split net:refused-copy)
+memberd_mark_release(net:silent-split net:refused-copy)
 
 memberd_add_ci_system_test(connections 70 system/connections_test.py ${programs})
 memberd_add_system_test(declared-units 150 system/declared_units_test.py ${programs})
