@@ -156,14 +156,13 @@ void LineProcesses::stop_orphans(Instant now) {
     stop_orphans_at_ = kNever;
     std::vector<const Process*> ended;
     for (auto& [line, process] : processes_) {
-        if (std::exchange(process.has_new_orphans, false)) {
+        // If systemd has signalled the item's processes, a second signal would cut their cleanup.
+        if (std::exchange(process.has_new_orphans, false) &&
+            !(is_ended_by_systemd_ && has_pending_signal(process.subreaper, stop_.signal))) {
             ended.push_back(&process);
         }
     }
-    // If systemd has signalled all processes, a second signal would cut their cleanup short.
-    if (!is_ended_by_systemd_ || !watchdog_.has_got(stop_.signal)) {
-        signal_groups(ended, stop_.signal);
-    }
+    signal_groups(ended, stop_.signal);
 }
 
 void LineProcesses::pause(Instant now,

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <csignal>
+#include <map>
 #include <optional>
 #include <string>
 #include <system_error>
@@ -109,8 +110,7 @@ class EachLine {
     }
 
     void obey(Instant now, const failover::Signal& signal) {
-        signal_ = signal;
-        pass_on_at_ = signal.is_from_systemd ? now + kSignalSpread : now;
+        signals_.emplace(signal.is_from_systemd ? now + kSignalSpread : now, signal);
         if (!end_ && (signal.number == SIGTERM || signal.number == SIGINT)) {
             end_ = {signal.number, 0};
             report_at_ = now;
@@ -120,16 +120,19 @@ class EachLine {
         }
     }
 
-    // Forwards the signal, unless systemd has sent it to all processes already.
+    [[nodiscard]] Instant pass_on_at() const {
+        return signals_.empty() ? kNever : signals_.begin()->first;
+    }
+
+    // Forwards each signal, unless systemd has sent it to all processes already.
     void pass_on(Instant now) {
-        if (signal_ && now >= pass_on_at_) {
-            const int got = signal_->number;
+        while (now >= pass_on_at()) {
+            const failover::Signal signal = signals_.extract(signals_.begin()).mapped();
+            const int got = signal.number;
             const int number = got == SIGTERM ? options_.stop_signal : got;
-            if (number != got || !signal_->is_from_systemd || !host_.watchdog().has_got(got)) {
+            if (number != got || !signal.is_from_systemd || !host_.watchdog().has_got(got)) {
                 processes_.signal(number);
             }
-            signal_.reset();
-            pass_on_at_ = kNever;
         }
     }
 
@@ -313,7 +316,7 @@ class EachLine {
         if (host_.presence().is_ready()) {
             host_.systemd().ready();
         }
-        host_.wait(std::min({agent_.wake_at(now), pass_on_at_, file_.wake_at(), owner_.wake_at(),
+        host_.wait(std::min({agent_.wake_at(now), pass_on_at(), file_.wake_at(), owner_.wake_at(),
                              handoff_ ? handoff_->wake_at(now) : kNever, processes_.wake_at(now)}),
                    {file_.descriptor(), agent_.descriptor()});
         if (const std::string news = host_.presence().take_message(); !news.empty()) {
@@ -356,8 +359,7 @@ class EachLine {
     Instant report_at_;
     std::string said_;
 
-    std::optional<failover::Signal> signal_;  // not yet passed on
-    Instant pass_on_at_ = kNever;
+    std::multimap<Instant, failover::Signal> signals_;  // by the time at which to pass them on
     std::optional<failover::Supervisor::Outcome> end_;
 };
 

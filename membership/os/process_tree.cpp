@@ -48,6 +48,16 @@ std::string process_name(pid_t pid) {
     return name;
 }
 
+bool has_pending_signal(pid_t pid, int number) {
+    Classic<std::ifstream> file("/proc/" + std::to_string(pid) + "/status");
+    for (std::string word; file >> word;) {
+        if (word == "ShdPnd:" && file >> word) {
+            return (std::stoull(word, nullptr, 16) >> static_cast<unsigned>(number - 1) & 1U) != 0;
+        }
+    }
+    return false;
+}
+
 std::vector<pid_t> descendants_of(pid_t ancestor) {
     std::vector<pid_t> result;
     const std::map<pid_t, pid_t> parents = all_parents();

@@ -14,6 +14,9 @@ std::vector<pid_t> all_processes();
 // As `ps` shows it. Empty if there is no such process.
 std::string process_name(pid_t pid);
 
+// Whether the process has received this signal, which it blocks, and hasn't taken it yet.
+bool has_pending_signal(pid_t pid, int number);
+
 std::vector<pid_t> descendants_of(pid_t ancestor);
 
 // For each of these processes, the process groups of its descendants. Reads /proc only once.

@@ -235,6 +235,11 @@ class Orphans(WorkItemsCase):
         self.await_shared("ash")
         return runner, int((self.root / "journal.shell.camera-0").read_text())
 
+    def act_as_systemd(self):
+        name = pathlib.Path("/proc/self/comm")  # memberctl knows systemd by the sender's name.
+        self.addCleanup(name.write_text, name.read_text().strip())
+        name.write_text("systemd")
+
     def expect_a_restart_after_the_stop(self):
         wait_until(lambda: self.journal.read_text().count("begin") == 2, "the item runs again")
         self.assertEqual(self.journal.read_text().split()[::3], ["begin", "end", "begin"])
@@ -256,12 +261,39 @@ class Orphans(WorkItemsCase):
         cleanup = 'trap - TERM; sleep 1 && echo clean >>"$3"; exit'
         runner = self.share(ash, script=f"""(trap '{cleanup}' TERM; sleep 9999 & echo begin >>"$3"; wait); true""")
         wait_until(self.journal.read_text, "the item runs")
-        name = pathlib.Path("/proc/self/comm")  # memberctl knows systemd by the sender's name.
-        self.addCleanup(name.write_text, name.read_text().strip())
-        name.write_text("systemd")
+        self.act_as_systemd()
         terminate_all(runner.pid)
         self.assertEqual(runner.wait(20), -signal.SIGTERM)
         self.assertEqual(self.journal.read_text().split(), ["begin", "clean"])
+
+    def test_an_item_that_starts_after_the_signals_of_systemd_is_stopped_whole(self):
+        runner, shell = self.start_wrapped_item()
+        watchdog = parent_of(parent_of(shell))
+        freeze(watchdog)
+        self.write_items(2)
+        wait_until(lambda: "runs 2 of 2" in self.said(self.ash), "memberctl wants the second item")
+        time.sleep(0.5)  # memberctl asks the watchdog right after that sentence.
+        freeze(runner.pid)
+        self.act_as_systemd()
+        terminate_all(runner.pid)
+        os.kill(watchdog, signal.SIGCONT)
+        wait_until(lambda: "begin camera-1" in self.journal.read_text(), "the second item runs")
+        runner.send_signal(signal.SIGCONT)
+        self.assertEqual(runner.wait(20), -signal.SIGTERM)
+        self.assertIn("end camera-1", self.journal.read_text())
+
+    def test_a_further_signal_does_not_cancel_the_stop_signal_of_systemd(self):
+        """A unit with KillMode=mixed and SendSIGHUP=yes."""
+        (ash,) = self.start_agents("ash")
+        self.write_items(1)
+        runner = self.share(ash, script="trap '' HUP" + WORKER)
+        self.await_shared("ash")
+        self.act_as_systemd()
+        runner.terminate()
+        time.sleep(0.1)  # Of two signals that wait, a process gets SIGHUP first.
+        runner.send_signal(signal.SIGHUP)
+        self.assertEqual(runner.wait(20), -signal.SIGTERM)
+        self.assertEqual(self.items_of("ash"), [])
 
     def test_a_frozen_subreaper_does_not_prevent_the_stop(self):
         runner, shell = self.start_wrapped_item("--stop-timeout", "1s")

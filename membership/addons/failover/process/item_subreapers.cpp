@@ -17,6 +17,14 @@ void write_report(int pipe, const WatchdogReport& report) {
     [[maybe_unused]] const ssize_t written = ::write(pipe, &report, sizeof report);
 }
 
+void discard_pending_signals() {
+    sigset_t all;
+    sigfillset(&all);
+    const timespec no_wait{};
+    while (::sigtimedwait(&all, nullptr, &no_wait) > 0) {
+    }
+}
+
 [[noreturn]] void run_subreaper(const std::function<Spawned()>& start_command,
                                 int answer,
                                 int ends) {
@@ -25,6 +33,7 @@ void write_report(int pipe, const WatchdogReport& report) {
     ::prctl(PR_SET_CHILD_SUBREAPER, 1);
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);
     auto [command, error] = start_command();
+    discard_pending_signals();
     write_report(answer, error == 0 ? WatchdogReport{Kind::Started, 0, command, ::getpid()}
                                     : WatchdogReport{Kind::Failed, 0, error});
     int status = 0;

@@ -4,6 +4,9 @@
 //
 // Neither a process group nor a session keeps an item together, because `timeout` and `su` make
 // their own. But all its processes are descendants of the subreaper, which ends after the last.
+//
+// A subreaper blocks all signals, and discards those that came before its command had started. So
+// if systemd signals all processes of a unit, a pending signal shows that this item has got it.
 #pragma once
 
 #include <functional>

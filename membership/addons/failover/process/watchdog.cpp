@@ -5,7 +5,6 @@
 #include <csignal>
 #include <cstring>
 #include <fcntl.h>
-#include <fstream>
 #include <optional>
 #include <poll.h>
 #include <string>
@@ -290,13 +289,7 @@ void Watchdog::signal_if_alone(std::size_t program, int number) {
 }
 
 bool Watchdog::has_got(int number) const {
-    std::ifstream file("/proc/" + std::to_string(processes_.watchdog) + "/status");
-    for (std::string word; file >> word;) {
-        if (word == "ShdPnd:" && file >> word) {
-            return (std::stoull(word, nullptr, 16) >> static_cast<unsigned>(number - 1) & 1U) != 0;
-        }
-    }
-    return false;
+    return has_pending_signal(processes_.watchdog, number);
 }
 
 void Watchdog::kill_all(std::int32_t number) {
