@@ -9,6 +9,7 @@
 
 #include <fmt/format.h>
 
+#include "membership/addons/failover/process/control_group.hpp"
 #include "membership/addons/failover/process/programs.hpp"
 #include "membership/addons/services/registry/program_reports.hpp"
 #include "membership/config/words.hpp"
@@ -30,6 +31,12 @@ constexpr int kErrorsMax = 3;          // in a row, until a command doesn't work
 // More would fill the watchdog's queue, which then drops the actions for health checks.
 constexpr std::size_t kStartsAtOnce = 20;
 
+// Whether systemd has sent this signal to a process of an item, as it did to the item's subreaper.
+// A second signal would cut that process's cleanup short.
+bool has_got(pid_t process, pid_t subreaper, int number) {
+    return has_pending_signal(subreaper, number) && !has_left_unit(process);
+}
+
 }  // namespace
 
 LineProcesses::LineProcesses(Watchdog& watchdog, Stop stop, Say say)
@@ -37,7 +44,9 @@ LineProcesses::LineProcesses(Watchdog& watchdog, Stop stop, Say say)
       stop_(stop),
       say_(std::move(say)) {}
 
-void LineProcesses::signal_groups(const std::vector<const Process*>& processes, int number) {
+void LineProcesses::signal_groups(const std::vector<const Process*>& processes,
+                                  int number,
+                                  bool is_by_systemd) {
     if (processes.empty()) {
         return;
     }
@@ -45,17 +54,24 @@ void LineProcesses::signal_groups(const std::vector<const Process*>& processes, 
     for (const Process* const process : processes) {
         subreapers.insert(process->subreaper);
     }
-    for (const auto& [subreaper, groups] : groups_below(subreapers)) {
-        for (const pid_t group : groups) {
-            if (group != ::getpgrp()) {
-                ::kill(-group, number);
+    std::set<pid_t> groups;
+    for (const auto& [subreaper, descendants] : descendants_of_each(subreapers)) {
+        for (const pid_t pid : descendants) {
+            if (!is_by_systemd || !has_got(pid, subreaper, number)) {
+                groups.insert(::getpgid(pid));
             }
+        }
+    }
+    for (const pid_t group : groups) {
+        if (group > 0 && group != ::getpgrp()) {
+            ::kill(-group, number);
         }
     }
 }
 
 void LineProcesses::begin_stop(Instant now, Process& process) const {
     process.kill_at = now + stop_.timeout;
+    process.has_stop_signal = true;
     ::kill(process.leader, stop_.signal);
 }
 
@@ -79,9 +95,13 @@ void LineProcesses::end(Instant now, bool is_by_systemd) {
     }
 }
 
-void LineProcesses::signal(int number) const {
-    for (const auto& [line, process] : processes_) {
-        if (process.leader != 0) {
+void LineProcesses::signal(int number, bool is_by_systemd) {
+    for (auto& [line, process] : processes_) {
+        if (number == stop_.signal && std::exchange(process.has_stop_signal, false)) {
+            continue;
+        }
+        if (process.leader != 0 &&
+            (!is_by_systemd || !has_got(process.leader, process.subreaper, number))) {
             ::kill(process.leader, number);
         }
     }
@@ -130,6 +150,7 @@ void LineProcesses::on_end(Instant now, const WatchdogReport& report) {
     auto& entry = *processes_.find(known->second);
     Process& process = entry.second;
     process.leader = 0;
+    process.has_stop_signal = false;
     process.has_new_orphans = true;
     stop_orphans_at_ = std::min(stop_orphans_at_, now + kStopOrphansAfter);
     if (process.kill_at == kNever) {
@@ -156,13 +177,11 @@ void LineProcesses::stop_orphans(Instant now) {
     stop_orphans_at_ = kNever;
     std::vector<const Process*> ended;
     for (auto& [line, process] : processes_) {
-        // If systemd has signalled the item's processes, a second signal would cut their cleanup.
-        if (std::exchange(process.has_new_orphans, false) &&
-            !(is_ended_by_systemd_ && has_pending_signal(process.subreaper, stop_.signal))) {
+        if (std::exchange(process.has_new_orphans, false)) {
             ended.push_back(&process);
         }
     }
-    signal_groups(ended, stop_.signal);
+    signal_groups(ended, stop_.signal, is_ended_by_systemd_);
 }
 
 void LineProcesses::pause(Instant now,
@@ -189,7 +208,7 @@ void LineProcesses::kill_overdue(Instant now) {
                              duration_text(stop_.timeout)));
         }
     }
-    signal_groups(overdue, SIGKILL);
+    signal_groups(overdue, SIGKILL, false);
     for (const Process* const process : overdue) {
         ::kill(process->subreaper, SIGCONT);  // A frozen one would never end.
         if (process->leader != 0) {

@@ -39,7 +39,9 @@ class LineProcesses {
     // Like want() with no lines, but the caller sends the signal. `is_by_systemd`: systemd has sent
     // memberctl the signal, and so may have sent it to all processes.
     void end(Instant now, bool is_by_systemd);
-    void signal(int number) const;
+    // Signals each item's first process, unless systemd has done so. A process that is stopping
+    // already is spared the first repeat of its stop signal.
+    void signal(int number, bool is_by_systemd);
 
     void on_report(Instant now, const WatchdogReport& report);
     void work(Instant now);
@@ -71,6 +73,7 @@ class LineProcesses {
         bool is_starting = false;      // The watchdog has yet to answer.
         pid_t subreaper = 0;           // the ancestor of the item's processes; 0: there is none
         pid_t leader = 0;              // the command's first process; 0: it has ended
+        bool has_stop_signal = false;  // begin_stop() has signalled the leader.
         bool has_new_orphans = false;  // What the leader has left behind has had no signal yet.
         Instant started_at;
         Instant start_at;
@@ -86,7 +89,9 @@ class LineProcesses {
 
     using Processes = std::map<std::string, Process>;  // by line
 
-    static void signal_groups(const std::vector<const Process*>& processes, int number);
+    static void signal_groups(const std::vector<const Process*>& processes,
+                              int number,
+                              bool is_by_systemd);
     void begin_stop(Instant now, Process& process) const;
     void on_start(Instant now, const WatchdogReport& report);
     void on_end(Instant now, const WatchdogReport& report);

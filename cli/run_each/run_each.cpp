@@ -124,15 +124,11 @@ class EachLine {
         return signals_.empty() ? kNever : signals_.begin()->first;
     }
 
-    // Forwards each signal, unless systemd has sent it to all processes already.
     void pass_on(Instant now) {
         while (now >= pass_on_at()) {
             const failover::Signal signal = signals_.extract(signals_.begin()).mapped();
-            const int got = signal.number;
-            const int number = got == SIGTERM ? options_.stop_signal : got;
-            if (number != got || !signal.is_from_systemd || !host_.watchdog().has_got(got)) {
-                processes_.signal(number);
-            }
+            const int number = signal.number == SIGTERM ? options_.stop_signal : signal.number;
+            processes_.signal(number, signal.is_from_systemd && number == signal.number);
         }
     }
 

@@ -75,21 +75,19 @@ std::vector<pid_t> descendants_of(pid_t ancestor) {
     return result;
 }
 
-std::map<pid_t, std::set<pid_t>> groups_below(const std::set<pid_t>& ancestors) {
+std::map<pid_t, std::vector<pid_t>> descendants_of_each(const std::set<pid_t>& ancestors) {
     std::multimap<pid_t, pid_t> children;
     for (const auto& [pid, parent] : all_parents()) {
         children.emplace(parent, pid);
     }
-    std::map<pid_t, std::set<pid_t>> result;
+    std::map<pid_t, std::vector<pid_t>> result;
     for (const pid_t ancestor : ancestors) {
         for (std::vector<pid_t> open{ancestor}; !open.empty();) {
             const auto [first, last] = children.equal_range(open.back());
             open.pop_back();
             for (auto child = first; child != last; ++child) {
                 open.push_back(child->second);
-                if (const pid_t group = ::getpgid(child->second); group > 0) {
-                    result[ancestor].insert(group);
-                }
+                result[ancestor].push_back(child->second);
             }
             children.erase(first, last);  // /proc isn't read atomically, so there may be a cycle.
         }

@@ -19,8 +19,8 @@ bool has_pending_signal(pid_t pid, int number);
 
 std::vector<pid_t> descendants_of(pid_t ancestor);
 
-// For each of these processes, the process groups of its descendants. Reads /proc only once.
-std::map<pid_t, std::set<pid_t>> groups_below(const std::set<pid_t>& ancestors);
+// The same for many processes. Reads /proc only once.
+std::map<pid_t, std::vector<pid_t>> descendants_of_each(const std::set<pid_t>& ancestors);
 
 // The children of this process, also those that have ended and weren't waited for. None if /proc
 // shows another PID namespace.

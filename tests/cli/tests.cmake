@@ -15,5 +15,6 @@ memberd_add_system_test(quickstart 200 system/quickstart_test.py ${PROJECT_BINAR
 memberd_add_system_test(run-each 45 net/run_each_test.py ${memberd} ${memberctl} --machines 5 --lines 100 --kills 20)
 memberd_add_system_test(item-deploy 40 net/item_moves_test.py ${memberd} ${memberctl} Deploy)
 memberd_add_system_test(item-partition 240 system/item_partition_test.py ${memberd} ${memberctl})
+memberd_add_system_test(unit-stop 25 system/unit_stop_test.py ${programs})
 memberd_add_ci_system_test(seed-spellings 10 system/seed_spellings_test.py ${memberd} ${memberctl})
 memberd_add_ci_system_test(zones 25 system/zones_test.py ${memberd} ${memberctl})

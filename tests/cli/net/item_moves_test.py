@@ -295,6 +295,18 @@ class Orphans(WorkItemsCase):
         self.assertEqual(runner.wait(20), -signal.SIGTERM)
         self.assertEqual(self.items_of("ash"), [])
 
+    def test_an_item_that_is_stopping_gets_no_second_signal_from_the_stop_of_memberctl(self):
+        (ash,) = self.start_agents("ash")
+        self.write_items(2)
+        cleanup = 'trap - TERM; echo stop $1 >>"$3"; sleep 3; echo clean $1 >>"$3"; exit'
+        runner = self.share(ash, script=f"""trap '{cleanup}' TERM; echo begin $1 >>"$3"; sleep 9999 & wait""")
+        wait_until(lambda: self.journal.read_text().count("begin") == 2, "both items run")
+        self.write_items(1)
+        wait_until(lambda: "stop camera-1" in self.journal.read_text(), "the dropped item stops")
+        runner.terminate()
+        self.assertEqual(runner.wait(20), -signal.SIGTERM)
+        self.assertEqual(self.journal.read_text().count("clean"), 2)
+
     def test_a_frozen_subreaper_does_not_prevent_the_stop(self):
         runner, shell = self.start_wrapped_item("--stop-timeout", "1s")
         freeze(parent_of(shell))

@@ -88,10 +88,11 @@ Error group_error(const std::string& path, int error) {
             "the control group " + path + ": " + std::generic_category().message(error)};
 }
 
-// The group of this process, as a path below the root. A line of /proc/self/cgroup is
+// The group of a process, or of "self", as a path below the root. A line of /proc/self/cgroup is
 // "NUMBER:CONTROLLERS:PATH", and "0::PATH" for the groups that matter here.
-std::string own_group() {
-    std::istringstream lines(read_group_file(AT_FDCWD, "/proc/self/cgroup").text);
+std::string group_of(const std::string& process) {
+    const std::string file = "/proc/" + process + "/cgroup";
+    std::istringstream lines(read_group_file(AT_FDCWD, file.c_str()).text);
     for (std::string line; std::getline(lines, line);) {
         if (line.starts_with("0::/")) {
             return line.substr(3);
@@ -111,6 +112,12 @@ std::string control_group_root() {
     return "";
 }
 
+bool has_left_unit(pid_t pid) {
+    const std::string own = group_of("self");
+    const std::string its = group_of(std::to_string(pid));
+    return !its.empty() && own != "/" && !(its + '/').starts_with(own + '/');
+}
+
 Result<ControlGroup> ControlGroup::open(const std::string& path) {
     OwnedFd folder = open_group(AT_FDCWD, path.c_str());
     if (folder.get() < 0) {
@@ -125,7 +132,7 @@ Result<ControlGroup> ControlGroup::open(const std::string& path) {
 
 Result<ControlGroup> ControlGroup::create() {
     const std::string root = control_group_root();
-    const std::string own = own_group();
+    const std::string own = group_of("self");
     if (root.empty() || own.empty()) {
         return Error{ErrorCode::Unsupported, "this machine shows no control groups"};
     }

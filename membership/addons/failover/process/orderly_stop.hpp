@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "detector/base/time.hpp"
+#include "membership/addons/failover/process/control_group.hpp"
 #include "membership/os/process_tree.hpp"
 
 namespace memberd::failover {
@@ -42,7 +43,8 @@ class OrderlyStop {
         std::vector<pid_t> orphans = own_children();
         std::erase_if(orphans, [&helpers](pid_t pid) { return helpers.contains(pid); });
         for (const pid_t pid : orphans) {
-            if (now >= begun_at_ && signalled_.insert(pid).second && !are_all_signalled_) {
+            if (now >= begun_at_ && signalled_.insert(pid).second &&
+                (!are_all_signalled_ || has_left_unit(pid))) {
                 ::kill(pid, signal_);
             }
         }

@@ -288,10 +288,6 @@ void Watchdog::signal_if_alone(std::size_t program, int number) {
     send({WatchdogAction::Kind::SignalIfAlone, static_cast<std::int32_t>(program), number});
 }
 
-bool Watchdog::has_got(int number) const {
-    return has_pending_signal(processes_.watchdog, number);
-}
-
 void Watchdog::kill_all(std::int32_t number) {
     kill_number_ = number;
     send({WatchdogAction::Kind::KillAll, 0, number});

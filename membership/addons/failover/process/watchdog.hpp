@@ -125,8 +125,6 @@ class Watchdog {
     // Like signal(), but the watchdog drops a signal that it has received too: then the sender has
     // signalled all processes, and the program would get the signal twice.
     void signal_if_alone(std::size_t program, int number);
-    // Whether the watchdog has received, and ignored, this signal: systemd signals all processes.
-    [[nodiscard]] bool has_got(int number) const;
     // Kills every process. Gone is reported with this number when the last has ended.
     void kill_all(std::int32_t number);
 

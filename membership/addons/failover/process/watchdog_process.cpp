@@ -21,6 +21,7 @@
 #include <utility>
 #include <vector>
 
+#include "membership/addons/failover/process/control_group.hpp"
 #include "membership/addons/failover/process/item_subreapers.hpp"
 #include "membership/addons/failover/process/orderly_stop.hpp"
 #include "membership/addons/failover/process/programs.hpp"
@@ -237,7 +238,8 @@ class WatchdogProcess {
                     return;
                 }
                 note_stop(action.signal, true);
-                if (signal_for_command(action.signal) != action.signal) {
+                if (signal_for_command(action.signal) != action.signal ||
+                    has_escaped(action.program)) {
                     signal(action);
                 }
                 return;
@@ -281,6 +283,12 @@ class WatchdogProcess {
         if (options_.contains && (number == SIGTERM || number == SIGINT)) {
             stop_.begin(os_now(), have_all_got_it);
         }
+    }
+
+    [[nodiscard]] bool has_escaped(std::int32_t program) const {
+        return std::ranges::any_of(children_, [program](const auto& child) {
+            return child.second == program && has_left_unit(child.first);
+        });
     }
 
     [[nodiscard]] int signal_for_command(int number) const {
