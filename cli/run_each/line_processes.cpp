@@ -31,12 +31,6 @@ constexpr int kErrorsMax = 3;          // in a row, until a command doesn't work
 // More would fill the watchdog's queue, which then drops the actions for health checks.
 constexpr std::size_t kStartsAtOnce = 20;
 
-// Whether systemd has sent this signal to a process of an item, as it did to the item's subreaper.
-// A second signal would cut that process's cleanup short.
-bool has_got(pid_t process, pid_t subreaper, int number) {
-    return has_pending_signal(subreaper, number) && !has_left_unit(process);
-}
-
 }  // namespace
 
 LineProcesses::LineProcesses(Watchdog& watchdog, Stop stop, Say say)
@@ -56,9 +50,13 @@ void LineProcesses::signal_groups(const std::vector<const Process*>& processes,
     }
     std::set<pid_t> groups;
     for (const auto& [subreaper, descendants] : descendants_of_each(subreapers)) {
+        // A second signal would cut short the cleanup of a process that systemd has signalled.
+        const bool has_got_it = is_by_systemd && has_pending_signal(subreaper, number);
         for (const pid_t pid : descendants) {
-            if (!is_by_systemd || !has_got(pid, subreaper, number)) {
+            if (!has_got_it) {
                 groups.insert(::getpgid(pid));
+            } else if (has_left_unit(pid)) {
+                ::kill(pid, number);
             }
         }
     }
@@ -101,7 +99,8 @@ void LineProcesses::signal(int number, bool is_by_systemd) {
             continue;
         }
         if (process.leader != 0 &&
-            (!is_by_systemd || !has_got(process.leader, process.subreaper, number))) {
+            (!is_by_systemd || !has_pending_signal(process.subreaper, number) ||
+             has_left_unit(process.leader))) {
             ::kill(process.leader, number);
         }
     }

@@ -16,9 +16,9 @@ WORKER = """#!/usr/bin/python3
 import os, signal
 journal = open(os.environ["JOURNAL"], "a", buffering=1)
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
-print("begin", file=journal)
+journal.write("begin\\n")
 signal.sigwait([signal.SIGTERM])
-print("again" if signal.sigtimedwait([signal.SIGTERM], 1) else "clean", file=journal)
+journal.write("again\\n" if signal.sigtimedwait([signal.SIGTERM], 1) else "clean\\n")
 """
 ESCAPED = "systemd-run --scope --quiet /etc/worker"  # `su` leaves the unit in the same way.
 
@@ -31,15 +31,18 @@ class Stop(unittest.TestCase):
         cls.ash.must("memberctl", "setup", "--store")
         cls.ash.must("sh", "-c", 'printf %s "$0" >/etc/worker; chmod +x /etc/worker; echo item >/etc/items', WORKER)
 
-    def expect_a_clean_stop(self, options, script):
+    def words(self, file):
+        return self.ash.must("cat", file).split()
+
+    def expect_a_clean_stop(self, options, script, workers=1, around=()):
         unit = self.id().rpartition(".")[2].replace("_", "-")
         journal = f"/run/{unit}"
         self.ash.must("touch", journal)
-        run = ["memberctl", "run", "--service", "work", *options, "--", "sh", "-c", script, "{}"]
+        run = [*around, "memberctl", "run", "--service", "work", *options, "--", "sh", "-c", script, "{}"]
         self.ash.must("systemd-run", f"--unit={unit}", f"--setenv=JOURNAL={journal}", "-pTimeoutStopSec=15", *run)
-        wait_until(lambda: self.ash.must("cat", journal), lambda: f"the worker runs:\n{self.ash.log(unit)}", 60)
+        wait_until(lambda: self.words(journal) == ["begin"] * workers, lambda: self.ash.log(unit), 60)
         self.ash.must("systemctl", "stop", unit)
-        self.assertEqual(self.ash.must("cat", journal).split(), ["begin", "clean"], self.ash.log(unit))
+        self.assertEqual(self.words(journal)[workers:], ["clean"] * workers, self.ash.log(unit))
 
     def test_a_command_inside(self):
         self.expect_a_clean_stop([], "exec /etc/worker")
@@ -55,6 +58,12 @@ class Stop(unittest.TestCase):
 
     def test_the_orphan_of_an_item_outside(self):
         self.expect_a_clean_stop(["--each", "/etc/items"], f"{ESCAPED}; true")
+
+    def test_orphans_of_one_process_group_inside_and_outside(self):
+        self.expect_a_clean_stop(["--each", "/etc/items"], f"/etc/worker & {ESCAPED}; true", workers=2)
+
+    def test_a_command_outside_the_cgroup_namespace(self):
+        self.expect_a_clean_stop([], f"exec {ESCAPED}", around=["unshare", "--cgroup"])
 
     def test_a_holder_inside(self):
         self.expect_a_clean_stop(["--active", "1"], "exec /etc/worker")

@@ -115,7 +115,10 @@ std::string control_group_root() {
 bool has_left_unit(pid_t pid) {
     const std::string own = group_of("self");
     const std::string its = group_of(std::to_string(pid));
-    return !its.empty() && own != "/" && !(its + '/').starts_with(own + '/');
+    if (own == "/") {
+        return its.starts_with("/..");  // outside this cgroup namespace
+    }
+    return !its.empty() && !(its + '/').starts_with(own + '/');
 }
 
 Result<ControlGroup> ControlGroup::open(const std::string& path) {
