@@ -14,7 +14,7 @@
 #include <the_compiler_stops_here>  // Otherwise it would add a page of other errors.
 #endif
 
-#define MEMBERD_ABI [[gnu::abi_tag("memberd_0_14")]]
+#define MEMBERD_ABI [[gnu::abi_tag("memberd_0_15")]]
 
 // libstdc++'s debug mode changes the layout of containers, so a program in that mode would crash
 // with a library that isn't. Only a library in that mode defines the function below, whose name is

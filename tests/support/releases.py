@@ -25,6 +25,7 @@ RELEASES = {
     "0.11.0": "7ccc22f5",
     "0.12.0": "1329cf9d",
     "0.13.0": "d5c16ab4",
+    "0.14.0": "624c7601",
 }
 GIT = ["git", "-C", SOURCES, "-c", "safe.directory=*"]
 
