@@ -9,8 +9,8 @@ signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C ends the program without 
 keys = [f"user:{number}" for number in range(30)]
 with memberd.connect() as cluster:
     for change in cluster.changes():  # first the present members, then each change
-        print(change.name, "is", change.kind)
+        print(change.name, "is", change.kind, flush=True)
         for key in keys:
             move = change.move_of(key)
             if move and move.from_:
-                print(f"  {key} moves from {move.from_} to {move.to}")
+                print(f"  {key} moves from {move.from_} to {move.to}", flush=True)
