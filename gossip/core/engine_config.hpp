@@ -54,7 +54,7 @@ struct Attributes {
     std::string trouble = {};
     std::optional<Endpoint> endpoint = {};  // empty: the address stays the same
     std::uint32_t set_weight_milli = 0;
-    std::optional<std::vector<Cordon>> cordons = {};
+    std::vector<Cordon> cordons = {};
     std::optional<bool> takes_keys = {};
     std::optional<KeyringReport> keyring = {};
 };

@@ -1,7 +1,7 @@
 // Tells peers and applications about holds. A hold is an ended service instance that keeps its
 // shard keys for a set time (PROTOCOL.md, "Holds").
 //
-// Each record of a sync carries its member's holds, if they fit. But they enter no digest: 0.13.0
+// Each record of a sync carries its member's holds, if they fit. But they enter no digest: 0.14.0
 // hashes none, and members whose digests differ sync for ever. So while a departed member has
 // holds, each member also repeats them to its subjects (the peers that it probes), which may have
 // missed them.

@@ -36,9 +36,7 @@ std::optional<VersionNumbers> version_numbers(std::string_view version) {
 bool is_too_old(const Update& newcomer) {
     const Metadata metadata = decode_metadata(newcomer.metadata).value_or(Metadata());
     if (metadata.version.empty()) {
-        // Full metadata omits the version. Once it was full, 0.13.0 omits the version for the rest
-        // of its run. So metadata that may have changed, as its incarnation shows, proves nothing.
-        return has_room_for_version(newcomer.metadata) && newcomer.claim.incarnation == 0;
+        return has_room_for_version(newcomer.metadata);  // Full metadata omits the version.
     }
     const std::optional<VersionNumbers> numbers = version_numbers(metadata.version);
     return !numbers || numbers < version_numbers(kOldestAdmittedVersion);

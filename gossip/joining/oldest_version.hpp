@@ -11,7 +11,7 @@
 
 namespace memberd {
 
-inline constexpr std::string_view kOldestAdmittedVersion = "0.13.0";
+inline constexpr std::string_view kOldestAdmittedVersion = "0.14.0";
 
 // True if the update of a join names a version before kOldestAdmittedVersion, or no readable
 // version although an admitted one would have named it.

@@ -126,7 +126,7 @@ void write_metadata(const Metadata& metadata,
                                      : metadata.accepted_keys.empty() ? 1
                                                                       : 2;
     writer.array(kMetadataElements + key_elements + (metadata.trouble.empty() ? 0 : 1) +
-                 (metadata.set_weight_milli == 0 ? 0 : 1) + (metadata.cordons ? 1 : 0) +
+                 (metadata.set_weight_milli == 0 ? 0 : 1) + (metadata.cordons.empty() ? 0 : 1) +
                  (metadata.takes_keys ? 1 : 0) + (metadata.is_program ? 1 : 0) +
                  (metadata.keyring ? 1 : 0) + (metadata.machine_boot == 0 ? 0 : 1) +
                  (version.empty() ? 0 : 1));
@@ -151,8 +151,8 @@ void write_metadata(const Metadata& metadata,
     if (metadata.set_weight_milli != 0) {
         writer.unsigned_integer(metadata.set_weight_milli);
     }
-    if (metadata.cordons) {
-        write_cordons(writer, *metadata.cordons);
+    if (!metadata.cordons.empty()) {
+        write_cordons(writer, metadata.cordons);
     }
     if (metadata.takes_keys) {
         writer.boolean(*metadata.takes_keys);
@@ -262,7 +262,7 @@ std::optional<Metadata> decode_metadata(Bytes bytes) {
                       {},
                       std::string(view.trouble),
                       view.set_weight_milli,
-                      read_cordons(view.cordons),
+                      read_cordons(view.cordons).value_or(std::vector<Cordon>()),
                       view.takes_keys,
                       view.is_program,
                       read_keyring_report(view.keyring),

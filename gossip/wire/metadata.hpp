@@ -33,9 +33,7 @@ struct Metadata {
     std::string trouble = {};  // what is wrong, such as "loses many packets"; usually empty
     // The configured weight, if `weight_milli` differs from it to even out shares of keys; else 0.
     std::uint32_t set_weight_milli = 0;
-    // The cordons that this member announces. Agents and embedded members send the array even if it
-    // is empty: 0.13.0 refuses every cordon while a live member's metadata lacks it.
-    std::optional<std::vector<Cordon>> cordons = {};
+    std::vector<Cordon> cordons = {};  // those that this member announces
     // Whether the member can save a new encryption key. Nothing: it uses no keys.
     std::optional<bool> takes_keys = {};
     // True for an embedded member, whose one process both gossips and runs its services. So if its
@@ -45,7 +43,7 @@ struct Metadata {
     std::optional<KeyringReport> keyring = {};
     // Changes when the member's machine reboots. Its highest bit is set; 0: unknown.
     std::uint64_t machine_boot = 0;
-    // The member's version of memberd, such as "0.13.0", for operators and for the seed that admits
+    // The member's version of memberd, such as "1.2.0", for operators and for the seed that admits
     // it. Empty if the metadata has no room left.
     std::string version = {};
 

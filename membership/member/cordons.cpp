@@ -293,8 +293,7 @@ void Cordons::on_change(const Change& change) {
     if (name == core_.config.name || change.kind == ChangeKind::Services) {
         return;
     }
-    const Metadata metadata = core_.pool.open(change.metadata);
-    const std::vector<Cordon> cordons = metadata.cordons.value_or(std::vector<Cordon>());
+    const std::vector<Cordon> cordons = core_.pool.open(change.metadata).cordons;
     const bool is_alive = change.kind != ChangeKind::Forgotten && !is_gone(change.claim.state);
     if (is_alive && !cordons.empty()) {
         announced_.insert_or_assign(name, cordons);

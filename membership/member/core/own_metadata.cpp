@@ -45,10 +45,9 @@ Attributes wanted_attributes(const AgentConfig& config, const SavedState& saved)
     attributes.weight_milli = corrected_weight(saved.corrections, config.name, weight);
     attributes.set_weight_milli = attributes.weight_milli == weight ? 0 : weight;
     attributes.tags = combined_tags(config.attributes.tags, saved.overrides);
-    attributes.cordons.emplace();
     for (const auto& [cordon, is_announced_here] : saved.cordons) {
         if (is_announced_here) {
-            attributes.cordons->push_back(cordon);
+            attributes.cordons.push_back(cordon);
         }
     }
     if (saved.overrides.maintenance) {

@@ -55,7 +55,6 @@ struct FuzzedMember : private LoopHooks {
         first.config.cluster = "prod";
         first.config.bind = *parse_endpoint("192.0.2.1:7747");
         first.config.attributes.weight_milli = kWeightMilli;
-        first.config.attributes.cordons.emplace();
         first.config.restart_grace = std::chrono::seconds(30);
         first.config.has_service_files = true;
         first.engine = engine_config(first.config);

@@ -8,7 +8,6 @@
 
 #include "gossip/wire/metadata.hpp"
 #include "membership/member/core/cordoned_view.hpp"
-#include "membership/member/core/own_metadata.hpp"
 #include "tests/support/unit/wire_samples.hpp"
 
 namespace memberd {
@@ -41,13 +40,13 @@ TEST(Cordon, IsPartOfTheMetadataOfWhoeverAnnouncesIt) {
 
 TEST(Cordon, ThatIsWrongIsNotAnnounced) {
     Metadata metadata = ash();
-    metadata.cordons->front().reason = "two\nlines";
+    metadata.cordons.front().reason = "two\nlines";
     EXPECT_FALSE(is_valid(metadata));
-    metadata.cordons->front().reason = std::string(kCordonTextBytesMax + 1, 'x');
+    metadata.cordons.front().reason = std::string(kCordonTextBytesMax + 1, 'x');
     EXPECT_FALSE(is_valid(metadata));
-    metadata.cordons->front().reason.pop_back();
+    metadata.cordons.front().reason.pop_back();
     EXPECT_TRUE(is_valid(metadata));
-    metadata.cordons->resize(kCordonCountMax + 1, disk());
+    metadata.cordons.resize(kCordonCountMax + 1, disk());
     EXPECT_FALSE(is_valid(metadata));
 }
 
@@ -92,17 +91,6 @@ TEST(Cordon, TakesKeysAndRequestsFromAMember) {
     EXPECT_EQ(of_web.health, Health::Ready);
     EXPECT_EQ(of_web.services[0].state, ServiceState::Draining);
     EXPECT_EQ(of_web.services[1].weight_milli, 1000U);
-}
-
-// 0.13.0 refuses every cordon while a live member's metadata lacks the array.
-TEST(Cordon, AMemberWithoutAnyAnnouncesAnEmptyArray) {
-    Metadata metadata = ash();
-    set_attributes(metadata, wanted_attributes({}, {}));
-    std::vector<std::uint8_t> bytes;
-
-    encode_metadata(metadata, bytes);
-
-    EXPECT_EQ(decode_metadata(bytes).value().cordons, std::vector<Cordon>());
 }
 
 }  // namespace

@@ -105,8 +105,6 @@ TEST(Metadata, TellsThatItIsAProgram) {
     metadata.is_program = true;
     EXPECT_EQ(encoded(metadata).size(), usual + 1);
     EXPECT_EQ(decode_metadata(encoded(metadata)), metadata);
-    metadata.cordons.emplace();
-    EXPECT_EQ(decode_metadata(encoded(metadata)), metadata);
 }
 
 TEST(Metadata, IsValidUpToEachLimit) {

@@ -14,7 +14,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr const char* kBuiltVersion = "0.14.0+20261224.085308";
+constexpr const char* kBuiltVersion = "0.15.0+20261224.085308";
 
 RigOptions running(std::string version) {
     RigOptions options;
@@ -62,12 +62,12 @@ class OldestVersion : public ::testing::Test {
 };
 
 TEST_F(OldestVersion, IsComparedAsNumbersWithoutASuffix) {
-    for (const char* version : {"0.13.0", "0.13.0+20261224.085308", "0.13.1", "0.14.0", "0.100.0",
+    for (const char* version : {"0.14.0", "0.14.0+20261224.085308", "0.14.1", "0.15.0", "0.100.0",
                                 "1.0.0", "1.2.3.4", "10.0.0-other"}) {
         EXPECT_TRUE(admits(newcomer(version))) << version;
     }
     for (const char* version :
-         {"0.9.0", "0.12.0", "0.12.99", "0.12.0+20261224.085308", "1.0", "1..0", "newest", ""}) {
+         {"0.9.0", "0.13.0", "0.13.99", "0.13.0+20261224.085308", "1.0", "1..0", "newest", ""}) {
         EXPECT_FALSE(admits(newcomer(version))) << version;
     }
 }
@@ -75,15 +75,15 @@ TEST_F(OldestVersion, IsComparedAsNumbersWithoutASuffix) {
 TEST_F(OldestVersion, IsNamedToTheNewcomerAndToTheSeedsOperator) {
     rig.add_many(3);
 
-    ASSERT_FALSE(admits(newcomer("0.12.0")));
+    ASSERT_FALSE(admits(newcomer("0.13.0")));
 
     const Refuse refuse = rig.all_sent<Refuse>().at(0)->body<Refuse>();
     EXPECT_EQ(refuse.code, RefuseCode::TooOld);
-    EXPECT_EQ(refuse.reason, "this version is too old for its cluster: install 0.13.0 or later");
+    EXPECT_EQ(refuse.reason, "this version is too old for its cluster: install 0.14.0 or later");
     const Notice* const notice = rig.noticed(NoticeKind::StrangerRefused);
     ASSERT_NE(notice, nullptr);
     EXPECT_EQ(notice->text,
-              "n1 at 127.0.0.1:8004 asked to join, but runs memberd 0.12.0: install 0.13.0 or "
+              "n1 at 127.0.0.1:8004 asked to join, but runs memberd 0.13.0: install 0.14.0 or "
               "later there");
     rig.run_for(2s);
     EXPECT_FALSE(rig.knows("n1"));
@@ -111,14 +111,11 @@ TEST_F(OldestVersion, NeedNotBeNamedInMetadataThatHasNoRoomForIt) {
     EXPECT_FALSE(admits(unnamed));
 }
 
-// Once its metadata was full, 0.13.0 omits the version for the rest of its run.
-TEST_F(OldestVersion, NeedNotBeNamedInMetadataThatHasChanged) {
+TEST_F(OldestVersion, MustBeNamedAlsoInMetadataThatHasChanged) {
     Peer& unnamed = newcomer("");
-    Peer& named = newcomer("0.12.0");
-    unnamed.incarnation = named.incarnation = 1;
+    unnamed.incarnation = 1;
 
-    EXPECT_TRUE(admits(unnamed));
-    EXPECT_FALSE(admits(named));
+    EXPECT_FALSE(admits(unnamed));
 }
 
 TEST_F(OldestVersion, IsCheckedByASeedWithFullMetadataWhichNamesItsOwnAgainLater) {

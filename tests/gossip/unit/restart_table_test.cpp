@@ -110,12 +110,7 @@ TEST_F(RestartTable, IsRefusedByAnotherMemberOrClusterAndAfterTheGrace) {
         return inherit(rig, table, away);
     };
 
-    EXPECT_EQ(refusal_after(
-                  [](auto& o) {
-                      o.self.cordons.emplace();
-                      o.self.machine_boot = std::uint64_t{1} << 63U;
-                  },
-                  1s),
+    EXPECT_EQ(refusal_after([](auto& o) { o.self.machine_boot = std::uint64_t{1} << 63U; }, 1s),
               "it is from another boot");
     EXPECT_EQ(refusal_after([](auto& o) { o.self.name = "elm"; }, 1s),
               "it is from a member of another name");

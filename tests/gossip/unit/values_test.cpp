@@ -47,7 +47,7 @@ struct Given {
     }
 
     std::vector<Cordon>& cordons(std::size_t least) {
-        auto& all = attributes.cordons ? *attributes.cordons : attributes.cordons.emplace();
+        auto& all = attributes.cordons;
         all.resize(std::max(all.size(), least), {"m", "", number<std::uint64_t>(0, INT64_MAX),
                                                  number(0U, kU32Max), false, "", ""});
         return all;
