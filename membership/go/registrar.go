@@ -21,20 +21,19 @@ const addressesMax = 8 // The agent ignores more.
 
 // An offer is the request "serve". "set" and "stop" read the fields that they need from it.
 type offer struct {
-	Op              string            `json:"op"`
-	Service         string            `json:"service"`
-	Number          int               `json:"number,omitempty"`
-	Port            int               `json:"port"`
-	Weight          float64           `json:"weight"`
-	Hold            float64           `json:"hold"` // seconds
-	Tags            map[string]string `json:"tags,omitempty"`
-	Check           string            `json:"check,omitempty"`
-	Listens         []string          `json:"listens,omitempty"`
-	Addresses       []string          `json:"addresses,omitempty"`
-	State           Health            `json:"state"`
-	Reason          string            `json:"reason"`
-	StrictReadiness bool              `json:"strict_readiness"`
-	OnlyIfKnown     bool              `json:"only_if_known,omitempty"`
+	Op          string            `json:"op"`
+	Service     string            `json:"service"`
+	Number      int               `json:"number,omitempty"`
+	Port        int               `json:"port"`
+	Weight      float64           `json:"weight"`
+	Hold        float64           `json:"hold"` // seconds
+	Tags        map[string]string `json:"tags,omitempty"`
+	Check       string            `json:"check,omitempty"`
+	Listens     []string          `json:"listens,omitempty"`
+	Addresses   []string          `json:"addresses,omitempty"`
+	State       Health            `json:"state"`
+	Reason      string            `json:"reason"`
+	OnlyIfKnown bool              `json:"only_if_known,omitempty"`
 
 	tagsRefusal chan error // leads to the call of SetTags that has given the Tags; has room for one error
 }

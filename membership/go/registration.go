@@ -126,7 +126,7 @@ func newOffer(service string, port int, options ServeOptions) (offer, error) {
 	}
 	o := offer{
 		Service: service, Port: port, Tags: maps.Clone(options.Tags), Hold: options.Hold.Seconds(),
-		Check: options.Check, Listens: slices.Clone(options.Listens), State: Ready, StrictReadiness: true,
+		Check: options.Check, Listens: slices.Clone(options.Listens), State: Ready,
 	}
 	if !options.ZeroWeight {
 		o.Weight = cmp.Or(options.Weight, 1)

@@ -30,7 +30,7 @@ def main(runtime_dir: str, service: str, hold_s: str, tags: str) -> None:
         with socket.socket(socket.AF_UNIX) as link:
             try:
                 link.connect(f"{runtime_dir}/services.sock")
-                reply = ask(op="serve", hold=int(hold_s), tags=json.loads(tags), strict_readiness=True)
+                reply = ask(op="serve", hold=int(hold_s), tags=json.loads(tags))
                 instance["number"] = json.loads(reply)["number"]
                 link.recv(1)
             except (OSError, ValueError, KeyError):

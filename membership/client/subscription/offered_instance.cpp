@@ -71,7 +71,6 @@ Document OfferedInstance::serve() {
     asked_.until.reset();  // `serve` has no time limit, so `set` follows.
     Document line = offer_document(asked_);
     line["op"] = "serve";
-    line["strict_readiness"] = true;
     if (number == 0) {
         line.erase("number");
     }

@@ -234,7 +234,7 @@ class Share {
     static void register(String dir, Runnable recovered, int port) throws IOException {
         try (var connection = new Connection(dir + "/services.sock")) {
             registration = connection;
-            connection.sendLine(Map.of("op", "serve", "service", service, "port", port, "number", me.path("number").asInt(), "strict_readiness", true));
+            connection.sendLine(Map.of("op", "serve", "service", service, "port", port, "number", me.path("number").asInt()));
             var replies = new BufferedReader(new InputStreamReader(connection.input, UTF_8));
             for (String line = connection.within5s(replies::readLine); line != null; line = replies.readLine()) {
                 JsonNode reply = JSON.readTree(line);

@@ -137,7 +137,7 @@ function report() {
 async function register(connect, recovered) {
   registration = await connect('services.sock');
   if (isStopping) return;
-  registration.write(JSON.stringify({op: 'serve', service, port: server.address().port, number: me.number, strict_readiness: true}) + '\n');
+  registration.write(JSON.stringify({op: 'serve', service, port: server.address().port, number: me.number}) + '\n');
   registration.setTimeout(5000, () => registration.destroy(new Error('the agent has been silent for 5 s')));
   for await (const line of readline.createInterface({input: registration})) {
     const reply = JSON.parse(line);

@@ -196,7 +196,7 @@ fn request(mut socket: &UnixStream, op: &str, service: &str, more: &str) -> Resu
 fn register(dir: &str, reason: &mut String, service: &str, port: u16) -> Result<()> {
     let socket = connect(dir, "services.sock")?;
     *REGISTRATION.lock().unwrap() = Some(socket.try_clone()?);
-    request(&socket, "serve", service, &format!(",\"port\":{port},\"strict_readiness\":true"))?;
+    request(&socket, "serve", service, &format!(",\"port\":{port}"))?;
     for reply in BufReader::new(&socket).lines() {
         let reply = reply?;
         if let Some(text) = json_text(&reply, "error").or(json_text(&reply, "problem")) {

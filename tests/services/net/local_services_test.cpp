@@ -369,7 +369,7 @@ TEST(LocalServices, ADrainSurvivesChecksAndARestartOfTheAgent) {
     EXPECT_EQ(changes.back().state, ServiceState::Unhealthy);
 }
 
-// 0.13.0 requires `state`, and takes a drain and its end from `by_program` and `by_operator`.
+// 0.14.0 requires `state`, and takes a drain and its end from `by_program` and `by_operator`.
 TEST(LocalServices, ASavedInstanceHasWhatTheLastReleaseReadsAfterADowngrade) {
     const TemporaryDirectory directory;
     const std::string path = directory.path() + "/services.sock";
@@ -383,7 +383,6 @@ TEST(LocalServices, ASavedInstanceHasWhatTheLastReleaseReadsAfterADowngrade) {
     EXPECT_EQ(saved.at("state"), "ready");
     EXPECT_EQ(saved.at("by_program").at("draining").at("ends"), Duration(5s).count());
     EXPECT_EQ(saved.at("by_operator"), Document::object());
-    EXPECT_EQ(saved.at("strict_readiness"), true);
 }
 
 TEST(LocalServices, ADrainThatAnAgentOf010HasSavedGoesOn) {

@@ -37,7 +37,7 @@ TEST(OfferedInstance, IsServedOnceAndThenOnlyItsStateIsTold) {
     rig.instance.tags = {{"version", "7"}};
     EXPECT_EQ(rig.told(),
               nlohmann::json::parse(R"({"op":"serve","service":"web","port":8080,"weight":1.0,
-        "hold":0.0,"tags":{"version":"7"},"state":"ready","reason":"","strict_readiness":true})"));
+        "hold":0.0,"tags":{"version":"7"},"state":"ready","reason":""})"));
     ASSERT_TRUE(rig.instance.take(R"({"ok":true,"number":3})"));
     EXPECT_EQ(rig.told(), nlohmann::json());
 

@@ -135,8 +135,6 @@ Document RegisteredService::saved(const Moment& now, const std::string& member_n
     entry["by_operator"] = status.by_operator.saved(now);
     entry["for_other"] = is_for_other;
     entry["from_file"] = is_from_file;
-    // Without this, 0.13.0 would show a starting instance as ready after a downgrade.
-    entry["strict_readiness"] = true;
     entry["check"] = status.check.wanted;
     entry["check_problem"] = status.check.problem.value_or(status.reported);
     entry["has_lost_keys"] = status.key_loss.has_lost_keys;

@@ -94,7 +94,7 @@ bool is_applied(const Document& request, std::string_view key, const Document& v
     if (is_among({"for", "reason"})) {
         return is_given(request, "state");
     }
-    // Readiness is always strict. Clients still ask for that, because an agent of 0.13.0 needs it.
+    // Readiness is always strict. The libraries and examples of 0.14.0 still ask for that.
     if (key == "strict_readiness") {
         return op == "serve" && value == true;
     }
