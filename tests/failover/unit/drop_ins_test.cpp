@@ -1,10 +1,7 @@
 // The drop-ins that keep systemd from starting a failover unit on a standby.
 #include "membership/addons/failover/units/drop_ins.hpp"
 
-#include <filesystem>
-#include <fstream>
 #include <string>
-#include <unistd.h>
 #include <utility>
 #include <vector>
 
@@ -73,34 +70,16 @@ TEST(DropIns, GuardTheAutomaticRestartsOfAUnitThatSeesTheMachinesFiles) {
     EXPECT_FALSE(is_guarded("always", false, true));
 }
 
-TEST(DropIns, BarAHotStandbysDiskUnlessTheLastReleaseRunsIt) {
-    const std::string folder = testing::TempDir() + "drop-ins-" + std::to_string(::getpid());
+TEST(DropIns, BarAHotStandbysDiskUntilItIsClaimed) {
     const std::vector<std::string> units = {"srv-data.mount", "db.service"};
     services::ServiceFile file = file_of("db.toml", units);
-    const DropIns cold = drop_ins_of({file}, known(units), folder);
     file.policy.is_hot = true;
-    const DropIns hot = drop_ins_of({file}, known(units), folder);
-    const auto write = [](const DropIns& all) {
-        for (const auto& [path, text] : all.texts) {
-            std::filesystem::create_directories(std::filesystem::path(path).parent_path());
-            std::ofstream(path) << text;
-        }
-    };
 
-    const std::string disk = folder + "/srv-data.mount.d/memberd.conf";
-    const std::string& text = hot.texts.at(disk);
+    const DropIns hot = drop_ins_of({file}, known(units), "/units");
 
-    EXPECT_THAT(text,
+    EXPECT_THAT(hot.texts.at("/units/srv-data.mount.d/memberd.conf"),
                 HasSubstr("\nConditionPathExists=/run/memberd-here/db~cleared\n"
                           "ConditionPathExists=!/run/memberd-here/db~unclaimed/srv-data.mount\n"));
-    EXPECT_THAT(find_carried_over(hot), IsEmpty());
-    write(cold);
-    EXPECT_THAT(find_carried_over(hot), IsEmpty());
-    write(hot);
-    EXPECT_THAT(find_carried_over(hot), IsEmpty());
-    std::ofstream(disk) << text.substr(0, text.find("ConditionPathExists="));
-    EXPECT_THAT(find_carried_over(hot), ElementsAre("/run/memberd-here/db~cleared"));
-    std::filesystem::remove_all(folder);
 }
 
 TEST(DropIns, StartAHotStandbyOnlyOnTheMountsThatPrecedeIt) {

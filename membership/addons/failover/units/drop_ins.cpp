@@ -211,16 +211,6 @@ bool write_texts(const std::map<std::string, std::string>& texts, Status& result
     return has_changed;
 }
 
-bool write_drop_ins(const DropIns& wanted, Status& result) {
-    for (const std::string& file : find_carried_over(wanted)) {
-        std::error_code ignored;
-        fs::create_directories(fs::path(file).parent_path(), ignored);
-        const Status written = replace_file(file, "");
-        result = result ? written : result;
-    }
-    return write_texts(wanted.texts, result);
-}
-
 // Runs systemctl. After a call without an answer, later ones fail at once: the agent's start and
 // reload wait for them all.
 class Systemctl {
@@ -410,9 +400,6 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
                                           mount_guard(unit_state, file.policy.units, unit)
                                     : restart_guard(name, unit_state, unit)) +
                 (file.policy.prepare_move.empty() ? "" : term_guards(name, unit));
-            if (file.policy.is_hot && is_disk_unit(unit)) {
-                result.hot_disks[drop_in_path(folder, unit)] = cleared_file(permission_of(name));
-            }
         }
         // Even a service without units gets a drop-in, on its target: apply() finds services by
         // them.
@@ -421,18 +408,6 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
                 "{}{}.toml says `active`.\n[Unit]\nPartOf={}\n", kMark, name, fmt::join(ids, " "));
         }
         result.names.push_back(name);
-    }
-    return result;
-}
-
-std::set<std::string> find_carried_over(const DropIns& wanted) {
-    std::set<std::string> result;
-    for (const auto& [path, cleared] : wanted.hot_disks) {
-        const std::string text = text_of_file(path);
-        if (text.starts_with(kMark) && !text.contains("ConditionPathExists=") &&
-            wanted.texts.contains(path)) {
-            result.insert(cleared);
-        }
     }
     return result;
 }
@@ -465,7 +440,7 @@ Status apply(const std::string& files,
         wanted.unsure.insert(fs::path(name).stem().string());
     }
     bool has_changed = answer && remove_obsolete(wanted, files, folder, say, systemctl, result);
-    has_changed = write_drop_ins(wanted, result) || has_changed;
+    has_changed = write_texts(wanted.texts, result) || has_changed;
     if (has_changed || ::access(kReloadDue, F_OK) == 0) {
         keep(systemctl.reload());
     }
@@ -480,7 +455,7 @@ Status apply_to_new_parts(const services::ServiceFile& file,
                           const UnitState& unit_state,
                           const std::string& folder) {
     Status result;
-    if (write_drop_ins(drop_ins_of({file}, unit_state, folder), result)) {
+    if (write_texts(drop_ins_of({file}, unit_state, folder).texts, result)) {
         const Status reloaded = Systemctl().reload();
         result = result ? reloaded : result;
     }

@@ -41,16 +41,11 @@ std::string find_other_owner(const std::string& name,
                              const std::string& folder);
 
 struct DropIns {
-    std::map<std::string, std::string> texts;      // by path
-    std::vector<std::string> names;                // whose memberd-unit@NAME must run
-    std::set<std::string> unsure;                  // whose drop-ins must stay as they are
-    std::vector<std::string> problems;             // sentences without a full stop
-    std::map<std::string, std::string> hot_disks;  // cleared_file(), by the path of a disk's text
+    std::map<std::string, std::string> texts;  // by path
+    std::vector<std::string> names;            // whose memberd-unit@NAME must run
+    std::set<std::string> unsure;              // whose drop-ins must stay as they are
+    std::vector<std::string> problems;         // sentences without a full stop
 };
-
-// The cleared_file() of each service whose hot disk still has the drop-in of 0.13.0. Its supervisor
-// may be of that release too, and would never make the file. So the disk is cleared until a reboot.
-std::set<std::string> find_carried_over(const DropIns& wanted);
 
 // `folder` is normally kSystemdFolder. `unit_state` must cover all units that `files` name.
 DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
