@@ -3,8 +3,8 @@
 //
 //     new_lock_model    # exit code 1 if two run at once, or if one of the rules isn't needed
 //
-// The times come from the product's store_age.hpp. The other holder knows none of these rules, like
-// one of 0.13.0. Time passes in ticks, between which anything may happen, or nothing.
+// The times come from the product's store_age.hpp. The other holder follows none of these rules.
+// Time passes in ticks, between which anything may happen, or nothing.
 #include <algorithm>
 #include <array>
 #include <chrono>

@@ -11,7 +11,7 @@ const (
 	reasonOther               // only for people to read
 )
 
-// Agents of 0.13.0 send these words: never change them.
+// Agents of 0.14.0 send these words: never change them.
 var reasonPrefixes = [reasonOther]string{
 	reasonStarting: "it is starting",
 }

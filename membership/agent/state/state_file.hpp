@@ -5,7 +5,7 @@
 // starts without it, and finds the cluster through its seeds.
 //
 // The maintenance, the directory's id, weight corrections, cordons, the member's own addresses,
-// lost members and excused seeds are in files of their own, because 0.13.0 reads them there after a
+// lost members and excused seeds are in files of their own, because 0.14.0 reads them there after a
 // downgrade, and refuses a state file with unknown lines.
 //
 // Use from one thread at a time. load() and save() block on the disk.

@@ -274,7 +274,7 @@ bool Agreements::is_superseded_by(const SessionState& session,
 void Agreements::restart() {
     // Without replicas, a new session inherits the old one's support (the rank of its history), so
     // that a discard lowers no rank. Instances compare their supports, so all must count alike,
-    // and 0.13.0 counts this way.
+    // and 0.14.0 counts this way.
     const std::uint32_t inherited = config_.copies == 1 ? support_ : 0;
     *this = Agreements(config_);
     inherited_support_ = inherited;

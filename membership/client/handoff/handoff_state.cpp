@@ -18,8 +18,8 @@ constexpr std::array<std::uint32_t, 5> kWireStepOf{0, 1, 2, 2, 3};
 constexpr std::array kStepOfWire{Step::Draining, Step::Flushed, Step::Fetched, Step::Evicted};
 
 // A report has two marks: the lowest byte of its session id, and the last decimal digit of its time
-// limit. Without them, a peer of 0.13.0 silently stops using pins and ordered writes. To this
-// library, such a report has `copies` 0, which conflicts with any configuration.
+// limit. They show that the instance follows the extended protocol. To this library and to that of
+// 0.14.0, a report without them has `copies` 0, which conflicts with any configuration.
 constexpr std::uint32_t kSessionMark = 0xa4;
 constexpr std::uint32_t kPlainDigit = 3;
 constexpr std::uint32_t kConfirmedDigit = 7;

@@ -1,7 +1,7 @@
 // What an instance publishes to its peers, and how that is encoded: LOCAL_API.md section 9.
 //
 // Agents gossip the six numbers of KeyReport. These have no field for `copies`, Step::Confirmed or
-// pins, which travel in the last two digits of the time limit, and in a tag. Instances of 0.13.0
+// pins, which travel in the last two digits of the time limit, and in a tag. Instances of 0.14.0
 // read this encoding too.
 #pragma once
 

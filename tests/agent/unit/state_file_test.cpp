@@ -146,7 +146,7 @@ TEST(StateFile, TextsOfEachSizeAndExtremeNumbersAreLoaded) {
     }
 }
 
-// After a downgrade, 0.13.0 would refuse a state file with lines that it doesn't know.
+// After a downgrade, 0.14.0 would refuse a state file with lines that it doesn't know.
 TEST(StateFile, AMaintenanceIsSavedBesideTheState) {
     FakeDisk disk;
     StateFile file("/data", saved_files_on(disk));

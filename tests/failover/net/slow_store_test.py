@@ -90,7 +90,7 @@ class SlowStore(LeaseCluster):
                 self.assertTrue(lease.is_held())
 
     def test_a_program_that_stops_waiting_records_no_job(self):
-        """The libraries of 0.13.0 say "done" whenever they release a job, also if Ctrl-C has ended their wait."""
+        """A user's own client may say "done" whenever it releases a job, also if Ctrl-C has ended its wait."""
         self.etcd.write_takes_s = 0.6
         command = self.ash.ctl_command("lock", "db", "--report", "--once", "1h")
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as helper:

@@ -436,7 +436,7 @@ class Turns(unittest.TestCase):
         active.run("systemctl", "start", UNIT)
         self.assertEqual(active.run("systemctl", "is-active", UNIT)[1].strip(), "inactive")
 
-        active.must("sh", f"{scripts}/postinst", "configure", "0.13.0")  # The package is back.
+        active.must("sh", f"{scripts}/postinst", "configure", "0.14.0")  # The package is back.
         active.must("systemctl", "start", "memberd")
         self.expect_standby(active, other)
         other.must("memberctl", "move", "cache", "--to", active.name)

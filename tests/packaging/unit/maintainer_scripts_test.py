@@ -113,7 +113,7 @@ class MaintainerScripts(unittest.TestCase):
 
     def test_the_way_back_to_the_last_release_stops_nothing_and_keeps_the_settings(self):
         said = self.run_scripts("""./postinst configure; cp /etc/memberd/memberd.toml /tmp/before; : >/tmp/calls
-            ./prerm upgrade 0.13.0; ./postrm upgrade 0.13.0; cmp /etc/memberd/memberd.toml /tmp/before
+            ./prerm upgrade 0.14.0; ./postrm upgrade 0.14.0; cmp /etc/memberd/memberd.toml /tmp/before
             echo calls:; cat /tmp/calls""")
         self.assertNotRegex(said.partition("calls:")[2], "stop|mask")
 

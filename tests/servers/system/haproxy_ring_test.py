@@ -30,7 +30,7 @@ MEMBERD, MEMBERCTL = sys.argv.pop(1), sys.argv.pop(1)
 KEYS = [*(f"user:{number}" for number in range(150)), "schlüssel", "a b&c=d/e+f", "k" * 300]
 LIMIT_S = 90
 EXAMPLE = runpy.run_path(str(SOURCES / "cli/packaging/examples/haproxy-ring"))
-# The lookup in SERVICES.md of 0.13.0.
+# The lookup for a map without --tree.
 BY_RANGES = """\
     http-request set-var(txn.hash) url_param(key),url_dec(1),xxh3(7882826992158139394),div(2),add(4611686018427387904)
     http-request set-var(txn.owner) var(txn.hash),map_int(/etc/haproxy/web.map)

@@ -129,7 +129,7 @@ TEST(Hangs, AStartingInstanceIsNoProofThatTheOthersAreDeadlocked) {
     EXPECT_EQ(web.after(2 * kDecisionsToDeadlock), "-rk");
 
     web.foreign = web.all[2].shown({});
-    web.foreign->state = ServiceState::Ready;  // An agent of 0.13.0 may announce it so.
+    web.foreign->state = ServiceState::Ready;  // as if it listened on no port
     EXPECT_EQ(web.after(2 * kDecisionsToDeadlock), "-rk");
 }
 

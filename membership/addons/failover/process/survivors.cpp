@@ -135,7 +135,7 @@ std::string own_machine() {
 }
 
 // The machine's id is written as a process with an impossible pid, which counts as one that has
-// ended. Stuck records store this form, and 0.13.0 reads it.
+// ended. Stuck records store this form, and 0.14.0 reads it.
 constexpr std::string_view kMachine = "2147483647.";
 
 }  // namespace

@@ -3,10 +3,10 @@
 //     job      "done 1766423000"
 //     failed   "1766423000 1766495000 1766423012 ash exit code 3"
 //
-// The record `job` says `done` all the same, so that 0.13.0 doesn't repeat the job either. One
-// transaction writes both. The failure counts until `job` is written again, by any version, so no
-// writer has to remove it. A watch reports a transaction's keys in their order, so a candidate
-// knows the failure before it knows that the job has ended.
+// The record `job` says `done` all the same, so the job isn't due again, and only `failed` tells
+// the two ends apart. One transaction writes both. The failure counts until `job` is written again,
+// so no writer has to remove it. A watch reports a transaction's keys in their order, so a
+// candidate knows the failure before it knows that the job has ended.
 #pragma once
 
 #include <cstdint>

@@ -54,7 +54,7 @@ bool may_lose_requests(const std::vector<Sibling>& siblings, const Hang& hang) {
 bool is_deadlocked(Instant now, const std::vector<Sibling>& siblings, const Hang& hang) {
     const auto answers = [](const Sibling& one) {
         const ServiceInstance& other = *one.instance;
-        // An agent of 0.13.0 may announce a starting instance as ready.
+        // A starting instance that listens on no port is ready while no other instance is.
         return other.state == ServiceState::Ready && !is_ready_despite_timeout(other) &&
                reason_code(ReasonField::Instance, other.reason) != ReasonCode::Starting;
     };

@@ -149,7 +149,7 @@ Document LocalServices::serve(Instant now,
     reply["service"] = known->offered.service;
     reply["number"] = known->offered.number;
     reply["name"] = instance_name(table_.member(), known->offered);
-    // Without these two keys, the libraries of 0.13.0 report that the agent lacks the feature.
+    // LOCAL_API.md promises these two keys to users' own clients.
     if (!known->status.check.wanted.empty()) {
         reply["check"] = known->status.check.wanted;
     }

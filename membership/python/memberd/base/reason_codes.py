@@ -6,7 +6,7 @@ import enum
 
 
 class ReasonCode(enum.Enum):
-    """Each value is the beginning of the text. Agents of 0.13.0 send these words: never change them."""
+    """Each value is the beginning of the text. Agents of 0.14.0 send these words: never change them."""
 
     STARTING = "it is starting"
     PORT_CLOSED = "nothing listens"

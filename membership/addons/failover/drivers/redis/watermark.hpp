@@ -15,7 +15,7 @@
 // peer that has kept running and has reached the watermark.
 //
 // The file has one line for Redis, one for each peer, and last `history=ID origin=NUMBER`. Files up
-// to 0.13.0 lack that line, and that release stops reading at it.
+// to 0.13.0 lack that line.
 #pragma once
 
 #include <cstdint>
