@@ -37,7 +37,6 @@ PROGRAMS = [
     ("subscribe.py", "", "ash is alive"),
 ]
 GO_ON = {"deaths.py", "follow.py", "subscribe.py", "workers"}  # These don't end by themselves.
-REMOVED = "info.detection", "info.transport.fd_guard_trips"  # No document of the release shows these keys.
 
 
 def check_programs(folder, runtime_dir, port):
@@ -109,7 +108,7 @@ def check_control(runtime_dir):
         before, now = msgpack.unpackb(bytes.fromhex(saved["reply"])), msgpack.unpackb(control.recv())
         if (before[2], now[2]) != ("error", "ok"):  # What was unknown then may work now.
             expect(now[2] == before[2], f"{saved['op']} is answered with {before[2]}, not with {now}")
-            lacking = [place for place in missing(before[3], now[3], saved["op"]) if not place.endswith(REMOVED)]
+            lacking = missing(before[3], now[3], saved["op"])
             expect(not lacking, f"the answer has all that the release said; missing: {lacking}")
 
 

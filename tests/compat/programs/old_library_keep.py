@@ -1,7 +1,6 @@
 """Keeps 100 counters by key, in the folder that is its argument. For each line of input, adds 1 to those that it owns,
 and prints them."""
 
-import inspect
 import json
 import pathlib
 import sys
@@ -22,8 +21,7 @@ def forget(keys):
 
 
 cluster = memberd.connect()
-upgrade_step = {"may_lose_writes": True} if "may_lose_writes" in inspect.signature(cluster.keep).parameters else {}
-me = cluster.keep("counters", 0, give=give, forget=forget, **upgrade_step)
+me = cluster.keep("counters", 0, give=give, forget=forget, may_lose_writes=True)
 for _ in sys.stdin:
     counted = {}
     for key in map(str, range(100)):

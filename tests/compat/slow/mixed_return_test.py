@@ -27,7 +27,7 @@ enter_own_world()
 
 NEW = pathlib.Path(sys.argv.pop(1)).resolve()
 # By the size of a side: a sole survivor shows a death after about 13 s, and two members after about 3.5 s.
-# Two members of this version show the death of a paused process after about 6.5 s.
+# Two members show the death of a paused process after about 6.5 s.
 LENGTHS_S = {1: [2, 5, *(half / 2 for half in range(20, 30)), 20], 2: [*(half / 2 for half in range(4, 16)), 20]}
 DROPPING_HOOKS = {"pause": [], "partition": ["input", "output"], "one-way cut": ["input"]}
 REST_S = 8  # A death's evidence may arrive after the outage has ended.

@@ -94,6 +94,7 @@ class Upgrade:
 
         self.assertEqual(self.holders(), holders, self.history())
         self.expect_same_runs(runs)
+        until(lambda: self.oak.run("memberctl")[0] == 0, self.status, 60)
 
     def expect_same_runs(self, runs):
         self.assertEqual(self.runs(), runs)
@@ -113,14 +114,16 @@ class ChosenByMemberd(Upgrade, unittest.TestCase):
         words = {**cls.words("cold"), "db:5432": "cold", "/usr/bin/db": "sleep infinity"}
         cold = blocks("Fail over a command", words, cls.docs)[1]
         words = {"db:5432": f"hot --vip {NETWORK}.94/24@host0", "./promote": "true", "./demote": "true"}
-        hot = blocks("Hot standby", {**words, "/usr/bin/db": "sleep infinity"}, cls.docs)[0]
-        words = {**cls.words("cache"), "redis:6379": "cache:6380", "redis-server": "redis-server --port 6380"}
-        cache = blocks("Redis under memberctl run", words, cls.docs)[0]
+        hot = blocks("Hot standby", {**words, "./is-in-sync": "true", "/usr/bin/db": "sleep infinity"}, cls.docs)[0]
+        words = {**cls.words("cache"), "redis:6379": "cache:6380", "./redis.conf": "./redis.conf --port 6380"}
+        words["redis.password"] = "cache.password"
+        passwords, cache = blocks("Redis under memberctl run", words, cls.docs)
         for machine in pair:
             attach(cls, machine, "db", "db", "128M")
             (machine.root / "etc/systemd/system/cold.service").write_text(cold)
             for name, command in ("hot", hot), ("cache", cache):
                 (machine.root / f"etc/systemd/system/{name}.service").write_text(f"[Service]\nExecStart={command}")
+            machine.must("sh", "-ec", f"cd /\n{passwords}")
             (machine.root / "srv/health").touch()
             machine.must("systemd-run", "python3", "-m", "http.server", "--directory", "/srv", "81")
             machine.must("systemctl", "start", "cold", "hot", "cache", *(["nginx"] if machine is cls.ash else []))
@@ -135,10 +138,6 @@ class ChosenByMemberd(Upgrade, unittest.TestCase):
         for index, service in enumerate(("web", "cold", "hot", "db", "db", "redis", "cache")):
             name = holders[service][0]
             self.assertEqual(now[name].split("\n\n")[index], runs[name].split("\n\n")[index])
-
-    def step_the_status_names_the_lines_to_add(self):
-        for words in 'add fence = "COMMAND"', "Add standby_check":
-            until(lambda words=words: words in self.status(), self.status, 30)
 
 
 class ChosenByOthers(Upgrade, unittest.TestCase):

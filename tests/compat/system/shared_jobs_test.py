@@ -3,6 +3,7 @@
 shared_jobs_test.py MEMBERCTL
 """
 
+import re
 import time
 
 from tests.compat.system.release_build import build_release
@@ -35,13 +36,25 @@ class SharedJobs(StoreCase):
             self.assertEqual(self.work([OLD, NEW], "nightly", "--once", "1h"), ([0, 0], night))
 
     def test_neither_repeats_a_failed_job_and_either_ends_the_failure(self):
-        job = "mail", "--once", "1h"
-        self.free_slot("mail")
-        self.assertEqual(self.work([NEW], *job, code=3), ([3], 1))
-        self.assertEqual(self.work([OLD, NEW], *job), ([0, 125], 1))
-        self.assertEqual(self.run_to_end("lock", "mail", "--retry")[0], 0)
-        self.assertEqual(self.work([OLD], *job), ([0], 2))
-        self.assertEqual(self.work([OLD, NEW], *job), ([0, 0], 2))
+        for name, first, second in ("old-fails", OLD, NEW), ("new-fails", NEW, OLD):
+            job = name, "--once", "1h"
+            self.free_slot(name)
+            self.assertEqual(self.work([first], *job, code=3), ([3], 1))
+            self.assertEqual(self.work([OLD, NEW], *job), ([125, 125], 1))
+            self.assertEqual(self.start("lock", name, "--retry", program=(second,)).wait(LIMIT_S), 0)
+            self.assertEqual(self.work([first], *job), ([0], 2))
+            self.assertEqual(self.work([OLD, NEW], *job), ([0, 0], 2))
+
+    def test_both_end_the_name_of_a_run_alike(self):
+        """`memberctl units end` of either version computes the run of a killed supervisor, to release its lease."""
+
+        def end_of_run(name, program):
+            self.free_slot(name)
+            self.start("lock", name, "--", "sleep", "60", program=(program,))
+            key = f"memberd/failover/{name}/slot/000"
+            return wait_until(lambda: re.search(r"@\S+", self.etcd.text(key)), "the lock is held")[0]
+
+        self.assertEqual(end_of_run("new-run", NEW), end_of_run("old-run", OLD))
 
     def test_each_finishes_a_job_in_which_the_other_was_stopped(self):
         for name, first, second in ("old-first", OLD, NEW), ("new-first", NEW, OLD):

@@ -53,8 +53,7 @@ def append(key, value):
 
 
 with memberd.connect(sys.argv[1], 60) as cluster:
-    risk = {"may_lose_writes": True} if hasattr(cluster, "forget") else {}  # The last release has neither.
-    kept = cluster.keep("kept", 0, give=give, forget=forget, **risk)
+    kept = cluster.keep("kept", 0, give=give, forget=forget, may_lose_writes=True)
     lists = cluster.shard("lists", 0, database=f"sqlite:///{folder}/lists.db", default=list[str])
     threading.Thread(target=follow_rings, daemon=True).start()
     for name, *arguments in map(json.loads, sys.stdin):

@@ -1,7 +1,7 @@
 """keep() with two copies loses no acknowledged write in seeded random schedules of real processes. Needs root and nft.
 
     keep_schedules_test.py PROGRAMS [--seeds 200] [--first 1] [--jobs 12] [--stretch 1] [--logs FOLDER]
-    keep_schedules_test.py PROGRAMS --released   the last release must lose a write, which shows that the test can fail
+    keep_schedules_test.py PROGRAMS --released   0.13.0 must lose a write, which shows that the test can fail
     keep_schedules_test.py PROGRAMS --rolling    a rolling update from the last release, and back, loses nothing
 
 A schedule has 2 to 5 machines, with programs in C++ and Python. Each of its rounds is a series of faults, a heal, and a
@@ -21,7 +21,7 @@ import threading
 import time
 import traceback
 
-from tests.compat.system.release_build import build_release
+from tests.compat.system.release_build import RELEASE, build_release
 from tests.sharding.system.list_cluster import Cluster, Loss, Network, Outage, Version
 from tests.support import LIBRARY
 from tests.support.commands import expect
@@ -29,6 +29,7 @@ from tests.support.machines import enter_own_world
 from tests.support.safety import expect_safe
 
 ROUNDS = 2
+LOSING_RELEASE = "0.13.0"
 VERDICTS = {"partitions that drop": "drop", "partitions that reject": "reject with tcp reset"}
 # A long run without one of these has shown too little.
 EXPECTED = (*VERDICTS, "starts apart", "joins", "kills", "stops", "agent kills", "freezes", "writes in a partition")
@@ -247,18 +248,20 @@ def main():
     options = parser.parse_args()
     released = None
     if options.released or options.rolling:
-        root = build_release().parents[1]
-        released = Version(root / "build/release/bin", root / "membership/python", is_release=True)
+        root = build_release(LOSING_RELEASE if options.released else RELEASE).parents[1]
+        released = Version(
+            root / "build/release/bin", root / "membership/python", has_cpp_store=False, misses_signals=options.released
+        )
     enter_own_world()
     with tempfile.TemporaryDirectory(prefix="memberd-lists-", dir="/dev/shm") as name:
         folder = pathlib.Path(name)
-        today = Version(options.programs, LIBRARY, is_release=False).compiled_in(folder / "today")
+        today = Version(options.programs, LIBRARY).compiled_in(folder / "today")
         counts, failures = run_seeds(options, folder, today, released and released.compiled_in(folder / "released"))
     for event, count in sorted(counts.items()):
         print(f"{count:8} {event}")
     losses = sorted(seed for seed, error in failures.items() if isinstance(error, Loss))
     if options.released:
-        return expect(losses, "the last release loses a write in one of these schedules")
+        return expect(losses, f"{LOSING_RELEASE} loses a write in one of these schedules")
     expect_safe(not losses, f"no acknowledged write is lost, unlike with the seeds {losses}")
     expect(not failures, f"all keys are served again, unlike with the seeds {sorted(failures)}")
     ran = sum(count for event, count in counts.items() if event.startswith("schedules on"))

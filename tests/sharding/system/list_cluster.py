@@ -45,7 +45,8 @@ class Outage(Exception):
 class Version:
     programs: pathlib.Path
     library: pathlib.Path
-    is_release: bool  # It has no list_store in C++, and its Python library misses a SIGTERM that another thread takes.
+    has_cpp_store: bool = True
+    misses_signals: bool = False  # The Python library of 0.13.0 misses a SIGTERM that another thread takes.
 
     def compiled_in(self, folder):
         """With a copy of the library, because each start would otherwise compile that again."""
@@ -176,11 +177,11 @@ class Cluster:
         )
 
     def start_program(self, machine, in_cpp):
-        machine.id, in_cpp = f"{machine}.{next(self.numbers)}", in_cpp and not machine.version.is_release
+        machine.id, in_cpp = f"{machine}.{next(self.numbers)}", in_cpp and machine.version.has_cpp_store
         command = [machine.version.programs / "list_store"] if in_cpp else [sys.executable, PYTHON_STORE]
         poll(lambda: self.has_agent_started(machine), STOP_S, 0.05)
         machine.program = machine.spawn(f"{machine.id}.log", *command, machine.id, machine.address, PORT)
-        machine.may_miss_signal = machine.version.is_release
+        machine.may_miss_signal = machine.version.misses_signals
         self.note(f"starts in {'C++' if in_cpp else 'Python'}", machine.id)
 
     def has_agent_started(self, machine):
