@@ -39,7 +39,7 @@ if(TARGET memberd::member)
 endif()
 
 memberd_add_system_test(released-chat 5 system/released_chat_test.py ${memberd})
-memberd_add_ci_system_test(released-formats 70 system/released_formats_test.py ${programs})
+memberd_add_ci_system_test(released-formats 120 system/released_formats_test.py ${programs})
 memberd_add_ci_system_test(python-names 5 system/python_names_test.py)
 
 if(NOT is_release_build)

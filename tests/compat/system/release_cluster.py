@@ -10,7 +10,7 @@ import msgpack
 import zmq
 
 from tests.support.agents import Node
-from tests.support.commands import expect
+from tests.support.commands import expect, run
 from tests.support.waits import wait_until
 
 NAMES = ("ash", "birch", "cedar")
@@ -44,6 +44,17 @@ class Cluster:
         return self.start(
             sys.executable, "-B", "-c", KEEPER, self.root / name, env={**os.environ, "PYTHONPATH": str(self.module)}
         )
+
+    def etcd(self, port, peer_port):
+        """Returns its URL."""
+        url, peer = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{peer_port}"
+        self.start(
+            *("etcd", "--data-dir", self.root / "etcd", "--initial-cluster", f"default={peer}"),
+            *("--listen-client-urls", url, "--advertise-client-urls", url),
+            *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer),
+        )
+        wait_until(lambda: run("etcdctl", "--endpoints", url, "get", "x")[0] == 0, "etcd answers", 60)
+        return url
 
     def connect(self, kind, name, file):
         connection = self.stack.enter_context(zmq.Context.instance().socket(kind))

@@ -32,6 +32,9 @@ ROWS = {
 # The alarms of the service `lots`, by key. The first is overdue, and the second needs more than 32 bits of seconds.
 ALARMS = {"vase": "2001-02-03T04:05:06.000007+00:00", "clock": "2999-01-01T00:00:00.000001+00:00", "lamp": None}
 STORE_PASSWORD = "sesame\n"
+OWN_PREFIX = "staging/"
+FAILED_JOB = "backup", "--once", "30000d"  # It isn't due again for as long as its records are tested.
+DISK_UUID = "01234567-89ab-4def-8123-456789abcdef"
 REDIS_PORT, REPLICA_PORT = 6379, 6380
 PERSISTENCE = {"snapshot": ["--appendonly", "no"], "append-only": ["--appendonly", "yes", "--appendfsync", "always"]}
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
@@ -44,6 +47,7 @@ CANDIDACY = {
         "service": "db",
         "obstacle": "there is no network interface ens3",
         "refused_write": "permission denied",
+        "needs_force": True,
         "places": 1,
         "reports_role": True,
         "renews_in_store": True,
@@ -77,6 +81,12 @@ def ring_owners(programs, runtime_dir):
     """The owners of some keys among the members, and among the instances of `db`."""
     lookup = programs / "memberctl", "--runtime-dir", runtime_dir, "--format", "json", "ring", "lookup", *range(20)
     return [[one["owner"] for one in json.loads(must(*lookup, *ring))] for ring in ([], ["--service", "db"])]
+
+
+def lock(programs, runtime_dir, store, *words, **variables):
+    """Returns the exit code and the output of `memberctl lock`."""
+    variables = {**os.environ, **variables, "MEMBERD_STORE": store}
+    return run(programs / "memberctl", "--runtime-dir", runtime_dir, "lock", *words, env=variables)
 
 
 @contextlib.contextmanager
@@ -134,6 +144,11 @@ def drive(programs, verb, state_file, **more):
         verb,
         env={f"MEMBERD_{name}": str(value) for name, value in variables.items()},
     )
+
+
+def origin_label():
+    """What the driver notes in the settings of Redis about the origin of its data."""
+    return ask_redis("config", "get", "cluster-announce-port").split()[1]
 
 
 def labels_of_new_primary(programs, folder):

@@ -1,10 +1,12 @@
 """Today's programs open what each release has stored: the table memberd_shards, the Redis driver's state, the secret of
-`memberctl export`, registrations of Consul's clients, the table of a restart, the history of events, and lost members.
-They also work beside the last release: with its headers of Forward, its folder of join(), and its supervisors.
+`memberctl export`, registrations of Consul's clients, the table of a restart, the history of events, lost members,
+failed jobs in etcd and in a bucket, claims of disks, and drop-ins. They also work beside the last release: with its
+headers of Forward, its folder of join(), and its supervisors.
 
     released_formats_test.py BIN [TEST]...
 
-save_release.py has made the files. Needs root, PostgreSQL, Redis, uvicorn, aiohttp and pydantic.
+save_release.py has made the files. Needs root, etcd, PostgreSQL, Redis, systemd-container, e2fsprogs, uvicorn, aiohttp
+and pydantic.
 """
 
 import contextlib
@@ -12,6 +14,7 @@ import io
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import sqlite3
@@ -28,8 +31,10 @@ from tests.compat.system.released_formats import (
     ALARMS,
     BOOT_ID,
     ENDED_TERM,
+    FAILED_JOB,
     JOIN,
     LIMIT_S,
+    OWN_PREFIX,
     PERSISTENCE,
     ROWS,
     STORE_PASSWORD,
@@ -40,6 +45,8 @@ from tests.compat.system.released_formats import (
     join_environment,
     key_served_by,
     labels_of_new_primary,
+    lock,
+    origin_label,
     post,
     post_as_client,
     redis_server,
@@ -47,6 +54,7 @@ from tests.compat.system.released_formats import (
     running,
 )
 from tests.compat.system.save_incidents import tags_with_obstacles
+from tests.compat.system.save_stores import ask_own_store, machine_with_units
 from tests.support import LIBRARY, SOURCES
 from tests.support.agents import Node, agent_folder, start_agent
 from tests.support.commands import must
@@ -55,6 +63,7 @@ from tests.support.postgres import Postgres
 from tests.support.queries import ask_http
 from tests.support.releases import extract
 from tests.support.service_events import request_change
+from tests.support.storage import Storage
 
 import memberd
 
@@ -119,7 +128,7 @@ class Of060(unittest.TestCase):
 
 class Of070(Of060):
     release = "0.7.0"
-    exported_phi_threshold = 8
+    exported_phi_threshold, exported_prefix = 8, ""
 
     def start(self, name, *options):
         command = [PROGRAMS / "memberd", "--runtime-dir", self.root / name, *options]
@@ -149,9 +158,9 @@ class Of070(Of060):
         must(PROGRAMS / "memberctl", "setup", *birch, "--join", self.saved / "export/secret")
 
         info = self.start("birch", "--config", folder / "memberd.toml").ask("info")
+        store = f"etcd://memberd@127.0.0.1:2379?password={folder}/store-password{self.exported_prefix}"
         self.assertEqual(
-            (info["profile"], info["store"], (folder / "store-password").read_text()),
-            ("wan", f"etcd://memberd@127.0.0.1:2379?password={folder}/store-password", STORE_PASSWORD),
+            (info["profile"], info["store"], (folder / "store-password").read_text()), ("wan", store, STORE_PASSWORD)
         )
         self.assertEqual(info["phi"]["threshold"], self.exported_phi_threshold)
         until(lambda: ash.ask("info")["members"]["alive"] == 2, "birch joins", LIMIT_S)
@@ -287,10 +296,12 @@ class Of0120(Of0110):
         self.assertEqual({name: (data / name).read_text() for name in before}, before)
 
 
-class OfTheLastRelease(Of0120):
-    """For the next release, rename this class, and move the tests below into a new one."""
-
+class Of0130(Of0120):
     release = "0.13.0"
+
+
+class BesideTheLastRelease:
+    """A base of only the last release's class."""
 
     def test_a_saved_forwarded_request_is_refused_until_its_sender_is_known_and_then_served(self):
         def marks_in(headers):
@@ -384,6 +395,109 @@ class OfTheLastRelease(Of0120):
             tags = tags_with_obstacles(Cluster(stack, PROGRAMS, self.root / "today", LIBRARY))
 
         self.assertLessEqual(saved.items(), tags.items())
+
+
+class Of0140(Of0130, BesideTheLastRelease):
+    release = "0.14.0"
+    exported_prefix = f"&prefix={OWN_PREFIX}"
+
+    def test_the_drivers_state_has_the_origin_of_the_data(self):
+        saved = self.saved / "redis-snapshot"
+        with redis_server(saved / "latest", *PERSISTENCE["snapshot"]):
+            self.assertEqual(drive(PROGRAMS, "promote", saved / "state", TAKEOVER=1), (0, ""))
+            self.assertEqual(origin_label(), (saved / "origin-label").read_text().strip())
+
+    def test_the_drivers_state_has_the_history_whose_empty_primary_redis_may_copy(self):
+        def source_port(state):
+            (saved / "state").write_text(state)
+            with redis_server(saved / "latest", *PERSISTENCE["append-only"], "--bind", "127.0.0.1"):
+                drive(PROGRAMS, "demote", saved / "state")
+                return re.search(r"master_port:(\d+)", ask_redis("info", "replication"))[1]
+
+        saved = self.saved / "redis-append-only"
+        state = (saved / "state").read_text()
+        self.enterContext(running("redis-server", "--bind", "127.0.0.9", "--protected-mode", "no", cwd=self.root))
+        history = until(lambda: re.search(r"replid:(\w+)", ask_redis("-h", "127.0.0.9", "info")), "it runs", LIMIT_S)
+
+        self.assertEqual(source_port(state), "0")
+        self.assertEqual(source_port(re.sub(r"(?<=history=)\w+", history[1], state)), "6379")
+
+    def start_cluster(self, name):
+        """Returns an agent that is alone in a cluster of that name."""
+        port = {"prod": 7747, "test": 7748}[name]
+        return self.start(name, "--name", "ash", "--bind", f"127.0.0.1:{port}", "--insecure", "--cluster", name)
+
+    def check_failed_job(self, store, **variables):
+        def call(node, address):
+            code, said = lock(PROGRAMS, node.runtime_dir, address, *FAILED_JOB, "--", "true", **variables)
+            self.assertEqual(code, 125, said)
+            return " ".join(said.split())
+
+        def expect_fault(node, words):
+            until(lambda: re.search(words, " ".join(node.ctl().stdout.split())), node.ctl, LIMIT_S)
+
+        prod, test = map(self.start_cluster, ("prod", "test"))
+        call(prod, store)
+        expect_fault(prod, "backup .* on ash at .* UTC: exit code 3")
+        self.assertIn("belongs to the cluster prod", call(test, store))
+        call(test, f"{store}?prefix={OWN_PREFIX}")
+        expect_fault(test, "backup .* exit code 4")
+
+    def restore_etcd(self):
+        """Returns the saved records, and a function that runs etcdctl. Records of one revision share one again."""
+
+        def etcdctl(*words, **options):
+            return subprocess.check_output(["etcdctl", "--endpoints", url, *words], text=True, **options)
+
+        stack = self.enterContext(contextlib.ExitStack())
+        url = Cluster(stack, PROGRAMS, self.root / "store", LIBRARY).etcd(2379, 2380)
+        records = json.loads((self.saved / "failed-job/etcd.json").read_text())
+        for revision in sorted({one["revision"] for one in records.values()}):
+            puts = (f'put {key} "{one["value"]}"\n' for key, one in records.items() if one["revision"] == revision)
+            etcdctl("txn", input=f"\n{''.join(puts)}\n\n")
+        return records, etcdctl
+
+    def test_a_job_in_etcd_has_its_failure_its_cluster_and_its_prefix(self):
+        self.restore_etcd()
+        self.check_failed_job("etcd://127.0.0.1:2379")
+
+    def test_a_job_in_a_bucket_has_its_failure_its_cluster_and_its_prefix(self):
+        bucket = Storage(9000)
+        self.addCleanup(bucket.stop)
+        for path, text in json.loads((self.saved / "failed-job/bucket.json").read_text()).items():
+            bucket.objects[path] = text.encode()
+        self.check_failed_job("s3://bucket/leases", **bucket.environment())
+
+    def test_a_claimed_disk_and_the_unit_of_a_deleted_service_file_stay_barred(self):
+        def status():
+            return " ".join(birch.run("memberctl")[1].split())
+
+        birch = machine_with_units(self.enterContext(contextlib.ExitStack()), PROGRAMS, "birch")
+        (birch.root / "etc/memberd/services/mail.toml").unlink()
+        for folder in self.saved.glob("units/*.d"):
+            shutil.copytree(folder, birch.root / "etc/systemd/system" / folder.name)
+        for key, entry in json.loads((self.saved / "units/running.json").read_text()).items():
+            if ":disks/" in key:
+                ask_own_store(birch, "put", key, entry["value"])
+        birch.must("systemctl", "daemon-reload")
+        birch.must("systemctl", "reload", "memberd")
+
+        until(lambda: "ash has the file system of srv-db.mount" in status(), status, LIMIT_S)
+        for unit in "srv-db.mount", "db", "mail":
+            birch.must("systemctl", "start", unit)
+            self.assertEqual(birch.run("systemctl", "is-active", unit)[1], "inactive\n", unit)
+
+    def test_the_countdown_in_etcd_lets_a_new_lock_begin_at_once(self):
+        records, etcdctl = self.restore_etcd()
+        saved, key = json.loads((self.saved / "failed-job/countdown.json").read_text()), "memberd/failover//age"
+        countdown = json.loads(etcdctl("lease", "grant", str(saved["ttl_s"]), "--write-out", "json"))
+        value = records[key]["value"].replace(saved["cluster_id"], str(countdown["cluster_id"]))
+        etcdctl("put", key, value, "--lease", f"{countdown['ID']:x}")
+        ash = self.start_cluster("prod")
+        time.sleep(8)  # A younger store may have lost the record of a holder.
+
+        words = "new", "--wait", "0s", "--", "true"
+        self.assertEqual(lock(PROGRAMS, ash.runtime_dir, "etcd://127.0.0.1:2379", *words), (0, ""))
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ from tests.support.commands import expect
 from tests.support.fake_clock import FakeClock
 from tests.support.waits import poll, wait_until
 
-REBOOTED, RELOCATED = 22, 23  # kinds of evidence
+REBOOTED, RELOCATED, MACHINE_ANSWERED = 22, 23, 24  # kinds of evidence
 STATE, SUSPECT = 4, 1  # the place of the state in an update, and the state of a postponed death
 
 
@@ -76,17 +76,62 @@ def save_long_absence(cluster, _, target):
     expect([True] in [record[4:] for record in table[3]], f"a record is unconfirmed: {table[3]}")
 
 
+def save_silence(cluster, _, target):
+    """The data directory, a snapshot and the tags of ash. Of the members that keep state, birch is silent, and cedar
+    lives. Of the further seeds, elm has left, one was forgotten, and one is silent."""
+
+    def silence():
+        return cluster.ask("snapshot")["silence"]
+
+    saved, file = target / "silent-members", cluster.root / "ash.data/silence"
+    for port in 7760, 7761:
+        cluster.stack.enter_context(socket.create_server(("127.0.0.1", port)))
+    seeds = (word for port in (7750, 7760, 7761) for word in ("--join", f"127.0.0.1:{port}"))
+    ash = cluster.agent("ash", 7747, *COMMON, *seeds)
+    birch, *_ = (cluster.agent(name, port, *COMMON) for port, name in enumerate((*NAMES[1:], "elm"), 7748))
+    for name in NAMES[1:]:
+        cluster.keeper(name)
+    cluster.wait_for_handoff(2)
+    wait_for_states(cluster, *["alive"] * 4)
+    cluster.ask("leave", on="elm")
+    birch.kill()
+    wait_for_states(cluster, "alive", "dead", "alive", "left")
+    wait_until(lambda: "127.0.0.1:7760" in silence()["seeds"], silence, 60)
+    cluster.ask("forget", name="127.0.0.1:7760")
+    words = "left", "forgotten", "silent", "live"
+    wait_until(lambda: all(word in file.read_text() for word in words), file.read_text, 60)
+    wait_until(lambda: "memberd.forgotten" in cluster.ask("members")[0]["tags"], "ash announces what it has forgotten")
+    saved.mkdir()
+    (saved / "silent.json").write_text(json.dumps(cluster.ask("snapshot")) + "\n")
+    ash.kill()
+    for name in "state", "id", "seeds", "silence":
+        shutil.copy(cluster.root / "ash.data" / name, saved)
+
+
+def evidence_with(kinds, cluster, frames):
+    """The latest evidence about cedar that has these kinds of entry."""
+    cluster.ask("why", on="birch", name="cedar")
+    for frame in frames[::-1]:
+        _, kind, *_, body, _ = msgpack.unpackb(frame)
+        if kind == EVIDENCE and kinds <= {entry[0] for entry in body[1]}:
+            return frame
+    return None
+
+
+def save_stall(cluster, _, target):
+    """The evidence that ash sends about cedar, whose agent is stopped while its machine accepts connections."""
+    frames = start_ash_behind_relay(cluster)
+    _, cedar = (cluster.agent(name, port, *COMMON) for port, name in enumerate(NAMES[1:], 7748))
+    wait_for_states(cluster, "alive", "alive", "alive")
+    cedar.send_signal(signal.SIGSTOP)
+    wait_for_states(cluster, "alive", "alive", "dead")
+    evidence = wait_until(lambda: evidence_with({MACHINE_ANSWERED}, cluster, frames), "ash sends its evidence")
+    cedar.kill()
+    (target / "stall.txt").write_text(f"evidence {evidence.hex()}\n")
+
+
 def save_reboots(cluster, _, target):
     """The evidence that ash sends about cedar, which has come back from two reboots, the second at another address."""
-
-    def evidence():
-        cluster.ask("why", on="birch", name="cedar")
-        for frame in frames[::-1]:
-            _, kind, *_, body, _ = msgpack.unpackb(frame)
-            if kind == EVIDENCE and {REBOOTED, RELOCATED} <= {entry[0] for entry in body[1]}:
-                return frame
-        return None
-
     frames, boot_id = start_ash_behind_relay(cluster), cluster.root / "boot_id"
     booted = "unshare", "--mount", "sh", "-c", f'mount --bind {boot_id} {BOOT_ID} && exec "$@"', "sh"
     cluster.agent("birch", 7748, *COMMON)
@@ -97,7 +142,8 @@ def save_reboots(cluster, _, target):
         if number < 2:
             cedar.kill()
             wait_for_states(cluster, "alive", "alive", "dead")
-    (target / "reboots.txt").write_text(f"evidence {wait_until(evidence, 'ash sends its evidence').hex()}\n")
+    evidence = wait_until(lambda: evidence_with({REBOOTED, RELOCATED}, cluster, frames), "ash sends its evidence")
+    (target / "reboots.txt").write_text(f"evidence {evidence.hex()}\n")
 
 
 def save_postponed_death(cluster, _, target):

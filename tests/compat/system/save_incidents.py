@@ -107,7 +107,7 @@ def tags_with_obstacles(cluster):
 
     cluster.agent("ash", 7747, *COMMON)
     cluster.tell("ash", "report", report=CANDIDACY)
-    words = "blocked", "refused-write", "silent-systemd", "slow-writes", "memberd-renews"
+    words = "blocked", "refused-write", "silent-systemd", "slow-writes", "memberd-renews", "needs-force"
     wait_until(lambda: all(word in tags() for word in words), lambda: f"ash announces all: {tags()}", 60)
     return json.loads(tags())
 
@@ -148,6 +148,25 @@ def save_hangs(cluster, _, target):
     (target / "stopped.json").write_text(json.dumps(cluster.ask("snapshot")) + "\n")
     programs[1].kill()
     wait_until(lambda: cluster.states().get("elm", "left") == "left", "the agent of join() leaves")
+
+
+def save_key_loss(cluster, _, target):
+    """The saved instances of a program that is stopping, and of one whose check fails during its hold time."""
+
+    def is_saved():
+        saved = {one["service"]: one for one in json.loads(file.read_text()) if "service" in one}
+        return len(saved) == 2 and saved["stopping"]["has_lost_keys"] and "failing_since" in saved["failing"]
+
+    root, file = cluster.root, cluster.root / "ash/services"
+    for port, name in enumerate(NAMES[:2], 7747):
+        cluster.agent(name, port, *COMMON)
+    for service in "stopping", "failing":  # The only instance of a service would keep its keys.
+        request_change(root / "birch", op="serve", service=service)
+    cluster.start(sys.executable, "-m", "http.server", "--bind", "127.0.0.1", 8000, cwd=root)
+    cluster.tell("ash", "serve", service="stopping", state="draining", stopping=True)
+    cluster.tell("ash", "serve", service="failing", port=8000, listens=["127.0.0.1:8000"], check="/none", hold=3600)
+    wait_until(lambda: file.exists() and is_saved(), file.read_text, 60)
+    shutil.copy(file, target / "key-loss-services")
 
 
 def save_incident_tags(cluster, _, target):

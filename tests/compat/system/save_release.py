@@ -3,14 +3,14 @@
 
     save_release.py RELEASE BIN
 
-BIN has the programs of that release. Needs root, etcd, etcdctl, PostgreSQL, Redis, faketime, uvicorn, aiohttp and
-pydantic. Run it once after a release, after adding a step for each format that the release has brought.
+BIN has the programs of that release. Needs root, etcd, etcdctl, PostgreSQL, Redis, faketime, systemd-container,
+e2fsprogs, uvicorn, aiohttp and pydantic. Run it once after a release, after adding a step for each format that the
+release has brought.
 
 What a release has stored stays for ever. What it has only sent matters while it is the last release, so this script
 deletes those files of earlier releases: see SENT.
 """
 
-import base64
 import contextlib
 import json
 import os
@@ -26,6 +26,7 @@ import zmq
 
 from tests.compat.system.release_cluster import NAMES, Cluster
 from tests.compat.system.released_formats import (
+    OWN_PREFIX,
     PERSISTENCE,
     REDIS_PORT,
     REPLICA_PORT,
@@ -36,11 +37,19 @@ from tests.compat.system.released_formats import (
     forward_app,
     key_served_by,
     labels_of_new_primary,
+    origin_label,
     post,
     post_as_client,
     redis_server,
 )
-from tests.compat.system.save_absences import save_long_absence, save_lost_members, save_postponed_death, save_reboots
+from tests.compat.system.save_absences import (
+    save_long_absence,
+    save_lost_members,
+    save_postponed_death,
+    save_reboots,
+    save_silence,
+    save_stall,
+)
 from tests.compat.system.save_gossip import (
     save_addresses,
     save_damped_member,
@@ -56,8 +65,10 @@ from tests.compat.system.save_incidents import (
     save_deploy,
     save_hangs,
     save_incident_tags,
+    save_key_loss,
     save_obstacles,
 )
+from tests.compat.system.save_stores import save_failed_jobs, save_leases, save_unchecked_standby, save_units
 from tests.support import SOURCES
 from tests.support.agents import agent_folder, free_ports
 from tests.support.commands import expect, must
@@ -79,6 +90,8 @@ SENT = (
     "reboots.txt",
     "replies.jsonl",
     "services.jsonl",
+    "silent.json",
+    "stall.txt",
     "stopped.json",
     "*tags.json",
     "traffic.txt",
@@ -143,115 +156,8 @@ OFFERS = [
     {"op": "set", "service": "mail", "number": 1, "weight": 2, "hold": 5, "tags": {"b": "2"}, "port": 25},
     {"op": "serve", "service": "carts", "number": 1, "keys": REPORT, "only_if_known": True},
     {"op": "serve", "service": "queue", "recoverable": False, "hangs": "its event loop is blocked"},
+    {"op": "serve", "service": "batch", "stopping": True},
 ]
-
-
-def save_leases(cluster, ports, target):
-    """The records of the lease store while a lease is held, and that of the lease after its release. Then those of hot
-    standbys."""
-    url, peer = (f"http://127.0.0.1:{port}" for port in ports)
-    cluster.start(
-        "etcd",
-        "--data-dir",
-        cluster.root / "etcd",
-        "--listen-client-urls",
-        url,
-        "--advertise-client-urls",
-        url,
-        "--listen-peer-urls",
-        peer,
-        "--initial-advertise-peer-urls",
-        peer,
-        "--initial-cluster",
-        f"default={peer}",
-    )
-
-    def records():
-        said = subprocess.run(
-            ["etcdctl", "--endpoints", url, "get", "--prefix", "memberd", "-w", "json"],
-            capture_output=True,
-            check=False,
-        ).stdout
-        pairs = json.loads(said or "{}").get("kvs", ())
-        return {
-            base64.b64decode(pair["key"]).decode(): base64.b64decode(pair.get("value", "")).decode() for pair in pairs
-        }
-
-    def memberctl(name, *words):
-        return cluster.start(
-            cluster.programs / "memberctl",
-            "--runtime-dir",
-            cluster.root / name,
-            *words,
-            env={**os.environ, "MEMBERD_STORE": f"etcd://127.0.0.1:{ports[0]}"},
-        )
-
-    def candidate(name):
-        return memberctl(name, "run", "--service", "db", "--active", "1", "--takeover", "2s", "--", "sleep", "600")
-
-    slot = "memberd/failover/db/slot/000"
-    candidates = [candidate("ash")]
-    wait_until(lambda: records().get(slot, "").startswith("held"), "the lease is taken")
-    candidates += map(candidate, NAMES[1:])
-    wait_until(lambda: records()[slot].endswith("quick"), "the holder names its witnesses")
-    lines = [f"{key} {value}\n" for key, value in records().items()]
-    for process in reversed(candidates):
-        process.terminate()
-        process.wait()
-    (target / "failover.txt").write_text("".join(lines) + f"{slot} {records()[slot]}\n")
-
-    prefix, candidates = "memberd/failover/hot/", []
-    for name, check in zip(NAMES, ("true", "true", "false")):
-        candidates.append(
-            memberctl(
-                name,
-                "run",
-                "--service",
-                "hot",
-                "--active",
-                "1",
-                "--standby",
-                "hot",
-                "--on-active",
-                "true",
-                "--on-standby",
-                "true",
-                "--standby-check",
-                check,
-                "--",
-                "sleep",
-                "600",
-            )
-        )
-        wait_until(lambda: records().get(prefix + "slot/000", "").startswith("held"), "the lease is taken")
-    wait_until(
-        lambda: (
-            records().get(prefix + "insync/000", "").endswith("healthy birch") and prefix + "standby/cedar" in records()
-        ),
-        "the holder records the fit standby",
-    )
-    saved = {key: value for key, value in records().items() if key.startswith(prefix)}
-    expect(memberctl("ash", "stop", "hot").wait() == 0, "the service is switched off")
-    saved[prefix + "off"] = records()[prefix + "off"]
-    for process in candidates:
-        process.terminate()
-        process.wait()
-    (target / "standbys.txt").write_text(
-        "".join(f"{key.removeprefix(prefix)} {value}\n" for key, value in saved.items() if key != prefix)
-    )
-
-    hooks = "--standby hot --on-active true --on-standby true --standby-check true".split()
-    prefix, candidates = "memberd/failover/far/", []
-    for name, options in ("ash", []), ("birch", ["--needs-force"]):
-        candidates.append(
-            memberctl(name, "run", "--service", "far", "--active", "1", *hooks, *options, "--", "sleep", "600")
-        )
-        wait_until(lambda: records().get(prefix + "slot/000", "").startswith("held"), "the lease is taken")
-    wait_until(lambda: records().get(prefix + "standby/birch") == "barred", "the standby reports that it needs force")
-    (target / "barred.txt").write_text(f"standby/birch {records()[prefix + 'standby/birch']}\n")
-    for process in candidates:
-        process.terminate()
-        process.wait()
 
 
 def save_declarations(cluster, ports, target):
@@ -322,7 +228,7 @@ def save_export(cluster, _, target):
     (root / "password").write_text(STORE_PASSWORD)
     (root / "memberd.toml").write_text(
         f'cluster = "prod"\nprofile = "wan"\nphi_threshold = 12.5\n'
-        f'store = "etcd://memberd@127.0.0.1:2379?password={root}/password"\n'
+        f'store = "etcd://memberd@127.0.0.1:2379?password={root}/password&prefix={OWN_PREFIX}"\n'
     )
     cluster.agent("ash", 7747, "--keys", root / "keys", "--config", root / "memberd.toml")
     secret = must(memberctl, "--runtime-dir", root / "ash", "export", "--seed", "127.0.0.1:7747")
@@ -369,6 +275,7 @@ def save_driver_states(cluster, _, target):
                     # Redis refuses that until it has reaped the child that has fed the replica.
                     wait_until(lambda: ask_redis("save") == "OK", "Redis saves a snapshot")
                 shutil.copytree(data, saved / age)
+            (saved / "origin-label").write_text(origin_label() + "\n")
             expect(drive(cluster.programs, "demote", saved / "state") == (0, ""), "the driver demotes Redis")
 
 
@@ -485,12 +392,17 @@ def main():
         for step, own_ports in (
             (save_lost_members, []),
             (save_long_absence, []),
+            (save_silence, []),
+            (save_stall, []),
             (save_reboots, []),
             (save_postponed_death, []),
             (save_deploy, []),
             (save_obstacles, []),
             (save_churn, []),
             (save_hangs, []),
+            (save_key_loss, []),
+            (save_unchecked_standby, []),
+            (save_failed_jobs, []),
             (save_incident_tags, []),
             (save_cut_off, []),
             (save_file_findings, []),
@@ -508,6 +420,7 @@ def main():
             (save_traffic, ports[:4]),
             (save_cluster, ports[4:9]),
             (save_restart, []),
+            (save_units, []),
         ):
             with contextlib.ExitStack() as stack:
                 step(

@@ -14,6 +14,7 @@
 #include "cli/commands/version.hpp"
 #include "cli/commands/why.hpp"
 #include "membership/addons/status/declaration_ledger.hpp"
+#include "membership/addons/status/failed_jobs.hpp"
 #include "membership/addons/status/gossip_status.hpp"
 #include "membership/addons/status/partition_status.hpp"
 #include "membership/addons/status/status_tags.hpp"
@@ -22,6 +23,7 @@
 #include "membership/member/diagnosis/ephemeral.hpp"
 #include "membership/member/diagnosis/lost_members.hpp"
 #include "membership/member/diagnosis/peer_faults.hpp"
+#include "membership/member/diagnosis/silence_watch.hpp"
 #include "membership/publication.hpp"
 #include "membership/view.hpp"
 #include "tests/compat/unit/released_files.hpp"
@@ -183,6 +185,38 @@ TEST(LastRelease, ObstaclesAreReadFromTags) {
             MemberFinding{obstacle_kind::kSilentSystemd, "db"},
             MemberFinding{obstacle_kind::kSlowWrites, "db"}));
     EXPECT_TRUE(facts.renews_in_store);
+    EXPECT_THAT(facts.needs_force, testing::ElementsAre("db"));
+}
+
+TEST(LastRelease, AFailedJobAndItsDismissalAreReadFromTags) {
+    const auto findings = findings_in_tags(tags_in("failed-job/tags.json"));
+    ASSERT_EQ(findings.size(), 1U);
+    EXPECT_EQ(findings[0].kind, finding::kFailedJob);
+    EXPECT_EQ(findings[0].subject, "backup");
+    MemberInfo ash;
+    ash.name = "ash";
+    ash.tags = tags_in("failed-job/settled-tags.json");
+    ReportedJobs reported;
+    for (const char* name : {"backup", "mail"}) {
+        reported[name].failure = findings[0].detail;
+        reported[name].ended_s = 1;
+    }
+    FailedJobs jobs;
+
+    jobs.observe(reported, SharedView(View(1, 1, "", {{ash.name, ash}})).members());
+
+    EXPECT_THAT(jobs.findings(), testing::ElementsAre(MemberFinding{finding::kFailedJob, "mail",
+                                                                    findings[0].detail}));
+}
+
+TEST(LastRelease, SilentMembersAndSeedsAreReadFromASnapshot) {
+    const Document snapshot =
+        Document::parse(text_of(file_of(kLastRelease, "silent-members/silent.json")));
+
+    const View view = view_from_snapshot(snapshot).value();
+
+    EXPECT_EQ(view.silence(), (Silence{{"127.0.0.1:7761"}, false, {{"birch", {"game"}}}}));
+    EXPECT_EQ(view.find("ash")->tags.at(kForgottenTag), "127.0.0.1:7760");
 }
 
 TEST(LastRelease, TheLossThatItAnnouncesIsReadFromTags) {

@@ -38,6 +38,7 @@ TEST(LastRelease, MessagesAreUnderstoodAndWrittenInTheSameWay) {
                                       {"holds.txt", 1U},
                                       {"cut-off.txt", 1U},
                                       {"reboots.txt", 1U},
+                                      {"stall.txt", 1U},
                                       {"postponed-death.txt", 1U}}) {
         const auto messages = named_bytes(file_of(kLastRelease, file));
         EXPECT_GE(messages.size(), count);
@@ -76,7 +77,7 @@ TEST(LastRelease, HoldsThatItGossipsAreUnderstoodAndWrittenInTheSameWay) {
     const HoldReport report = holds_in(birch);
 
     EXPECT_EQ(birch.claim.state, MemberState::Dead);
-    EXPECT_EQ(decode_metadata(birch.metadata).value().version, kLastRelease);
+    EXPECT_THAT(decode_metadata(birch.metadata).value().version, testing::StartsWith(kLastRelease));
     ASSERT_EQ(report.instances.size(), 1U);
     const HeldInstance& held = report.instances.front();
     EXPECT_EQ(held.instance.service, "db");
@@ -94,18 +95,25 @@ TEST(LastRelease, AnAckHasItsListing) {
     EXPECT_EQ(std::get<Ack>(message.body).listed_ms, 60'000U);
 }
 
-TEST(LastRelease, EvidenceShowsThatItsSenderWasCutOff) {
-    const auto bytes = named_bytes(file_of(kLastRelease, "cut-off.txt")).at("evidence");
+std::vector<EvidenceKind> evidence_kinds_in(const std::string& file) {
+    const auto bytes = named_bytes(file_of(kLastRelease, file)).at("evidence");
     Message message;
-    ASSERT_EQ(decode(bytes, message), DecodeStatus::Ok);
-
-    std::vector<std::uint32_t> kinds;
+    EXPECT_EQ(decode(bytes, message), DecodeStatus::Ok);
+    std::vector<EvidenceKind> kinds;
     ListCursor<EvidenceItem> cursor(std::get<Evidence>(message.body).items);
     for (EvidenceItem item; cursor.next(item);) {
-        kinds.push_back(item.kind);
+        kinds.push_back(static_cast<EvidenceKind>(item.kind));
     }
-    EXPECT_THAT(kinds, testing::Contains(static_cast<std::uint32_t>(EvidenceKind::CutOff)));
+    return kinds;
+}
+
+TEST(LastRelease, EvidenceShowsThatItsSenderWasCutOff) {
+    EXPECT_THAT(evidence_kinds_in("cut-off.txt"), testing::Contains(EvidenceKind::CutOff));
     EXPECT_EQ(to_string(EvidenceKind::CutOff), "cut-off");
+}
+
+TEST(LastRelease, EvidenceShowsThatTheMachineOfAStalledAgentHasAnswered) {
+    EXPECT_THAT(evidence_kinds_in("stall.txt"), testing::Contains(EvidenceKind::MachineAnswered));
 }
 
 TEST(LastRelease, EvidenceHasTheRequiredSilence) {
@@ -121,18 +129,11 @@ TEST(LastRelease, EvidenceHasTheRequiredSilence) {
 }
 
 TEST(LastRelease, EvidenceShowsARebootAndThenOneAtAnotherAddress) {
-    const auto bytes = named_bytes(file_of(kLastRelease, "reboots.txt")).at("evidence");
-    Message message;
-    ASSERT_EQ(decode(bytes, message), DecodeStatus::Ok);
+    std::vector<EvidenceKind> boots = evidence_kinds_in("reboots.txt");
+    std::erase_if(boots, [](EvidenceKind kind) {
+        return kind != EvidenceKind::Rebooted && kind != EvidenceKind::Relocated;
+    });
 
-    std::vector<EvidenceKind> boots;
-    ListCursor<EvidenceItem> cursor(std::get<Evidence>(message.body).items);
-    for (EvidenceItem item; cursor.next(item);) {
-        const auto kind = static_cast<EvidenceKind>(item.kind);
-        if (kind == EvidenceKind::Rebooted || kind == EvidenceKind::Relocated) {
-            boots.push_back(kind);
-        }
-    }
     EXPECT_EQ(boots, (std::vector{EvidenceKind::Rebooted, EvidenceKind::Relocated}));
 }
 

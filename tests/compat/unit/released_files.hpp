@@ -19,8 +19,9 @@
 namespace memberd::released {
 
 // The releases that have a folder there, oldest first. Only the last has samples of what it sends.
-inline constexpr std::array kReleases{"0.1.0", "0.3.0", "0.4.0",  "0.5.0",  "0.6.0",  "0.7.0",
-                                      "0.8.0", "0.9.0", "0.10.0", "0.11.0", "0.12.0", "0.13.0"};
+inline constexpr std::array kReleases{"0.1.0",  "0.3.0",  "0.4.0", "0.5.0",  "0.6.0",
+                                      "0.7.0",  "0.8.0",  "0.9.0", "0.10.0", "0.11.0",
+                                      "0.12.0", "0.13.0", "0.14.0"};
 inline constexpr const char* kLastRelease = kReleases.back();
 
 // `first` and all later releases.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
+#include <map>
+#include <memory>
 #include <sstream>
 #include <string>
 #include <unistd.h>
@@ -16,6 +18,7 @@
 #include "membership/addons/services/registry/registered_service.hpp"
 #include "membership/agent/events/history.hpp"
 #include "membership/agent/events/past_events.hpp"
+#include "membership/agent/state/state_file.hpp"
 #include "tests/compat/unit/released_files.hpp"
 #include "tests/support/unit/quiet_log.hpp"
 
@@ -112,6 +115,56 @@ TEST(Released, HangsThat0110HasSavedAreUnderstoodAndWrittenInTheSameWay) {
         }
     }
     EXPECT_THAT(services, testing::UnorderedElementsAre("blocked", "stopped", "unsaved"));
+}
+
+TEST(Released, AStoppingInstanceAndTheTimeOfAFailedCheckComeBack) {
+    const ServiceOwner running = owner_with(::getpid());
+    for (const char* release : releases_since("0.14.0")) {
+        SCOPED_TRACE(release);
+        const std::string text = text_of(file_of(release, "key-loss-services"));
+        ASSERT_TRUE(can_restore_services(text));
+        std::map<std::string, InstanceStatus> restored;
+        Instant failed_at;
+        for (Document saved : Document::parse(text)) {
+            if (!saved.contains("service")) {
+                continue;
+            }
+            saved["pid"] = static_cast<std::uint64_t>(running.pid);
+            saved["started"] = running.started;
+            failed_at += Duration(saved.value("failing_since", std::int64_t{0}));
+            Moment now;
+            now.at = failed_at + std::chrono::seconds(1);
+            const RegisteredService one = RegisteredService::from_saved(now, saved).value();
+            restored.emplace(one.offered.service, one.status);
+        }
+
+        EXPECT_TRUE(restored.at("stopping").is_stopping);
+        EXPECT_TRUE(restored.at("stopping").key_loss.has_lost_keys);
+        EXPECT_TRUE(restored.at("failing").is_check_failing());
+        EXPECT_EQ(restored.at("failing").key_loss.failing_since, failed_at);
+        EXPECT_FALSE(restored.at("failing").key_loss.has_lost_keys) << "its hold time lasts";
+    }
+}
+
+TEST(Released, SilentMembersAndReleasedSeedsAreReadFromTheFile) {
+    const auto files = std::make_shared<SavedFiles>(tests::quiet_log());
+    const auto at = [](int port) { return *parse_endpoint("127.0.0.1:" + std::to_string(port)); };
+    for (const char* release : releases_since("0.14.0")) {
+        SCOPED_TRACE(release);
+        const std::string folder = file_of(release, "silent-members");
+        SavedState without_data_dir;
+        load_silence(*files, folder, without_data_dir);
+
+        for (const SavedState& state :
+             {StateFile(folder, files).load().value(), without_data_dir}) {
+            EXPECT_EQ(state.stateful_peers, (std::map<std::string, StatefulPeer>{
+                                                {"birch", {at(7748), {"game"}, true}},
+                                                {"cedar", {at(7749), {"game"}, false}}}));
+            EXPECT_THAT(state.released_seeds,
+                        testing::ElementsAre(testing::Pair(at(7750), SeedRelease::Left),
+                                             testing::Pair(at(7760), SeedRelease::Forgotten)));
+        }
+    }
 }
 
 TEST(Released, TheReasonThat0110AnnouncesForTheEndOfATermIsRead) {

@@ -241,6 +241,7 @@ DiskClaims::Probe DiskClaims::probe(const std::string& source) {
     // Its exit code 2 means that it knows no such file system, and 8 that it has found several.
     const Ran ran = run_to_end({"blkid", "-p", "-s", "UUID", "-o", "value", source}, kBlkidLimit);
     if (ran.exit_code == 0) {
+        // This keeps blkid's newline, and must: the keys of the stored claims end with it.
         return {true, std::string(trimmed(ran.output))};
     }
     return ran.exit_code == 2 || ran.exit_code == 8 ? Probe{true, ""} : Probe{true};
