@@ -59,7 +59,7 @@ def routes_to(host: str) -> dict[str, str]:
         for family, kind, _, _, address in socket.getaddrinfo(host, 1, type=socket.SOCK_DGRAM):
             with contextlib.suppress(OSError), socket.socket(family, kind) as probe:
                 probe.connect(address)
-                routes[address[0]] = probe.getsockname()[0]
+                routes[str(address[0])] = probe.getsockname()[0]
     return routes
 
 

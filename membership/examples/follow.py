@@ -3,7 +3,7 @@
 
     follow.py RUNTIME_DIR      (such as /run/memberd)
 
-An example for LOCAL_API.md: the step numbers below are those of section 4. Needs python3-zmq and python3-msgpack.
+An example for LOCAL_API.md: the step numbers below are those of section 4. Needs pyzmq and msgpack.
 """
 
 import json
@@ -22,7 +22,8 @@ for socket, name in ((events, "events"), (control, "control")):
     socket.connect(f"ipc://{runtime_dir}/{name}.sock")
 events.subscribe(b"")
 
-view, epoch, seq, request_id = {}, None, 0, 0
+view: dict[str, dict] = {}
+epoch, seq, request_id = None, 0, 0
 
 
 def snapshot() -> None:
