@@ -290,6 +290,9 @@ class Follower:
             if sequence.pop_has_new_reports() or is_new or self.connection.control.error is not error:
                 self._note_losses()
                 self.notify()
+            # A Python that was built for an old glibc, such as conda-forge's, measures a wait by the wall clock. This
+            # thread polls by the monotonic one, and lets the waiting threads compare their deadlines with that.
+            self.changed.notify_all()
         self.staleness.log_problems()
         was_connected = self.registrar.connection is not None
         if self.registrar.turn():
