@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdlib>
 #include <ctime>
+#include <dlfcn.h>
 #include <malloc.h>
 #include <new>
 
@@ -36,6 +37,10 @@ void find_memory() {
 void wait_for_memory() {
     reserve = std::malloc(kReserveBytes);
     std::set_new_handler(find_memory);
+    // A program that contains its libstdc++ also loads the system's, with which libzmq allocates.
+    if (void* const shared = ::dlsym(RTLD_NEXT, "_ZSt15set_new_handlerPFvvE"); shared != nullptr) {
+        reinterpret_cast<decltype(&std::set_new_handler)>(shared)(find_memory);
+    }
 }
 
 bool has_lacked_memory() {

@@ -28,10 +28,10 @@ int netlink_dump(int protocol,
                  std::span<const std::byte> body,
                  const OnNetlinkMessage& on_message) {
     nlmsghdr header{};
-    header.nlmsg_len = static_cast<std::uint32_t>(sizeof header + body.size());
+    std::vector<std::byte> request(sizeof header + body.size());
+    header.nlmsg_len = static_cast<std::uint32_t>(request.size());
     header.nlmsg_type = type;
     header.nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-    std::vector<std::byte> request(header.nlmsg_len);
     std::memcpy(request.data(), &header, sizeof header);
     std::memcpy(request.data() + sizeof header, body.data(), body.size());
     const OwnedFd kernel(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, protocol));
