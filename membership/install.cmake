@@ -35,12 +35,14 @@ install(CODE "include([[${here}/install_with_includes.cmake]])
 
 # For those without CMake.
 file(RELATIVE_PATH include /${CMAKE_INSTALL_LIBDIR}/pkgconfig /${CMAKE_INSTALL_INCLUDEDIR}/memberd)
+list(TRANSFORM MEMBERD_MONOTONIC_WAITS PREPEND " -D" OUTPUT_VARIABLE definitions)
+list(JOIN definitions "" definitions)
 file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/memberd.pc @ONLY CONTENT [[
 Name: memberd
 Description: @PROJECT_DESCRIPTION@
 Version: @PROJECT_VERSION@
 Requires: libxxhash
-Cflags: -I${pcfiledir}/@include@
+Cflags: -I${pcfiledir}/@include@@definitions@
 Libs: -L${pcfiledir}/.. -lmemberd_client -pthread
 ]])
 file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/memberd-member.pc @ONLY CONTENT [[

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Tells clangd how each source is compiled. Every build in the folder `build` runs this.
 
     clangd_commands.py BUILD_DIR FOLDER

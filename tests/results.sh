@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# Decides whether a run of ctest has passed. tests/run sources this file, and defines `say`, `fail`, `contained` and `around`.
+# Decides whether a run of ctest has passed. tests/run sources this file, and defines `say`, `fail` and `contained`.
 
 may_skip=yes
 configuration=() # options of ctest that decide which tests exist
@@ -89,7 +89,7 @@ repeat_failed_tests() {
     for name in "${failed[@]}"; do
         output_of "$name" "$logs/LastTest.log" >"$kept/$name.log"
     done
-    contained "${around[@]}" ctest --preset "$1" "${configuration[@]}" --rerun-failed -j 1 || status=$?
+    contained ctest --preset "$1" "${configuration[@]}" --rerun-failed -j 1 || status=$?
     for name in "${failed[@]}"; do
         # ctest writes a new list only if a test has failed again.
         if ((status == 0)) || ! grep -qxF -- "$name" <(cut -d: -f2- "$logs/LastTestsFailed.log"); then
@@ -112,7 +112,7 @@ judge_results() {
     say "repeating the failed tests, one at a time"
     if ! repeat_failed_tests "$1"; then
         check_reports_and_skips "$1"
-        fail "tests failed. To run one again: ${around[*]} ctest --preset $1 ${configuration[*]} -R NAME"
+        fail "tests failed. To run one again: ctest --preset $1 ${configuration[*]} -R NAME"
     fi
     check_reports_and_skips "$1"
 }

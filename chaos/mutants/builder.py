@@ -60,8 +60,8 @@ def prepare(programs: Iterable[str], mutated_files: Iterable[str]) -> None:
         "MUTANT_PROGRAMS": ";".join(sorted(programs)),
         "MUTANT_SOURCES": ";".join(sorted({source for name in mutated_files for source in sources_with(name)})),
     }
-    has_clang = "CXX" not in os.environ and shutil.which("clang++") and shutil.which("ld.lld")
-    compiler = {"CXX": "clang++", "LDFLAGS": "-fuse-ld=lld"} if has_clang else {}
+    has_clang = "CXX" not in os.environ and shutil.which("clang++-22") and shutil.which("ld.lld-22")
+    compiler = {"CXX": "clang++-22", "LDFLAGS": "-fuse-ld=lld-22"} if has_clang else {}
     call("cmake", "--preset", "dev", "-B", BUILD, *(f"-D{key}={value}" for key, value in settings.items()), **compiler)
     call("bash", "-c", 'source cli/packaging/presets.sh && remove_stale_precompiled_header "$1"', "bash", BUILD)
 

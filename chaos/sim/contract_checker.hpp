@@ -79,7 +79,6 @@ struct ObservedView {
         ProcessId process = kNone;
         std::uint32_t instance = 0;  // a hash of its name; 0: the member itself
 
-        // NOLINTNEXTLINE(modernize-use-nullptr): a mistake of clang-tidy 14
         auto operator<=>(const Owner&) const = default;
     };
 

@@ -33,8 +33,12 @@ if(TARGET memberctl)
           DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 endif()
 
-# memberd-chaos. Its launcher looks for the package in ../share/memberd.
-install(PROGRAMS ${PROJECT_SOURCE_DIR}/chaos/peers DESTINATION ${CMAKE_INSTALL_BINDIR} RENAME memberd-chaos)
+# memberd-chaos. Its launcher looks for the package in ../share/memberd. The system's Python runs it, whichever comes first on PATH.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/chaos/peers)
+file(READ ${PROJECT_SOURCE_DIR}/chaos/peers launcher)
+string(REPLACE "#!/usr/bin/env python3" "#!/usr/bin/python3" launcher "${launcher}")
+file(GENERATE OUTPUT ${PROJECT_BINARY_DIR}/cli/memberd-chaos CONTENT "${launcher}")
+install(PROGRAMS ${PROJECT_BINARY_DIR}/cli/memberd-chaos DESTINATION ${CMAKE_INSTALL_BINDIR})
 cmake_path(SET chaos_folder NORMALIZE ${CMAKE_INSTALL_BINDIR}/../share/memberd)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/chaos/memberd_chaos DESTINATION ${chaos_folder} PATTERN __pycache__ EXCLUDE)
 install(FILES ${CMAKE_CURRENT_LIST_DIR}/man/memberd-chaos.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)

@@ -22,7 +22,6 @@ struct Endpoint {
     std::array<std::uint8_t, 16> ip{};  // network order; ::ffff:a.b.c.d for IPv4
     std::uint16_t port = 0;
 
-    // NOLINTNEXTLINE(modernize-use-nullptr): a mistake of clang-tidy 14
     auto operator<=>(const Endpoint&) const = default;
 
     // True if a peer can connect to this endpoint: a unicast address, and a port other than 0. That

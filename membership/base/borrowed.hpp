@@ -3,7 +3,7 @@
 //
 //     const memberd::MemberInfo* ash = cluster.view().find("ash");  // The view is gone here.
 //
-// Clang warns about such a line. GCC 12 doesn't know the mark.
+// Clang warns about such a line. GCC doesn't know the mark.
 #pragma once
 
 #if defined(__has_cpp_attribute) && __has_cpp_attribute(clang::lifetimebound)

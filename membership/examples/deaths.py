@@ -1,5 +1,5 @@
-#!/usr/bin/python3
-"""Prints each death that the local agent publishes, with plain ZeroMQ. Needs python3-zmq and python3-msgpack.
+#!/usr/bin/env python3
+"""Prints each death that the local agent publishes, with plain ZeroMQ. Needs pyzmq and msgpack.
 
 It misses what happens while it isn't connected. follow.py also takes snapshots, and so keeps a complete copy.
 """

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Subscribes to the local agent, and prints who joins, dies or leaves, and which of 30 keys move."""
 
 import signal

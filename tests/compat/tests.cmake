@@ -1,4 +1,4 @@
-set(arguments ${memberd} ${CMAKE_CXX_COMPILER} ${CMAKE_BINARY_DIR}/released-libraries)
+set(arguments ${memberd} ${compiler} ${CMAKE_BINARY_DIR}/released-libraries)
 memberd_add_script(net released-libraries net/released_libraries_test.py ${arguments})
 memberd_add_script(net released-libraries-short net/released_libraries_test.py ${arguments} --short)
 memberd_mark_release(net:released-libraries)
@@ -31,7 +31,7 @@ if(TARGET memberd::member)
   endif()
   # Builds an application with the installed client package.
   add_dependencies(subject_compat memberd_join memberd_testing)
-  memberd_add_command(net find_package ${here}/programs/find_package_example/run ${CMAKE_COMMAND} ${CMAKE_BINARY_DIR} ${CMAKE_CXX_COMPILER}
+  memberd_add_command(net find_package ${here}/programs/find_package_example/run ${CMAKE_COMMAND} ${CMAKE_BINARY_DIR} ${compiler}
                       ${sanitize_flag})
   memberd_mark_long(net:released)
   memberd_mark_release(net:find_package)

@@ -1,5 +1,4 @@
 memberd_add_script(net join net/join_test.py ${memberd})
-memberd_needs_packages(net:join python3-gevent python3-pytest)
 set_tests_properties(net:join PROPERTIES COST 65)  # It waits for a minute, so it begins early.
 memberd_add_system_test(join-deploy 50 system/join_deploy_test.py ${memberd})
 

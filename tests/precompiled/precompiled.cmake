@@ -10,7 +10,7 @@ endif()
 get_target_property(fuzzers fuzzers MANUALLY_ADDED_DEPENDENCIES)
 set(users memberd_client memberd_transport memberd_machine memberd_member memberd_testing memberd_agent memberd_plans memberd_cli
           memberd_cli_lists memberd_supervision memberd memberctl memsim unit_tests sim_tests net_tests member_tests fuzz_replay ${fuzzers}
-          echo_peer view_follower pod_server kv_store keep_endings picker_traces end_unit ${subject_programs})
+          echo_peer view_follower pod_server kv_store write_behind keep_endings picker_traces end_unit ${subject_programs})
 if(NOT TARGET memberd::member)
   list(REMOVE_ITEM users memberd_testing member_tests keep_endings)
 endif()

@@ -7,8 +7,15 @@ set(memberd $<TARGET_FILE:memberd>)
 set(memberctl $<TARGET_FILE:memberctl>)
 set(programs $<TARGET_FILE_DIR:memberctl>)
 set(haproxy_servers ${PROJECT_SOURCE_DIR}/cli/packaging/examples/haproxy-servers)
-set(asgi_servers ${CMAKE_BINARY_DIR}/system/asgi-servers)  # The system tests share what they install in these two folders.
-set(go ${CMAKE_BINARY_DIR}/system/go)
+set(go ${CMAKE_BINARY_DIR}/system/go)  # The system tests share the programs that they build there.
+set(debian_python /usr/bin/python3)  # Users of our packages have these tools.
+set(debian_tools /usr/bin/cmake /usr/bin/g++)
+# This build's compiler as one word, with the libstdc++ that tools.cmake has chosen.
+set(compiler ${CMAKE_CURRENT_BINARY_DIR}/c++)
+list(TRANSFORM MEMBERD_LIBSTDCXX_FLAG REPLACE ".+" "'\\0'" OUTPUT_VARIABLE flag)
+file(GENERATE OUTPUT ${compiler}
+     CONTENT "#!/bin/sh\nLD_RUN_PATH='${MEMBERD_LIBSTDCXX_RPATH}' exec '${CMAKE_CXX_COMPILER}' ${CMAKE_CXX_COMPILER_ARG1} ${flag} \"$@\"\n"
+     FILE_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE WORLD_READ WORLD_EXECUTE)
 # Some tests make packages of the build, or would take hours without optimisation.
 string(REGEX MATCH "Rel" is_release_build "${CMAKE_BUILD_TYPE}")
 
@@ -23,7 +30,7 @@ function(memberd_add_test test label timeout)
   set_tests_properties(${test} PROPERTIES LABELS "${label};${subject}" TIMEOUT ${timeout} SKIP_RETURN_CODE 77
                                           ENVIRONMENT_MODIFICATION PYTHONPATH=path_list_prepend:${PROJECT_SOURCE_DIR})
   if(MEMBERD_PYTHON IN_LIST ARGN)
-    memberd_needs_packages(${test} ${python_packages})
+    memberd_needs_packages(${test} python)
   endif()
   if(label MATCHES "^(unit|sim|net)$")
     string(REGEX MATCHALL "TARGET_FILE:[^>]+" needed "${ARGN}")
@@ -34,9 +41,6 @@ function(memberd_add_test test label timeout)
     set_property(TEST ${test} PROPERTY MEMBERD_PROGRAMS ${needed})
     foreach(target ${needed})
       add_dependencies(subject_${subject} ${target})
-      if(NOT label STREQUAL "sim")
-        add_dependencies(unit_and_net_test_programs ${target})
-      endif()
     endforeach()
   endif()
 endfunction()

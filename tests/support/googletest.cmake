@@ -108,7 +108,7 @@ function(memberd_add_groups program name count filter)
       set_property(TEST ${test} PROPERTY MEMBERD_PROGRAMS ${program})
     endif()
     if(program STREQUAL "net_tests")  # Some of them run a subscriber in Python.
-      memberd_needs_packages(${test} ${python_packages})
+      memberd_needs_packages(${test} python)
     endif()
   endforeach()
 endfunction()

@@ -18,6 +18,7 @@ from tests.support.waits import wait_until
 
 NETWORK = "10.77.48"
 BRIDGE = "store-test"
+PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"  # A machine's programs are Debian's.
 OWN_WORLD = "memberd-test-network"
 UNIT_REPORT = "var/lib/memberd/malformed"  # The agent's unit may write to few folders, and this one outlasts a reboot.
 CRASH = re.compile(
@@ -232,7 +233,7 @@ class Container:
         run("find", *self.groups, "-depth", "-type", "d", "-exec", "rmdir", "{}", ";")
 
     def inside(self, *command):
-        return ["nsenter", "--target", self.init, "--all", "--", *command]
+        return ["nsenter", "--target", self.init, "--all", "--", "env", f"PATH={PATH}", *command]
 
     def run(self, *command):
         return run(*self.inside(*command))

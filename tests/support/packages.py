@@ -6,9 +6,11 @@ import re
 import shutil
 import time
 
+from tests.support import SOURCES
 from tests.support.commands import expect, must, run
 
 DAY_S = 24 * 3600
+DEBIAN_PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 # Starts a command with processes and mounts of its own. They end with it, even if it is killed.
 APART = ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
@@ -89,6 +91,27 @@ def clean_debian(build, release, packages):
     return root
 
 
+def add_security_updates(root):
+    """An installed Debian 12 has this suite, and only that has clang-22."""
+    source = re.search("'(.*)/pool/", must("apt-get", "download", "--print-uris", "clang-22"))[1]
+    (root / "etc/apt/sources.list.d/security.list").write_text(f"deb {source} bookworm-security main\n")
+
+
+def add_micromamba(root):
+    """Lets a Debian install from conda-forge and PyPI as this machine does. Returns the variables for inside()."""
+    expect(shutil.which("micromamba"), "micromamba is installed")
+    shutil.copy(shutil.which("micromamba"), root / "usr/local/bin")
+    shutil.copyfile(os.environ.get("SSL_CERT_FILE", "/etc/ssl/certs/ca-certificates.crt"), root / "etc/trusted.crt")
+    return dict.fromkeys(("SSL_CERT_FILE", "CURL_CA_BUNDLE", "PIP_CERT"), "/etc/trusted.crt")
+
+
+def add_tools(root):
+    """Runs cli/install-tools in a Debian. Returns the variables for inside(), with a PATH that has those tools."""
+    variables = add_micromamba(root)
+    must(*inside(root, [SOURCES / "cli/install-tools", "/opt/tools"], [SOURCES / "cli"], **variables))
+    return variables | {"PATH": f"/opt/tools/bin:{DEBIAN_PATH}"}
+
+
 def inside(root, command, shared=(), **variables):
     """The words that run a command in the file system of a Debian. It finds the shared folders where they are
     outside."""
@@ -99,7 +122,7 @@ def inside(root, command, shared=(), **variables):
     proxies = {name: value for name, value in os.environ.items() if name.lower().endswith("_proxy")}
     variables = {
         "HOME": "/root",
-        "PATH": "/usr/sbin:/usr/bin:/sbin:/bin",
+        "PATH": DEBIAN_PATH,
         "LANG": "C.UTF-8",
         "DEBIAN_FRONTEND": "noninteractive",
         **proxies,

@@ -57,10 +57,18 @@ endif()
 set(notice "")
 if(left_out_tests)
   list(REMOVE_DUPLICATES wanted_packages)
-  list(JOIN wanted_packages " " packages)
   list(JOIN left_out_tests " " tests)
-  string(CONCAT notice "Leaving out tests that need missing packages: ${tests}\n"
-                       "To get them on Debian or Ubuntu, run this as root, and then cmake again:\n  apt-get install ${packages}\n")
+  set(notice "Leaving out tests that need missing packages: ${tests}\n")
+  if(python IN_LIST wanted_packages)
+    list(REMOVE_ITEM wanted_packages python)
+    string(APPEND notice "The tests in Python need version 3.15 or later. ${MEMBERD_TOOLS_ADVICE}\n"
+                         "To get their packages, run this in memberd's folder, and then cmake again:\n"
+                         "  python3 -m venv build/python && . build/python/bin/activate && pip install --group test -c cli/packaging/python_versions.txt\n")
+  endif()
+  if(wanted_packages)
+    list(JOIN wanted_packages " " packages)
+    string(APPEND notice "To get them on Debian or Ubuntu, run this as root, and then cmake again:\n  apt-get install ${packages}\n")
+  endif()
   message(NOTICE "${notice}")
 endif()
 file(WRITE ${PROJECT_BINARY_DIR}/left-out-tests.txt "${notice}")  # tests/run fails unless it is empty.

@@ -12,7 +12,7 @@ if(modules)
   file(RENAME ${modules} ${CPACK_TEMPORARY_INSTALL_DIRECTORY}/python3-memberd/usr/lib/python3)
 endif()
 foreach(package ${CPACK_COMPONENTS_ALL})
-  execute_process(COMMAND /usr/bin/python3 ${packaging}/debian_documents.py ${package} ${CPACK_PACKAGE_VERSION}
+  execute_process(COMMAND python3 ${packaging}/debian_documents.py ${package} ${CPACK_PACKAGE_VERSION}
                           ${CPACK_TEMPORARY_INSTALL_DIRECTORY}/${package}/usr/share/doc/${package} COMMAND_ERROR_IS_FATAL ANY)
 endforeach()
 file(GLOB texts ${root}/usr/share/man/*/*[0-9] ${CPACK_TEMPORARY_INSTALL_DIRECTORY}/*/usr/share/doc/*/changelog)

@@ -3,8 +3,14 @@
 ARG BASE=debian:13-slim
 
 FROM $BASE AS build
+COPY --from=docker.io/mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
+COPY cli/install-tools /memberd/cli/
+COPY cli/packaging/tools.sh /memberd/cli/packaging/
+RUN apt-get update \
+    && apt-get install -y --no-install-recommends ca-certificates \
+    && /memberd/cli/install-tools /opt/tools
 COPY . /memberd
-RUN /memberd/cli/package /packages
+RUN PATH=/opt/tools/bin:$PATH /memberd/cli/package /packages
 
 FROM $BASE
 RUN --mount=type=bind,from=build,source=/packages,target=/packages \

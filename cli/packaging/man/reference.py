@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Writes COMMANDS.md, SETTINGS.md, METRICS.md and CHAOS.md in docs/reference.
 
     cli/packaging/man/reference.py BUILD_DIR [--check]

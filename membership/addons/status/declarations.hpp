@@ -64,7 +64,6 @@ struct MemberFinding {
     std::string subject = {};  // a path or a service
     std::string detail = {};
 
-    // NOLINTNEXTLINE(modernize-use-nullptr): a mistake of clang-tidy 14
     auto operator<=>(const MemberFinding&) const = default;
 };
 

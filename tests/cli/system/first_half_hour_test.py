@@ -172,10 +172,12 @@ def main():
     if not is_in_own_world():
         go.install()
     laptop = Laptop(BUILD)
-    # The tutorial asks for a newer Go than Debian 12 has. The caches spare it the network, and the standard library.
+    # The tutorial asks for Go. The caches spare it the network, and the standard library.
+    go_root = pathlib.Path(go.run("go", "env", "GOROOT").strip())
+    laptop.share(go_root)
     laptop.share(SHARED)
     laptop.variables |= {name: go.environment[name] for name in ("GOCACHE", "GOMODCACHE", "GOFLAGS", "CGO_ENABLED")}
-    laptop.variables["PATH"] += f":{go.root}/bin"
+    laptop.variables["PATH"] += f":{go_root}/bin"
 
     terminals, kept = [laptop.open_terminal() for _ in range(4)], []
     for _ in range(2):

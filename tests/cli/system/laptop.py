@@ -1,4 +1,4 @@
-"""A new user's machine: a Debian with only the packages that the quickstart installs, and a built checkout of memberd.
+"""A new user's machine: a Debian with only what cli/install-tools and the quickstart install, and a built checkout.
 
 It has its own network, processes and /tmp. The user has no root, and can't write to the checkout.
 """
@@ -6,11 +6,13 @@ It has its own network, processes and /tmp. The user has no root, and can't writ
 import fcntl
 import pathlib
 import re
+import shlex
+import shutil
 
 from tests.support import SOURCES
 from tests.support.commands import must
 from tests.support.machines import enter_own_world, is_in_own_world, mount_folder
-from tests.support.packages import make_debian
+from tests.support.packages import add_tools, inside, make_debian
 from tests.support.terminal import Terminal
 
 USER_ID = 1000
@@ -22,11 +24,15 @@ class Laptop:
         """Starts the script again in namespaces of its own. The checkout's build/dev is `build`."""
         debian = build / "system/laptop"
         if not is_in_own_world():
-            names = '. cli/packaging/packages.sh; echo "${memberd_build_packages[@]} ${memberd_quickstart_packages[@]}"'
+            names = '. cli/packaging/packages.sh; echo "${memberd_build_packages[@]}"'
             debian.parent.mkdir(exist_ok=True)
             with open(debian.with_suffix(".lock"), "w") as lock:  # Two tests share it.
                 fcntl.flock(lock, fcntl.LOCK_EX)
                 make_debian(debian, "bookworm", must("bash", "-c", names, cwd=SOURCES).split())
+                variables = add_tools(debian)
+                shutil.copy(SOURCES / "pyproject.toml", debian / SOURCES.relative_to("/"))
+                script = f"cd {shlex.quote(str(SOURCES))}; . cli/packaging/tools.sh; install_python_packages quickstart"
+                must(*inside(debian, ["bash", "-ec", script], [SOURCES / "cli"], **variables))
         enter_own_world()
         folder = mount_folder()
         self.root = folder / "root"
@@ -41,7 +47,12 @@ class Laptop:
         for name in "detector", "gossip", "membership", "cli", "chaos":
             self.share(SOURCES / name)
         self.share(build, SOURCES / "build/dev")
-        self.variables = {"HOME": "/home/newcomer", "PATH": "/usr/bin:/bin", "LANG": "C.UTF-8", "TERM": "xterm"}
+        self.variables = {
+            "HOME": "/home/newcomer",
+            "PATH": "/opt/tools/bin:/usr/bin:/bin",
+            "LANG": "C.UTF-8",
+            "TERM": "xterm",
+        }
 
     def share(self, folder: pathlib.Path, path: pathlib.Path | None = None) -> None:
         """Lets the user read this folder, by default at the same path."""

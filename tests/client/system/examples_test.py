@@ -3,8 +3,8 @@
     examples_test.py MEMBERD MEMBERCTL
 
 So does a ring built from the HTTP stream that the reference recommends. The examples are built as their first lines
-say, with libraries from npm and Maven Central. Needs root: the trial has a /run and a network of its own. Needs
-micromamba too, unless PATH has the Node.js, Java and Rust that the examples require.
+say, with libraries from npm and Maven Central. Needs root: the trial has a /run and a network of its own. PATH must
+have the Node.js, Java, Maven and Rust that the examples require.
 """
 
 import bisect
@@ -28,7 +28,6 @@ import xxhash
 
 from tests.support import SOURCES
 from tests.support.agents import Node
-from tests.support.example_toolchains import provide_toolchains
 from tests.support.instances import owners, serve, start
 from tests.support.machines import enter_own_world, is_in_own_world
 from tests.support.waits import wait_until
@@ -55,7 +54,6 @@ def build_and_run():
     os.environ["LC_ALL"] = "C.UTF-8"
     with tempfile.TemporaryDirectory(prefix="memberd-examples-", dir="/tmp") as folder:
         os.umask(0o022)
-        provide_toolchains(pathlib.Path(folder, "toolchains"))
         shutil.copytree(SOURCES / "membership/examples/share", folder, dirs_exist_ok=True)
         for program in MEMBERD, MEMBERCTL:
             shutil.copy(program, folder)  # The build folder may be closed to other users.

@@ -3,7 +3,6 @@
 import fcntl
 import os
 import pathlib
-import shutil
 
 from tests.support import CACHE
 from tests.support.commands import must
@@ -15,7 +14,8 @@ RELEASE = list(RELEASES)[-1]
 def build_release(release: str = RELEASE) -> pathlib.Path:
     """Returns the release's build folder.
 
-    Without optimisation and with Debian 12's clang, the build takes less than half the time.
+    It gets Debian's libstdc++, as its packages had. Without optimisation and with clang, the build takes less than half
+    the time.
     """
     folder = CACHE / "releases" / RELEASES[release]
     build = folder / "build/release"
@@ -24,8 +24,9 @@ def build_release(release: str = RELEASE) -> pathlib.Path:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (build / "build.ninja").exists():
             extract(release, folder)
-            compiler = shutil.which("clang++-14") or "g++"
-            options = f"-DCMAKE_CXX_COMPILER={compiler}", "-DCMAKE_CXX_FLAGS_RELEASE=-DNDEBUG -w"
+            gcc = pathlib.Path(must("/usr/bin/g++", "-print-libgcc-file-name")).parent
+            flags = f"-DCMAKE_CXX_FLAGS=--gcc-install-dir={gcc}", "-DCMAKE_CXX_FLAGS_RELEASE=-DNDEBUG -w"
+            options = "-DCMAKE_CXX_COMPILER=clang++-22", *flags
             must("cmake", "--preset", "release", *options, cwd=folder)
         if not (build / "complete").exists():
             jobs = max(1, (os.cpu_count() or 1) // 4)

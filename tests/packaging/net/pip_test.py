@@ -1,6 +1,6 @@
 """Installs the Python library with pip from a git repository, as a project that uses it would.
 
-    pip_test.py VERSION               takes the libraries that it needs from Debian's packages
+    pip_test.py VERSION               takes the libraries that it needs from the tests' own environment
     pip_test.py VERSION --online      takes them from PyPI, and makes a wheel too
     pip_test.py VERSION --short       checks neither the types nor an upgrade
 
@@ -10,6 +10,7 @@ VERSION is that of CMakeLists.txt.
 import pathlib
 import subprocess
 import sys
+import sysconfig
 import tempfile
 
 from tests.support.commands import must
@@ -18,8 +19,6 @@ from tests.support.repository import commit, make_repository
 
 VERSION = sys.argv[1]
 ONLINE = "--online" in sys.argv
-# Debian 12's mypy misreads the types of add_middleware() in the Starlette from PyPI.
-MYPY = "env/bin/mypy" if ONLINE else "mypy"
 USE = """
 import importlib.metadata, memberd, memberd.aio
 memberd.connect("/nonexistent", patience=0).close()
@@ -73,7 +72,7 @@ def check_types(folder):
     for program, is_right in ((TYPED + TYPED_SHARD, True), (manual, True), (TYPED.replace("7000", "'7000'"), False)):
         (folder / "program.py").write_text(program, encoding="utf-8")
         said = subprocess.run(
-            [MYPY, "--strict", "--python-executable", "env/bin/python", "program.py"],
+            [sys.executable, "-m", "mypy", "--strict", "--python-executable", "env/bin/python", "program.py"],
             cwd=folder,
             capture_output=True,
             text=True,
@@ -95,13 +94,15 @@ def main():
         make_repository(folder / "memberd")
         url = f"git+file://{folder}/memberd"
         offline = [] if ONLINE else ["--no-index", "--no-build-isolation"]
-        must("/usr/bin/python3", "-m", "venv", *([] if ONLINE else ["--system-site-packages"]), "env", cwd=folder)
-        must("env/bin/pip", "install", *offline, url, *["fastapi", "mypy"] * ONLINE, cwd=folder)  # for the manual
+        must(sys.executable, "-m", "venv", "env", cwd=folder)
+        if not ONLINE:
+            (next(folder.glob("env/lib/*/site-packages")) / "tests.pth").write_text(sysconfig.get_path("purelib"))
+        must("env/bin/pip", "install", *offline, url, *["fastapi"] * ONLINE, cwd=folder)  # for the manual
         expect_version(folder, f"{VERSION}+20260102.30405")  # pip writes numbers without a 0 in front.
         missing = subprocess.run(
             ["env/bin/pip", "check"], cwd=folder, stdout=subprocess.PIPE, text=True, check=False
         ).stdout
-        if "memberd" in missing:  # Debian's own packages may lack something.
+        if "memberd" in missing:
             sys.exit(f"FAILED: {missing}")
         must("env/bin/memberd-chaos", "--help", cwd=folder)
         if "--short" in sys.argv:

@@ -17,6 +17,7 @@ import time
 
 from tests.support.commands import must, run
 from tests.support.machines import enter_own_world, is_in_own_world
+from tests.support.packages import add_security_updates, add_tools, inside
 from tests.support.repository import make_repository
 
 DEBIAN = pathlib.Path(sys.argv[1]).resolve() / "system/cross"
@@ -39,6 +40,7 @@ def clean_debian():
         shutil.rmtree(DEBIAN, ignore_errors=True)
         must("debootstrap", "--variant=minbase", "bookworm", DEBIAN)
         must(*INSIDE, "dpkg", "--add-architecture", "arm64")
+        add_security_updates(DEBIAN)
         (DEBIAN / "complete").touch()
     for name in ("resolv.conf", "hosts"):
         shutil.copy(f"/etc/{name}", DEBIAN / "etc")
@@ -69,13 +71,14 @@ def check_packages():
 def build():
     """Makes the packages and unpacks them, then builds the unit tests."""
     shutil.rmtree(DEBIAN / "packages", ignore_errors=True)
-    must(*INSIDE, "/memberd/cli/package", "--host-arch", "arm64", "/packages")
+    tools = add_tools(DEBIAN)
+    must(*inside(DEBIAN, ["/memberd/cli/package", "--host-arch", "arm64", "/packages"], **tools))
     for package in (DEBIAN / "packages").glob("*_arm64.deb"):
         must("dpkg-deb", "--extract", package, DEBIAN / "packages/files")
     must(
         *INSIDE, "apt-get", "install", "-q", "-y", "--no-install-recommends", "libgtest-dev:arm64", "libgmock-dev:arm64"
     )
-    in_sources = [*INSIDE, "env", "--chdir=/memberd"]
+    in_sources = inside(DEBIAN, ["env", "--chdir=/memberd"], **tools)
     must(*in_sources, "cmake", "--preset", "arm64", "-DMEMBERD_TESTS=ON")
     must(*in_sources, "cmake", "--build", "--preset", "arm64", "--target", "unit_tests")
 
@@ -148,7 +151,6 @@ def main():
     if is_in_own_world():
         run_cluster()
         return
-    os.environ.pop("CMAKE_CXX_COMPILER_LAUNCHER", None)  # tests/run names ccache, which the clean Debian lacks.
     clean_debian()
     copy_sources()
     build()

@@ -64,8 +64,8 @@ target_link_libraries(driven PRIVATE memberd::member)
 
 
 def configure_without_static_libzmq(build):
-    command = CMAKE, "-G", "Ninja", "-S", SOURCES, "-B", build, "-DMEMBERD_ZMQ_ARCHIVE=OFF"
-    said = must(*command, f"-DCMAKE_CXX_COMPILER={COMPILER}")
+    command = "cmake", "-G", "Ninja", "-S", SOURCES, "-B", build, "-DMEMBERD_ZMQ_ARCHIVE=OFF"
+    said = must(*command)
     expect("Leaving out memberd::member" in said and "libzmq.a" in said, f"CMake says what it leaves out:\n{said}")
     code, said = run(*command, "-DMEMBERD_MEMBER=ON")
     expect(code != 0 and "libzmq.a" in said, f"CMake refuses to leave out what the user has asked for:\n{said}")

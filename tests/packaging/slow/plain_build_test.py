@@ -2,8 +2,9 @@
 
     plain_build_test.py FOLDER [--keep]      --keep resumes the build of the last run, with today's sources
 
-The container is a bare Debian 12 in FOLDER, with the packages that BUILDING.md names. The tests then run again as root
-with Docker's default capabilities, and the installed agent must start. Needs root and mmdebstrap.
+The container is a bare Debian 12 in FOLDER, with the tools and packages that BUILDING.md names. The tests then run
+again as root with Docker's default capabilities, and the installed agent must start. Needs root, mmdebstrap and
+micromamba.
 """
 
 import pathlib
@@ -15,7 +16,7 @@ import sys
 from tests.support import SOURCES
 from tests.support.commands import expect, must
 from tests.support.container import in_container, memory_group
-from tests.support.packages import make_debian
+from tests.support.packages import add_tools, inside, make_debian
 from tests.support.repository import copy_sources
 
 FOLDER = pathlib.Path(sys.argv[1]).resolve()
@@ -39,6 +40,10 @@ def main():
     if "--keep" not in sys.argv[2:]:
         shutil.rmtree(ARCHIVE, ignore_errors=True)
     copy_sources(ARCHIVE)
+    tools = add_tools(DEBIAN)
+    python_packages = re.findall(r"(?m)^python3 -m venv .*\n.*", manual)[0]
+    must(*inside(DEBIAN, ["sh", "-ec", f"cd /memberd; {python_packages}"], **tools))
+    path = f"/memberd/build/python/bin:{tools['PATH']}"  # as after those lines
     must("chown", "-R", f"{USER}:{USER}", ARCHIVE)
     with memory_group(4 * 2**30) as group:
         for user, script in (
@@ -49,7 +54,7 @@ def main():
             (ROOT, INSTALL),
         ):
             print(f"\nAs user {user}: {script}", flush=True)
-            variables = {"CTEST_PARALLEL_LEVEL": 8, "CTEST_OUTPUT_ON_FAILURE": 1}
+            variables = {"CTEST_PARALLEL_LEVEL": 8, "CTEST_OUTPUT_ON_FAILURE": 1, "PATH": path}
             words = in_container(DEBIAN, group, user, f"cd /memberd; {script}", **variables)
             with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as container:
                 for line in container.stdout:  # Here a skip is right, so the release check must not see ctest's mark.

@@ -4,7 +4,7 @@ of a new cluster.
     readme_test.py BUILD_DIR
 
 Builds what is committed. The machines are containers with systemd, above the Debian in which the quickstart has built.
-Needs root, mmdebstrap and systemd-container.
+Needs root, mmdebstrap, micromamba and systemd-container.
 """
 
 import os
@@ -17,10 +17,9 @@ import time
 
 from tests.packaging.system import package_test as machines
 from tests.support import SOURCES
-from tests.support import inside_debian13 as cache
 from tests.support.commands import expect, must, run
 from tests.support.machines import enter_own_world, is_in_own_world
-from tests.support.packages import inside, make_debian
+from tests.support.packages import add_micromamba, add_security_updates, inside, make_debian
 from tests.support.page_steps import blocks
 
 BUILD = pathlib.Path(sys.argv[1]).resolve()
@@ -36,34 +35,30 @@ def block(begin):
     return found[1]
 
 
-def in_debian(command, *shared):
+def in_debian(command):
     """Runs a command in the clean Debian. It finds its folder and the sources where they are outside."""
     code, common = run("git", "-C", SOURCES, "rev-parse", "--path-format=absolute", "--git-common-dir")
     shared = [
         str(SOURCES),
         str(CLONES),
         *([common.strip()] if code == 0 and not common.startswith(str(SOURCES)) else []),
-        *shared,
     ]
-    return must(*inside(DEBIAN, ["env", f"--chdir={CLONES}", "bash", "-c", command], shared))
+    return must(*inside(DEBIAN, ["env", f"--chdir={CLONES}", "bash", "-ec", command], shared, **add_micromamba(DEBIAN)))
 
 
 def try_it():
     """The quickstart installs, builds and runs. system:first-half-hour checks what it prints."""
-    compiler_cache = []
-    if cache.has_compiler_cache():
-        cache.ROOT = DEBIAN
-        compiler_cache = [cache.share_compiler_cache()]
     begin = time.monotonic()
     clone, quickstart, _ = block("git clone").replace("URL", str(SOURCES)).splitlines()
-    said = in_debian(f"{clone}\n{quickstart}", *compiler_cache)
+    tools = re.findall(r"`(eval .*?install-tools.*?)`", README)[0]
+    said = in_debian(f"{clone}\n{tools}\n{quickstart}")
     print(f"the quickstart took {(time.monotonic() - begin) / 60:.0f} minutes", flush=True)
     expect("cedar has been dead" in said, f"the quickstart ends with the reason for the death:\n{said}")
     expect(not (CLONES / "memberd/build/release").exists(), "the quickstart builds only the preset dev")
-    in_debian("cd memberd && cli/quickstart --release && test -x build/release/bin/memberd", *compiler_cache)
-    in_debian("cd memberd && cli/package && tar -tf build/packages/memberd-*.tar.gz memberd/install", *compiler_cache)
+    in_debian(f"cd memberd; {tools}; cli/quickstart --release; test -x build/release/bin/memberd")
+    in_debian(f"cd memberd; {tools}; cli/package; tar -tf build/packages/memberd-*.tar.gz memberd/install")
     needs = ", ".join(must("dpkg-deb", "--field", package, "Depends").strip() for package in packages())
-    in_debian(f"apt-get satisfy -q -y --no-install-recommends '{needs}'")  # The machines have no mirror.
+    in_debian(f"apt-get satisfy -q -y --no-install-recommends '{needs}, g++'")  # The machines have no mirror.
 
 
 def packages():
@@ -131,13 +126,13 @@ def main():
     if is_in_own_world():
         on_machines(sys.argv[2])
         return
-    compiler_cache = ["ccache"] if cache.has_compiler_cache() else []
     clean = BUILD / "system/readme"
-    make_debian(clean, "bookworm", ["git", "ca-certificates", "systemd-sysv", "dbus", "iproute2", *compiler_cache])
+    make_debian(clean, "bookworm", ["git", "ca-certificates", "systemd-sysv", "dbus", "iproute2"])
     for folder in (CLONES, DEBIAN):
         shutil.rmtree(folder, ignore_errors=True)
     CLONES.mkdir()
     must("cp", "--archive", "--reflink=auto", clean, DEBIAN)
+    add_security_updates(DEBIAN)
     try:
         try_it()
         with tempfile.TemporaryDirectory(prefix="readme-test-", dir=BUILD) as folder:

@@ -1,7 +1,7 @@
 """A project builds the installed sources of the client with its own flags: the sharded cache of CPP.md passes its test
 under ThreadSanitizer, and in libstdc++'s debug mode.
 
-client_from_source_test.py CMAKE BUILD COMPILER MEMBERD
+client_from_source_test.py CMAKE COMPILER BUILD MEMBERD
 """
 
 import pathlib
@@ -11,7 +11,7 @@ import tempfile
 from tests.support import SOURCES
 from tests.support.commands import expect, must, run
 
-CMAKE, BUILD, COMPILER, MEMBERD = sys.argv[1:]
+CMAKE, COMPILER, BUILD, MEMBERD = sys.argv[1:]
 MEMBER = """
 add_executable(member member.cpp)
 target_link_libraries(member PRIVATE memberd::member)
@@ -21,7 +21,7 @@ target_link_libraries(member PRIVATE memberd::member)
 def main():
     with tempfile.TemporaryDirectory(prefix="memberd-sources-") as name:
         prefix, build = pathlib.Path(name, "prefix"), pathlib.Path(name, "build")
-        must(CMAKE, "--install", BUILD, "--component", "memberd-dev", "--prefix", prefix)
+        must("cmake", "--install", BUILD, "--component", "memberd-dev", "--prefix", prefix)
         project = next(prefix.rglob("http_cache"))
         (project / "member.cpp").write_text("#include <membership/cluster.hpp>\nint main() { memberd::join(); }\n")
         with (project / "CMakeLists.txt").open("a") as lists:

@@ -13,10 +13,10 @@ import tempfile
 
 from tests.support import SOURCES
 from tests.support.commands import expect, must, run
-from tests.support.latest_python import VERSION
 from tests.support.machines import enter_own_world
 from tests.support.postgres import Postgres
 
+VERSION = (SOURCES / ".python-version").read_text().strip()
 MAKE_WHEEL = SOURCES / "cli/packaging/wheel"
 APPLICATION = """
 import asyncio, os, sys, memberd, memberd.aio

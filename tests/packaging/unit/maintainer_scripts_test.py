@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Runs the scripts of the Debian package on a machine where people have deleted things, or forbidden restarts.
 
     maintainer_scripts_test.py FOLDER_OF_SCRIPTS

@@ -88,6 +88,22 @@ class Configure(unittest.TestCase):
         must(CMAKE, "-S", app, "-B", app / "build", "-G", "Ninja", env={**os.environ, "PATH": path})
         self.assertIn(f"memberd_DIR:PATH={installed}\n", (app / "build/CMakeCache.txt").read_text())
 
+    def test_older_tools_are_refused_with_the_script_that_installs_newer_ones(self):
+        old = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name, version in ("g++", "12.2.0"), ("cmake", "cmake version 3.25.1"), ("python3", "Python 3.9.2"):
+            (old / name).write_text(f"#!/bin/sh\necho {version}\n")
+            (old / name).chmod(0o755)
+        for script in "cli/quickstart", "cli/package", "tests/run":
+            code, said = run("env", "-u", "CXX", f"PATH={old}:{os.environ['PATH']}", SOURCES / script)
+            self.assertEqual(code, 1, said)
+            self.assertRegex(
+                said, r"(?s)GCC 16 .*12\.2\.0.*CMake 4\.4 .*3\.25\.1.*Python 3\.15 .*3\.9\.2.*cli/install-tools"
+            )
+        (old / "version").write_text("#define _GLIBCXX_RELEASE 15\n")
+        code, said = run(*self.cmake, f"-DCMAKE_CXX_FLAGS=-I{old}")
+        self.assertEqual(code, 1, said)
+        self.assertRegex(said, "(?s)needs GCC 16.*cli/install-tools")
+
     def test_one_error_names_all_missing_packages(self):
         hidden = "-DCMAKE_DISABLE_FIND_PACKAGE_cppzmq=ON", "-DMEMBERD_toml___toml_h=/", "-DMEMBERD_event2_event_h=/"
         code, said = run(*self.cmake, *hidden)
@@ -100,7 +116,7 @@ class Configure(unittest.TestCase):
         self.assertEqual(self.listed() & {"unit:1-of-2", "net:boot"}, {"net:boot"})
         self.assertNotIn("unit_tests", self.built())
         said = must(*self.cmake, "-UMEMBERD_gmock_gmock_h", "-DMEMBERD_PYTHON=/nonexistent")
-        self.assertRegex(said, "(?s)Leaving out tests .* net:boot .*apt-get install python3 ")
+        self.assertRegex(said, "(?s)Leaving out tests .* net:boot .*cli/install-tools.*pip install --group test")
         self.assertEqual(self.listed() & {"unit:1-of-2", "net:boot"}, {"unit:1-of-2"})
 
 

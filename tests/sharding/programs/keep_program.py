@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """The two programs of HANDOFF.md, for support/keep_client.py. A request is a line of JSON: the name of a function, and
 its arguments.
 

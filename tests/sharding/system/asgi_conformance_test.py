@@ -1,9 +1,9 @@
 #!/usr/bin/env -S sh -c 'exec "${0%/*}/../../python" "$0" "$@"'
 """memberd.asgi.Forward under each common ASGI server, with FastAPI and with Django Channels.
 
-    asgi_conformance_test.py MEMBERD VENV [TEST...]
+    asgi_conformance_test.py MEMBERD [TEST...]
 
-It installs the servers of latest_python.txt in the folder VENV. With $DEFAULT_TIMEOUTS, the application keeps the
+With $DEFAULT_TIMEOUTS, the application keeps the
 default `limit` and `wait`, which need a machine that isn't overloaded. Without it, the load also pauses while a new
 process imports its modules, to save CPU time.
 """
@@ -39,7 +39,7 @@ Answer = collections.namedtuple("Answer", "status headers body")
 
 def setUpModule():
     global LAB
-    LAB = Lab(*sys.argv[1:3])
+    LAB = Lab(sys.argv[1])
 
 
 def ask(server, method, path, headers=(), body=b"", pause_s=0):
@@ -387,4 +387,4 @@ class RollingUpdates(Processes):
         await self.replace_under_load(self.servers * 3, ["fastapi"])
 
 
-unittest.main(argv=[sys.argv[0], *sys.argv[3:]])
+unittest.main(argv=[sys.argv[0], *sys.argv[2:]])

@@ -1,9 +1,7 @@
 """The ways to start and to end a program under the current releases of its hosts: which instance serves, and which exit
 is a crash.
 
-    asgi_hosts_test.py MEMBERD MEMBERCTL VENV [TEST...]
-
-It installs the servers of latest_python.txt in the folder VENV.
+    asgi_hosts_test.py MEMBERD MEMBERCTL [TEST...]
 """
 
 import json
@@ -20,7 +18,7 @@ from tests.sharding.system.asgi_servers import LIMIT_S, Lab, Program, command
 from tests.support import SOURCES
 from tests.support.waits import poll
 
-MEMBERD, MEMBERCTL, VENV = sys.argv[1:4]
+MEMBERD, MEMBERCTL = sys.argv[1:3]
 HEAD = (
     "import asyncio, multiprocessing, os, sys, time, memberd.aio\nname = os.environ['SERVICE']\n"
     "def ready(): print('is ready')\n"
@@ -77,7 +75,7 @@ CRASHES = {  # An agent announces at most eight.
 
 def setUpModule():
     global LAB
-    LAB = Lab(MEMBERD, VENV)
+    LAB = Lab(MEMBERD)
 
 
 class Exits(unittest.TestCase):
@@ -173,4 +171,4 @@ class Starts(unittest.TestCase):
         self.assertEqual(program.process.wait(LIMIT_S), 0, program.log.read_text())
 
 
-unittest.main(argv=[sys.argv[0], *sys.argv[4:]])
+unittest.main(argv=[sys.argv[0], *sys.argv[3:]])

@@ -1,17 +1,16 @@
-"""The current releases of the common ASGI servers, in a virtual environment, and an agent for the programs that they
-run."""
+"""The common ASGI servers, and an agent for the programs that they run."""
 
 import contextlib
 import os
 import pathlib
 import signal
 import subprocess
+import sys
 import tempfile
 import unittest
 
 from tests.support import LIBRARY
 from tests.support.agents import start_agent
-from tests.support.latest_python import install_latest_python
 from tests.support.ports import free_port
 from tests.support.waits import wait_until
 
@@ -32,13 +31,12 @@ COMMANDS = {
 class Lab:
     """Create it in setUpModule()."""
 
-    def __init__(self, agent_program, environment):
-        self.python = install_latest_python(pathlib.Path(environment).resolve())
+    def __init__(self, agent_program):
         self.root = pathlib.Path(unittest.enterModuleContext(tempfile.TemporaryDirectory(prefix="memberd-asgi-")))
         agent = unittest.enterModuleContext(start_agent(agent_program, str(self.root), "ash", *[free_port()] * 2))
         unittest.addModuleCleanup(agent.kill)
         self.cluster = unittest.enterModuleContext(memberd.connect(self.root / "ash"))
-        self.bytecode = f"{self.python.parents[1]}/bytecode"
+        self.bytecode = f"{sys.prefix}/bytecode"
 
     def until(self, condition):
         def logs():
@@ -79,7 +77,7 @@ class Program:
                     "setpriv",
                     "--pdeathsig",
                     "TERM",
-                    self.lab.python,
+                    sys.executable,
                     *(word.replace("{port}", str(self.port)) for word in self.arguments),
                 ],
                 cwd=self.lab.root,

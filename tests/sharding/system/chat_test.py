@@ -5,8 +5,7 @@ crash of PostgreSQL and a partition.
 
 APPLICATION is the path of a Python file, by default membership/examples/chat.py. Its contract:
 
-* `python3 -m uvicorn FILE:app` runs it, with the memberd of these sources and Debian's python3-fastapi, python3-uvicorn
-  and python3-aiohttp. Debian 12's FastAPI 0.92 ignores `lifespan=`: use on_event("startup").
+* `python3 -m uvicorn FILE:app` runs it, with the memberd of these sources, FastAPI, uvicorn and aiohttp.
 * It registers the service `chat` at $PORT, with the agent of $MEMBERD_RUNTIME_DIR.
 * It keeps its data in the PostgreSQL database at the URL $DATABASE, in the table memberd_shards.
 * Any process takes any request, and forwards it to the room's owner if need be. The test follows no redirect.

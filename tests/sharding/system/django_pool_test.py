@@ -27,7 +27,7 @@ NUMBERS = itertools.count()
 class Handlers(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.lab, cls.server = Lab(*sys.argv[1:3]), cls.enterClassContext(Postgres(free_port()))
+        cls.lab, cls.server = Lab(sys.argv[1]), cls.enterClassContext(Postgres(free_port()))
 
     def run_handlers(self, pools, *arguments):
         """Returns what the handlers have seen, and the warnings about sharing."""
@@ -35,7 +35,7 @@ class Handlers(unittest.TestCase):
         databases = {
             alias: {**plain, "PORT": self.server.port, "OPTIONS": {"pool": pool}} for alias, pool in pools.items()
         }
-        program = self.lab.python, SOURCES / "tests/sharding/programs/pooled_handlers.py", self.lab.root / "ash"
+        program = sys.executable, SOURCES / "tests/sharding/programs/pooled_handlers.py", self.lab.root / "ash"
         done = subprocess.run(
             [*program, f"games-{next(NUMBERS)}", json.dumps(databases), *map(str, arguments)],
             env={
@@ -92,4 +92,4 @@ class Sizes(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main(argv=[sys.argv[0], *sys.argv[3:]])
+    unittest.main(argv=[sys.argv[0], *sys.argv[2:]])

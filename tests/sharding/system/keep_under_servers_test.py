@@ -157,28 +157,10 @@ class Servers(unittest.TestCase):
         self.check_fetch(GUNICORN_ASGI)
 
     def test_the_asgi_worker_of_gunicorn_hands_off_first_with_either_loop(self):
-        """Debian's gunicorn lacks this worker. It closes its port within a second of SIGTERM, so the fetch comes
-        later."""
-        [pip] = pathlib.Path("/usr/share/python-wheels").glob("pip-*.whl")
-        subprocess.run(
-            [
-                sys.executable,
-                pip / "pip",
-                "install",
-                "-q",
-                "--target",
-                self.root / "pypi",
-                "gunicorn==27.0.1",
-                "uvloop==0.24.0",
-            ],
-            check=True,
-        )
+        """It closes its port within a second of SIGTERM, so the fetch comes later."""
         self.enterContext(mock.patch.object(Servers, "fetch_delay_s", 2))
         for loop in "asyncio", "uvloop":
-            self.check_fetch(
-                f"gunicorn servers_app:asgi --bind 127.0.0.1:{{}} --worker-class asgi --asgi-loop {loop}",
-                PYTHONPATH=f"{self.root}/pypi:{LIBRARY}:{HERE}",
-            )
+            self.check_fetch(f"gunicorn servers_app:asgi --bind 127.0.0.1:{{}} --worker-class asgi --asgi-loop {loop}")
 
     def test_sigterm_to_a_server_is_an_orderly_stop_of_an_instance_of_serve(self):
         def status():

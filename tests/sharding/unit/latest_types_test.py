@@ -1,6 +1,6 @@
 """The cases of `type=` of shard() that need Python 3.14 or pydantic 2.
 
-Debian 12 has neither, so system:latest-python runs them.
+Debian 12 has neither, so system:debian-python leaves them out.
 
 latest_types_test.py [TEST]...
 """

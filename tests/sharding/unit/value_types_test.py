@@ -1,4 +1,4 @@
-"""`type=` of shard(), with the installed pydantic: version 1 on Debian 12, and version 2 on Debian 13.
+"""`type=` of shard(), with the installed pydantic: version 2, or Debian 12's version 1.
 
 value_types_test.py [TEST]...      MEMBERD_SEED and MEMBERD_ROUNDS choose the generated types
 """

@@ -37,19 +37,21 @@ def commit_of(sources: pathlib.Path) -> str:
 
 
 def bash(script: str) -> list[str]:
-    return ["bash", "-ec", f"source cli/packaging/packages.sh; source cli/packaging/presets.sh; {script}"]
+    return ["bash", "-ec", f"for name in packages presets tools; do source cli/packaging/$name.sh; done; {script}"]
 
 
 def install(part: Part) -> None:
     lists = " ".join(f'"${{memberd_{name}_packages[@]}}"' for name in ("build", "dev", "test", *part.packages))
-    subprocess.run(bash(f"install_packages {lists}"), cwd=SOURCES, check=True)
+    groups = "test lint" + " system" * ("system" in part.packages)
+    script = f"require_tools; install_packages {lists}; install_python_packages {groups}"
+    subprocess.run(bash(script), cwd=SOURCES, check=True)
 
 
 def build(part: Part) -> None:
     configure_preset, build_preset = part.presets
     lock = f"mkdir -p build; exec 9>build/{configure_preset}.lock; flock 9"  # Parts may run in several terminals.
     command = bash(f"{lock}; configure_preset {configure_preset}; cmake --build --preset {build_preset}")
-    process = subprocess.Popen([*part.wrapper, *command], cwd=SOURCES, stdin=subprocess.DEVNULL, start_new_session=True)
+    process = subprocess.Popen(command, cwd=SOURCES, stdin=subprocess.DEVNULL, start_new_session=True)
     try:
         if process.wait() != 0:
             raise subprocess.CalledProcessError(process.returncode, f"cmake --build --preset {build_preset}")

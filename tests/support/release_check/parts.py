@@ -24,7 +24,6 @@ CONTRACT_SEEDS, CONTRACT_SEEDS_PER_STEP = 30, 6
 RANDOM_MUTANTS = 40
 CORES = len(os.sched_getaffinity(0))
 SYSTEM = SOURCES / "build/system"
-WITH_TOOLCHAIN = str(SOURCES / "tests/support/with_toolchain.py")
 # For a step that only computes: it leaves the processor to a part that runs in another terminal. Where the kernel
 # schedules by session (sched(7), "autogroup"), the session needs the nice value too.
 YIELD = ["sh", "-c", '{ echo 19 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 19 "$@"', "sh"]
@@ -37,7 +36,6 @@ class Part:
     presets: tuple[str, ...] = ()  # to configure, and to build
     packages: tuple[str, ...] = ()  # lists of cli/packaging/packages.sh, besides those that every test needs
     needs_root: bool = False
-    wrapper: tuple[str, ...] = ()  # the words before the command of the build
 
 
 def ctest_steps(preset: str, labels: str, wrapper: list[str], *filters: str) -> Iterator[Step]:
@@ -65,13 +63,7 @@ def new_seeds(folder: pathlib.Path, count: int, per_step: int) -> Iterator[tuple
 
 
 def tsan(_: pathlib.Path) -> Iterator[Step]:
-    # ThreadSanitizer of clang 14 can't work with the address randomisation of newer kernels.
-    can_disable = subprocess.run(["setarch", "-R", "true"], capture_output=True, check=False).returncode == 0
-    return ctest_steps("tsan", "unit|net", ["setarch", "-R"] if can_disable else [])  # The simulator has one thread.
-
-
-def toolchain(_: pathlib.Path) -> Iterator[Step]:
-    return ctest_steps("toolchain", "unit|net", [WITH_TOOLCHAIN])
+    return ctest_steps("tsan", "unit|net", [])  # The simulator has one thread.
 
 
 def long(_: pathlib.Path) -> Iterator[Step]:
@@ -85,10 +77,6 @@ def tidy(_: pathlib.Path) -> Iterator[Step]:
 
 def system(_: pathlib.Path) -> Iterator[Step]:
     return ctest_steps("system", "system", [], "-L", "^release$")
-
-
-def debian13(_: pathlib.Path) -> Iterator[Step]:
-    yield Step("unit", [SOURCES / "tests/run", "--preset", "debian13", "--no-install"])
 
 
 def containers(_: pathlib.Path) -> Iterator[Step]:
@@ -145,11 +133,9 @@ PARTS = {
     "long": Part(long, min(2 * CORES, 8), ("asan", "asan"), ("clang",)),
     "tidy": Part(tidy, 1, ("asan", "asan"), ("clang", "style")),
     "system": Part(system, min(2 * CORES, 8), ("system", "system"), ("system",), needs_root=True),
-    "debian13": Part(debian13, 1, packages=("system",), needs_root=True),
     "containers": Part(containers, 1, packages=("system",), needs_root=True),
     "fuzz": Part(fuzz, CORES, ("fuzz", "fuzz"), ("clang",)),
     "tsan": Part(tsan, min(2 * CORES, 8), ("tsan", "tsan"), ("clang",)),
-    "toolchain": Part(toolchain, min(2 * CORES, 8), ("toolchain", "toolchain"), wrapper=(WITH_TOOLCHAIN,)),
     "models": Part(models, 1, ("system", "slow")),  # Some need gigabytes.
     "mutants": Part(mutants, 1),  # The groups share one copy of the sources.
     "slow": Part(slow, min(2 * CORES, 8), ("system", "slow"), ("system", "slow"), needs_root=True),

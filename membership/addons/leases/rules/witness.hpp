@@ -34,7 +34,6 @@ class LeaseWitness {
         std::string service;
         std::string name;
 
-        // NOLINTNEXTLINE(modernize-use-nullptr): a mistake of clang-tidy 14
         auto operator<=>(const LeaseId&) const = default;
     };
 

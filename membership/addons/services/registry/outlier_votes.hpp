@@ -26,7 +26,6 @@ class OutlierVotes {
         std::string service;
         std::uint32_t number = 0;
 
-        // NOLINTNEXTLINE(modernize-use-nullptr): a mistake of clang-tidy 14
         auto operator<=>(const InstanceKey&) const = default;
     };
 

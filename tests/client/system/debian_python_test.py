@@ -1,8 +1,6 @@
-"""The main tests of the Python library pass with the latest Python and libraries too, not only with Debian's.
+"""The main tests of the Python library pass with Debian's Python and libraries too, as python3-memberd has them.
 
-    latest_python_test.py MEMBERD MEMBERCTL VENV
-
-It installs them in the folder VENV. Needs micromamba.
+debian_python_test.py PYTHON MEMBERD MEMBERCTL
 """
 
 import os
@@ -12,19 +10,18 @@ import sys
 
 from tests.support import LIBRARY, SOURCES
 from tests.support.commands import must
-from tests.support.latest_python import install_latest_python
 
-MEMBERD, MEMBERCTL, VENV = (pathlib.Path(path).resolve() for path in sys.argv[1:4])
+PYTHON, MEMBERD, MEMBERCTL = (pathlib.Path(path).resolve() for path in sys.argv[1:4])
 TESTS = (
     ["client/unit/python_client_test.py"],
     ["client/unit/python_members_test.py"],
     ["sharding/unit/value_types_test.py"],
     ["sharding/unit/unknown_fields_test.py"],
-    ["sharding/unit/latest_types_test.py"],
     ["client/net/python_exit_test.py", MEMBERD, MEMBERCTL],
     ["sharding/net/sigterm_test.py", MEMBERD],
     ["embedded/net/join_test.py", MEMBERD, "-k", "fixture", "-k", "sigterm", "-k", "aio"],
     ["sharding/system/forward_test.py", MEMBERD],
+    ["sharding/system/keep_under_servers_test.py", MEMBERD, MEMBERCTL, "-k", "hypercorn"],
 )
 IMPORT_ALL = """
 import importlib, memberd, memberd_chaos, pkgutil
@@ -36,15 +33,14 @@ for package in memberd, memberd_chaos:
 
 
 def main():
-    python = install_latest_python(VENV)
-    must(python, "-W", "error", "-c", IMPORT_ALL, env=os.environ | {"PYTHONPATH": f"{LIBRARY}:{SOURCES / 'chaos'}"})
+    must(PYTHON, "-W", "error", "-c", IMPORT_ALL, env=os.environ | {"PYTHONPATH": f"{LIBRARY}:{SOURCES / 'chaos'}"})
     failed = []
     for script, *arguments in TESTS:
         print(script, flush=True)
-        if subprocess.run([python, SOURCES / "tests" / script, *arguments], check=False).returncode != 0:
+        if subprocess.run([PYTHON, SOURCES / "tests" / script, *arguments], check=False).returncode != 0:
             failed.append(script)
     if failed:
-        sys.exit(f"FAILED with {python}: {', '.join(failed)}")
+        sys.exit(f"FAILED with {PYTHON}: {', '.join(failed)}")
     print("OK")
 
 
