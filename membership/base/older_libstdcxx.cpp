@@ -6,7 +6,7 @@
 #include <string>
 
 #if _GLIBCXX_RELEASE >= 13 && _GLIBCXX_USE_CXX11_ABI
-template void std::string::_M_replace_cold(char*, size_type, const char*, size_type, size_type);
+template void std::basic_string<char>::_M_replace_cold(char*, size_t, const char*, size_t, size_t);
 
 // The compiler calls this when an exception leaves a function that is noexcept.
 // NOLINTNEXTLINE(bugprone-reserved-identifier,readability-identifier-naming)
