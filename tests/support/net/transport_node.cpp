@@ -79,6 +79,7 @@ void TransportNode::run_once(std::chrono::milliseconds wait) {
 }
 
 bool TransportNode::becomes_readable() {
+    waiter_.wait(0ms);           // Only after a wait does the transport see new connection events.
     transport_->advance(now());  // reads all but messages
     return waiter_.wait(kTimeout);
 }
