@@ -21,7 +21,7 @@ import tempfile
 from tests.support.commands import must
 from tests.support.machines import enter_own_world
 
-MODULE = "github.com/hashicorp/consul/api@v1.34.5"
+MODULE = "github.com/hashicorp/consul/api@v1.35.0"
 SHIM = pathlib.Path(__file__).resolve().parent / "consul_clients"
 
 # All tests about what docs/CONSUL.md promises.

@@ -3,7 +3,8 @@ knew.
 
     consul_test.py MEMBERD
 
-Gets the clients from the registries of their languages. Exit code 77 if a program is missing.
+Gets Traefik from conda-forge, and the other clients from the registries of their languages. Exit code 77 if a program
+is missing.
 """
 
 from __future__ import annotations
@@ -22,6 +23,8 @@ import urllib.request
 
 from tests.support.agents import agent_folder, free_ports, start_agent
 from tests.support.commands import expect
+from tests.support.conda import install_from_conda_forge
+from tests.support.ports import free_port
 from tests.support.waits import wait_until
 
 CLIENTS = pathlib.Path(__file__).resolve().parent / "consul_clients"
@@ -88,15 +91,17 @@ def go_program(folder: str, source: str, module: str) -> list[str]:
 
 
 def go_client(folder: str) -> list[str]:
-    return go_program(folder, "watch.go", "github.com/hashicorp/consul/api@v1.34.5")
+    return go_program(folder, "watch.go", "github.com/hashicorp/consul/api@v1.35.0")
 
 
 def traefik(folder: str) -> list[str]:
-    return go_program(folder, "traefik.go", "github.com/traefik/traefik/v3@v3.6.12")
+    """Since 3.7, Traefik's Go module needs another one that only its repository has, so `go get` can't build it."""
+    programs = install_from_conda_forge(pathlib.Path(folder, "traefik"), "traefik")
+    return [sys.executable, str(CLIENTS / "traefik.py"), str(programs / "traefik"), str(free_port())]
 
 
 def prometheus(folder: str) -> list[str]:
-    return go_program(folder, "prometheus.go", "github.com/prometheus/prometheus@v0.305.0")
+    return go_program(folder, "prometheus.go", "github.com/prometheus/prometheus@v0.317.1")
 
 
 def node_client(folder: str) -> list[str]:
@@ -132,9 +137,12 @@ def wait_for_job(consul: str) -> None:
 
 
 def try_ansible(folder: str, consul: str, port: int) -> None:
-    """Ansible registers a service, sees that it is there, and removes it."""
-    run(folder, "/usr/bin/python3", "-m", "venv", "--system-site-packages", "ansible")
-    run(folder, "ansible/bin/pip", "install", "-q", "ansible==11.13.0")
+    """Ansible registers a service, sees that it is there, and removes it.
+
+    Ansible needs Python 3.13 or later. Its module runs on Debian's Python, which has python3-consul2.
+    """
+    run(folder, sys.executable, "-m", "venv", "ansible")
+    run(folder, "ansible/bin/pip", "install", "-q", "ansible==15.1.0")
     host, api_port = consul.split(":")
 
     def is_changed(*arguments: str) -> bool:
@@ -188,13 +196,13 @@ def template_client(folder: str) -> list[str]:
         "GOFLAGS=-p=1",
         "go",
         "install",
-        "github.com/hashicorp/consul-template@v0.39.1",
+        "github.com/hashicorp/consul-template@v0.41.1",
     )
     return ["env", f"TMPDIR={folder}", f"PATH={folder}:{os.environ['PATH']}", str(CLIENTS / "template.sh")]
 
 
 def main() -> None:
-    missing = [tool for tool in ("go", "npm", "mvn") if not shutil.which(tool)]
+    missing = [tool for tool in ("go", "npm", "mvn", "micromamba") if not shutil.which(tool)]
     if missing:
         print("missing:", *missing)
         sys.exit(77)
@@ -206,7 +214,7 @@ def main() -> None:
             ("Java, consul-client", java_client),
             ("Python, python3-consul2", python_client),
             ("consul-template, for nginx", template_client),
-            ("Traefik's provider", traefik),
+            ("Traefik", traefik),
             ("Prometheus' discovery", prometheus),
         ):
             folder = tempfile.mkdtemp(dir=root)
@@ -231,7 +239,7 @@ def main() -> None:
             expect(done.stdout == "registered\n", f"a client can register services: {done.stdout}{done.stderr}")
             try_ansible(tempfile.mkdtemp(dir=root), consul, ports[0])
             register_for_traefik(consul, ports[0])
-            clients["Traefik's provider"].saw("rule: Host(`shop.example`)")
+            clients["Traefik"].saw("rule: Host(`shop.example`)")
             killed = time.monotonic()
             first.kill()
             print("| client | knew of a killed instance after |\n|---|---|")
