@@ -18,7 +18,7 @@
     <dependency>
       <groupId>org.msgpack</groupId>
       <artifactId>jackson-dataformat-msgpack</artifactId>
-      <version>0.9.12</version>
+      <version>0.9.15</version>
     </dependency>
   </dependencies>
   <build>
