@@ -84,15 +84,15 @@ memberd_add_slow_script(store-disks 1800 system/store_test.py ${programs} --only
 # A benchmark, which needs a quiet machine.
 memberd_add_slow_script(costly-logins 300 net/run_test.py ${memberctl} --logins --costly)
 memberd_add_slow_script(new-systemd 1200 slow/new_systemd_test.py ${programs} ${CMAKE_BINARY_DIR}/system/trixie-machine)
-# etcd has the versions of Debian 13 and of its latest release, and is upgraded between them.
-memberd_add_slow_script(store-v3.5.16 1800 system/store_test.py ${programs} ${CMAKE_BINARY_DIR}/etcd v3.5.16 v3.6.17)
-memberd_add_slow_script(store-v3.6.17 1800 system/store_test.py ${programs} ${CMAKE_BINARY_DIR}/etcd v3.6.17)
+# etcd has the version of Debian 13, or the next one, and is upgraded by one version: at last to its latest release.
+memberd_add_slow_script(store-v3.5.16 1800 system/store_test.py ${programs} ${CMAKE_BINARY_DIR}/etcd v3.5.16 v3.6.18)
+memberd_add_slow_script(store-v3.6.18 1800 system/store_test.py ${programs} ${CMAKE_BINARY_DIR}/etcd v3.6.18 v3.7.5)
 memberd_add_slow_script(bucket-servers 900 slow/bucket_servers_test.py ${memberctl} ${memberd} ${CMAKE_BINARY_DIR}/system/bucket-servers)
 foreach(seeds 2000-2019 2020-2039 2040-2059 2060-2079 2080-2099 2100-2119 2120-2139 2140-2159)
   memberd_add_slow_script(redis-history-${seeds} 3600 system/redis_history_test.py ${programs} ${seeds})
 endforeach()
 memberd_add_slow_script(hot-units-valkey 1200 system/hot_units_test.py ${programs} ${CMAKE_BINARY_DIR}/system/valkey)
-set_tests_properties(system:costly-logins system:store-v3.5.16 system:store-v3.6.17 system:bucket-servers PROPERTIES RUN_SERIAL ON)
+set_tests_properties(system:costly-logins system:store-v3.5.16 system:store-v3.6.18 system:bucket-servers PROPERTIES RUN_SERIAL ON)
 
 # The random lease tests of unit_tests. With optimisation, all of that program would take long to compile.
 memberd_add_program(turmoil_tests EXCLUDE_FROM_ALL ${here}/unit/lease_turmoil_test.cpp ${here}/unit/once_test.cpp
