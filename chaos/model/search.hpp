@@ -130,12 +130,10 @@ class Search {
   private:
     // Every cycle leads back to the present path only if the search follows each step to its end
     // before it looks at the next. That keeps more states open, so other models don't pay for it.
-    static constexpr bool kSeeksCycles = requires(Model & model, const State& state) {
-        model.cycle_violation(state);
-    };
-    static constexpr bool kHasCostlyCheck = requires(Model & model, const State& state) {
-        model.costly_violation(state);
-    };
+    static constexpr bool kSeeksCycles =
+        requires(Model& model, const State& state) { model.cycle_violation(state); };
+    static constexpr bool kHasCostlyCheck =
+        requires(Model& model, const State& state) { model.costly_violation(state); };
 
     struct Origin {
         std::uint32_t parent = 0;  // its place in origins_, from 1 on. 0: this is the first state

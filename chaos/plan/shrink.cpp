@@ -150,7 +150,7 @@ class Shrinking {
         const Operation defaults;
         bool helped = false;
         for (std::size_t i = 0; i < best_.operations.size() && !out_of_time_(); ++i) {
-            const auto simplify = [&](auto Operation::*value) {
+            const auto simplify = [&](auto Operation::* value) {
                 helped =
                     try_change([&](Plan& plan) { plan.operations[i].*value = defaults.*value; }) ||
                     helped;

@@ -76,9 +76,8 @@ Cluster::Cluster(ClusterOptions options)
         if (options_.start == StartMode::AllAtOnce || i == 0) {
             start(member, {1, {}});
         } else {
-            world_.at(kBeginning + kStartInterval * static_cast<std::int64_t>(i), [this, member] {
-                start(member, {1, {}});
-            });
+            world_.at(kBeginning + kStartInterval * static_cast<std::int64_t>(i),
+                      [this, member] { start(member, {1, {}}); });
         }
     }
     if (options_.start == StartMode::Restored) {

@@ -33,8 +33,8 @@ std::string obstacle_of(const MemberList& members, const std::string& name) {
     return member == nullptr                     ? "is no member now"
            : member->state != MemberState::Alive ? "is " + std::string(to_string(member->state))
            : member->health != Health::Ready     ? "is " + std::string(to_string(member->health)) +
-                                                   ", as `memberctl members --wide` shows"
-                                             : "";
+                                                       ", as `memberctl members --wide` shows"
+                                                 : "";
 }
 
 // Describes a member after its cordon has ended. Without a name, it is this machine.

@@ -231,8 +231,7 @@ Result<ZoneSurvey> take_survey(Session& session) {
     while (sample.landmarks.size() < count) {
         session.console().progress(
             fmt::format("measuring: step {} of {}", sample.landmarks.size() + 1, count));
-        const Status done = measure(
-            {*directory, self, {landmark}}, [](std::size_t) {}, sample);
+        const Status done = measure({*directory, self, {landmark}}, [](std::size_t) {}, sample);
         if (!done) {
             return done.error();
         }

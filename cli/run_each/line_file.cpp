@@ -19,7 +19,7 @@ constexpr std::size_t kFileBytesMax = 4 << 20;
 
 // Only regular files can be read repeatedly; a pipe can't.
 bool is_regular(int file) {
-    struct stat info {};
+    struct stat info{};
 
     return ::fstat(file, &info) == 0 && S_ISREG(info.st_mode);
 }

@@ -141,7 +141,7 @@ Result<std::string> runtime_dir(const std::string& given) {
     }
     const std::string directory = local::find_runtime_dir();
 
-    struct stat found {};
+    struct stat found{};
 
     if (directory == "/tmp/memberd-" + std::to_string(::geteuid()) &&
         ::lstat(directory.c_str(), &found) == 0 &&

@@ -95,7 +95,7 @@ Side side_of(int fd) {
         return Side::Remote;
     }
 
-    struct stat file {};
+    struct stat file{};
 
     const bool is_open = stat(address.sun_path, &file) == 0 && (file.st_mode & S_IWOTH) != 0;
     return is_open ? Side::Anyone : Side::Local;

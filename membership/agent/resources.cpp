@@ -74,7 +74,7 @@ Result<Stored> open_data_dir(const std::string& directory,
     }
     stored.state = *std::move(loaded);
 
-    struct stat file {};
+    struct stat file{};
 
     if (stat(stored.file->path().c_str(), &file) == 0) {
         stored.state.saved_at_s = file.st_mtime;

@@ -28,7 +28,7 @@ constexpr std::size_t kCountedMax = 4096;  // services; each job may have a name
 
 struct ConfiguredServer {
     const char* flag;
-    std::optional<ServerAddress> AgentConfig::*address;
+    std::optional<ServerAddress> AgentConfig::* address;
 };
 
 constexpr std::array kServers{ConfiguredServer{"--http", &AgentConfig::http},

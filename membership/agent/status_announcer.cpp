@@ -110,9 +110,9 @@ std::vector<FullDisk> full_disks() {
     std::vector<char> line(std::size_t{16} * 1024);
     mntent mount{};
     while (::getmntent_r(mounts, &mount, line.data(), static_cast<int>(line.size())) != nullptr) {
-        struct stat folder {};
+        struct stat folder{};
 
-        struct statvfs space {};
+        struct statvfs space{};
 
         if (std::find(kDataFileSystems.begin(), kDataFileSystems.end(), mount.mnt_type) ==
                 kDataFileSystems.end() ||

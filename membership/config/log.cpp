@@ -84,7 +84,7 @@ std::string text_of(const spdlog::details::log_msg& message, spdlog::formatter& 
 bool is_journal(int fd) {
     const char* const journal = std::getenv("JOURNAL_STREAM");  // NOLINT(concurrency-mt-unsafe)
 
-    struct stat status {};
+    struct stat status{};
 
     return journal != nullptr && fstat(fd, &status) == 0 &&
            fmt::format("{}:{}", status.st_dev, status.st_ino) == journal;

@@ -20,7 +20,7 @@ namespace {
 constexpr std::size_t kSavedPieceBytes = std::size_t{64} << 10U;
 
 bool belongs_to_other_user(const std::string& path) {
-    struct stat file {};
+    struct stat file{};
 
     return ::stat(path.c_str(), &file) == 0 && file.st_uid != ::geteuid();
 }

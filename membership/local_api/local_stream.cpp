@@ -171,7 +171,7 @@ void LocalStream::watch_with(int epoll_fd) {
 }
 
 std::string LocalStream::refusal() const {
-    struct stat found {};
+    struct stat found{};
 
     if ((error_ != EACCES && error_ != EPERM) || failures_ < kRefusalsMin) {
         return "";

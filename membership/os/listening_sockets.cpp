@@ -233,9 +233,9 @@ std::vector<ListeningSocket> sockets_in_table(std::istream& table,
 
 // Compares network namespaces by the inode number of /proc/PID/net/tcp, which any user may read.
 bool is_in_this_network(pid_t process) {
-    struct stat own {};
+    struct stat own{};
 
-    struct stat other {};
+    struct stat other{};
 
     const std::string table = "/proc/" + std::to_string(process) + "/net/tcp";
     return ::stat("/proc/self/net/tcp", &own) == 0 && ::stat(table.c_str(), &other) == 0 &&

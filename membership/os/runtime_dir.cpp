@@ -46,7 +46,7 @@ std::string holder_of(int fd) {
 
 // In /tmp, another user may have created the directory before us.
 Status check_owner(const std::string& path) {
-    struct stat status {};
+    struct stat status{};
 
     if (lstat(path.c_str(), &status) != 0) {
         return system_error("looking at " + path, errno);
@@ -128,7 +128,7 @@ Status make_directories(const std::string& path, unsigned mode) {
         }
     }
 
-    struct stat status {};
+    struct stat status{};
 
     if (stat(path.c_str(), &status) != 0) {
         return system_error("looking at " + path, errno);
@@ -171,16 +171,16 @@ Result<LockFile> LockFile::acquire(const std::string& directory, const std::stri
 }
 
 bool LockFile::is_in(const std::string& directory) const {
-    struct stat held {};
+    struct stat held{};
 
-    struct stat there {};
+    struct stat there{};
 
     return stat(directory.c_str(), &there) == 0 && fstat(directory_.get(), &held) == 0 &&
            held.st_ino == there.st_ino && held.st_dev == there.st_dev;
 }
 
 void LockFile::copy_permissions_to(const LockFile& other) const {
-    struct stat held {};
+    struct stat held{};
 
     // Without the group, the same mode would admit other users than before.
     if (fstat(directory_.get(), &held) == 0 &&

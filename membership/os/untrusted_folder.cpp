@@ -26,7 +26,7 @@ int open_through_links_of_root(int folder, const std::string& path, int flags, i
     const std::string rest = rest_begin == std::string::npos ? "" : path.substr(rest_begin);
     const OwnedFd entry(::openat(folder, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
 
-    struct stat status {};
+    struct stat status{};
 
     if (entry.get() < 0 || ::fstat(entry.get(), &status) != 0) {
         return -1;
@@ -61,7 +61,7 @@ OwnedFd open_below(const std::string& folder, const std::string& path, int flags
 Result<std::string> read_regular_file(const OwnedFd& file,
                                       const std::string& path,
                                       std::size_t bytes_max) {
-    struct stat status {};
+    struct stat status{};
 
     if (::fstat(file.get(), &status) != 0 || !S_ISREG(status.st_mode)) {
         return Error{ErrorCode::BadInput, path + " is not a regular file"};

@@ -120,8 +120,9 @@ void LongRequests::serve_overview_parts(const Requester& requester, const local:
         }
     }
     if (partial_count_ < kPartialOverviewsMax &&
-        compute(overviews_, {requester}, overview_question(std::move(parts)),
-                [this] { --partial_count_; })) {
+        compute(
+            overviews_, {requester}, overview_question(std::move(parts)),
+            [this] { --partial_count_; })) {
         ++partial_count_;
     } else {
         core_.replies.refuse(requester, "limit", "too many long questions wait: ask again later");

@@ -76,7 +76,7 @@ void save_table_file(AgentCore& core, Disk& disk, const std::string& runtime_dir
 bool inherit_table_file(AgentCore& core, const std::string& runtime_dir) {
     const std::string path = table_path(runtime_dir);
 
-    struct stat file {};
+    struct stat file{};
 
     if (::lstat(path.c_str(), &file) != 0) {
         return false;

@@ -21,7 +21,7 @@ constexpr std::uint64_t kCountMax = (std::uint64_t{1} << kCountBits) - 1;
 
 // A program locks its blocks of the shared file, so an unlocked block shows that its owner died.
 bool set_lock(int file, std::size_t block, short type) {
-    struct flock lock {};
+    struct flock lock{};
 
     lock.l_type = type;
     lock.l_whence = SEEK_SET;
@@ -48,7 +48,7 @@ OwnedFd open_file(const std::string& path) {
     OwnedFd file(
         ::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600));
 
-    struct stat status {};
+    struct stat status{};
 
     if (file &&
         (::fstat(file.get(), &status) != 0 || !S_ISREG(status.st_mode) ||
@@ -171,7 +171,7 @@ void MachineRequests::write(int cell, std::uint64_t id, std::uint64_t count) {
 }
 
 MachineRequests::Numbers MachineRequests::read() const {
-    struct stat status {};
+    struct stat status{};
 
     const int file = file_;
     if (file < 0 || ::fstat(file, &status) != 0) {
@@ -209,9 +209,9 @@ MachineRequests::Counts MachineRequests::others() {
 }
 
 void MachineRequests::tidy() {
-    struct stat held {};
+    struct stat held{};
 
-    struct stat there {};
+    struct stat there{};
 
     if (file_ < 0 || is_inherited_) {
         return;

@@ -96,7 +96,7 @@ void handle_sigterm() {
     LivingDrivers& living = LivingDrivers::living();
     const std::lock_guard lock(living.mutex);
 
-    struct sigaction action {};
+    struct sigaction action{};
 
     sigset_t blocked;
     sigemptyset(&blocked);

@@ -381,8 +381,7 @@ void Registrar::stop(RegisteredInstance& place, Milliseconds patience) {
     std::unique_lock lock(mutex_);
     withdraw(place);
     wake_();
-    wait_for(
-        answered_, lock, patience, [&] { return place.has_ended; }, work_);
+    wait_for(answered_, lock, patience, [&] { return place.has_ended; }, work_);
 }
 
 std::string Registrar::problem_of(const RegisteredInstance& place) const {

@@ -233,15 +233,13 @@ void World::Network::Node::request(const Endpoint& to, Bytes bytes, bool fresh) 
     asked.insert(to);
     Node* const receiver = network.find(to);
     if (receiver == nullptr) {
-        network.later(*this, index, [to](Node& self) {
-            self.events.push_back({to, LinkState::Refused});
-        });
+        network.later(*this, index,
+                      [to](Node& self) { self.events.push_back({to, LinkState::Refused}); });
         return;
     }
     if (fresh && receiver->frozen_at) {  // The kernel of a stopped process accepts connections.
-        network.later(*receiver, index, [to](Node& self) {
-            self.events.push_back({to, LinkState::Accepted});
-        });
+        network.later(*receiver, index,
+                      [to](Node& self) { self.events.push_back({to, LinkState::Accepted}); });
     }
     Endpoint from = address;
     from.port = 0;

@@ -58,11 +58,7 @@ Document more_in(const Document& body) {
 
 std::string service_name_for(std::string check) {
     std::replace_if(
-        check.begin(), check.end(),
-        [](char c) {
-            return !is_service_name({&c, 1});
-        },
-        '-');
+        check.begin(), check.end(), [](char c) { return !is_service_name({&c, 1}); }, '-');
     return check.substr(0, kServiceBytesMax);
 }
 

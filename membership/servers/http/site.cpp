@@ -148,8 +148,7 @@ void write_services(const Snapshot& snapshot,
                     std::string_view key,
                     JsonText& text) {
     text.begin_array(key);
-    describe_services(
-        snapshot, [&text](const Document& service) { text.add(service); }, detail);
+    describe_services(snapshot, [&text](const Document& service) { text.add(service); }, detail);
     text.end_array();
 }
 

@@ -47,11 +47,9 @@ TEST(Disk, WritesOnlyTheLatestOfManySavesWhileTheDiskIsSlow) {
         note(0));
     began.get_future().wait();
     for (int i = 1; i <= 100; ++i) {
-        disk.save(
-            "state", [] { return Status(); }, note(i));
+        disk.save("state", [] { return Status(); }, note(i));
     }
-    disk.save(
-        "other", [] { return Status(); }, note(1000));
+    disk.save("other", [] { return Status(); }, note(1000));
     may_end.set_value();
     serve(**inbox, 3);
 
@@ -65,10 +63,7 @@ TEST(Disk, TellsTheLoopWhyASaveFailed) {
     std::string text;
 
     disk.save(
-        "state",
-        [] {
-            return Status(Error{ErrorCode::System, "disk full"});
-        },
+        "state", [] { return Status(Error{ErrorCode::System, "disk full"}); },
         [&text](const Status& saved) { text = saved ? "" : saved.error().text; });
     serve(**inbox, 1);
 

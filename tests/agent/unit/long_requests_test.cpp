@@ -25,10 +25,7 @@ class LongRequestsTest : public ::testing::Test {
 
     tests::CoreRig rig;
     std::shared_ptr<Inbox> inbox = *Inbox::create();
-    LongRequests requests{rig.core, inbox,
-                          [] {
-                              return Document{{"name", "me"}};
-                          },
+    LongRequests requests{rig.core, inbox, [] { return Document{{"name", "me"}}; },
                           [] { return ServiceLosses(); }};
 };
 

@@ -26,7 +26,7 @@ class RemovedRuntimeDir : public ::testing::Test {
     }
 
     static struct stat status_of(const std::string& path) {
-        struct stat status {};
+        struct stat status{};
 
         EXPECT_EQ(stat(path.c_str(), &status), 0) << path;
         return status;

@@ -104,7 +104,9 @@ void fork_often() {
             ::alarm(30);  // A child that hangs must not keep the test waiting.
             be_child(cluster, me, number);
             moves.cancel();  // It must not wait for the parent's thread.
-            { const memberd::Cluster ends = std::move(cluster); }
+            {
+                const memberd::Cluster ends = std::move(cluster);
+            }
             std::_Exit(0);
         }
         int status = 0;

@@ -110,7 +110,9 @@ TEST_F(SharedRequestCounts, AFileThatSomebodyRemovesIsMadeAgain) {
     const auto first = machine();
     const auto second = machine();
     const ServiceTable program = table(first);
-    { const Picked request(program.find("ash/web/1")); }
+    {
+        const Picked request(program.find("ash/web/1"));
+    }
     EXPECT_TRUE(second->others().empty());
     std::filesystem::remove(path_);
 

@@ -17,18 +17,18 @@ const Timing& lan() {
 
 // The values of `lan`, `local` and `wan`.
 template <typename Part>
-Durations by_profile(const Part Timing::*part, Duration Part::*time) {
+Durations by_profile(const Part Timing::* part, Duration Part::* time) {
     return {lan().*part.*time, timing_of(TimingProfile::Local).*part.*time,
             timing_of(TimingProfile::Wan).*part.*time};
 }
 
-Durations by_profile(Duration Timing::*time) {
+Durations by_profile(Duration Timing::* time) {
     return {lan().*time, timing_of(TimingProfile::Local).*time,
             timing_of(TimingProfile::Wan).*time};
 }
 
 // The values without load, at a load delay of 0.25 s, and at most.
-Durations by_load(Duration Timeouts::*time) {
+Durations by_load(Duration Timeouts::* time) {
     return {timeouts_under(lan(), {}).*time, timeouts_under(lan(), {300ms, 0s, 0s}).*time,
             timeouts_under(lan(), {0s, 1h, 0s}).*time};
 }
@@ -59,7 +59,7 @@ TEST(DocumentedTimes, OfDetectionHoldInEachProfile) {
 }
 
 TEST(DocumentedTimes, OfGossipHoldInEachProfile) {
-    const auto of = [](Duration MembershipTiming::*time) {
+    const auto of = [](Duration MembershipTiming::* time) {
         return by_profile(&Timing::membership, time);
     };
     EXPECT_EQ(of(&MembershipTiming::gossip_delay), (Durations{10ms, 10ms, 5ms}));

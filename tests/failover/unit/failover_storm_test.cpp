@@ -29,7 +29,7 @@ constexpr Duration kStormLasts = seconds(300);
 
 // What can be wrong with a machine for a while.
 struct Trouble {
-    bool FakeMachine::*flag;
+    bool FakeMachine::* flag;
     double chance;  // in each step
     std::uint64_t limit_s;
 };
@@ -119,7 +119,7 @@ class Storm {
         const auto for_up_to = [this](std::uint64_t limit_s) {
             return cluster_.now + milliseconds(random_.below(1000 * limit_s));
         };
-        std::map<bool FakeMachine::*const*, Instant>& ends = ends_[&machine];
+        std::map<bool FakeMachine::* const*, Instant>& ends = ends_[&machine];
         for (const Trouble& trouble : kTroubles) {
             Instant& end = ends[&trouble.flag];
             end = random_.chance(trouble.chance) ? for_up_to(trouble.limit_s) : end;
@@ -182,7 +182,7 @@ class Storm {
     Random random_;
     FailoverCluster cluster_;
     std::vector<FakeMachine*> machines_;
-    std::map<FakeMachine*, std::map<bool FakeMachine::*const*, Instant>> ends_;
+    std::map<FakeMachine*, std::map<bool FakeMachine::* const*, Instant>> ends_;
     std::map<FakeMachine*, Instant> disks_;
     std::map<FakeMachine*, Instant>
         stopped_until_;  // Nobody starts the service; its agent goes on.

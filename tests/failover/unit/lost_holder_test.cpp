@@ -41,10 +41,7 @@ class LostOnBucket : public ::testing::Test, public StoreClient {
         const Entries entries = store.entries;
         Holders holders;
         EXPECT_TRUE(holders.poll(os_now() - silence, entries));
-        LostMembers lost{names, kS3Properties,
-                         [this] {
-                             return WitnessedLeases{{}, alive};
-                         },
+        LostMembers lost{names, kS3Properties, [this] { return WitnessedLeases{{}, alive}; },
                          [this](const std::string& member, const std::string&, std::uint64_t) {
                              asked.push_back(member);
                              return std::optional(true);

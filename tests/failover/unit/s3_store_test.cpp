@@ -142,8 +142,8 @@ TEST_F(S3StoreTest, MayTakeFewWritesASecond) {
     using std::chrono::milliseconds;
     storage.pause = milliseconds(100);
     const auto begin = std::chrono::steady_clock::now();
-    const Status proven = store::check_conditional_writes(
-        storage.address(), [](int) {}, milliseconds(500));
+    const Status proven =
+        store::check_conditional_writes(storage.address(), [](int) {}, milliseconds(500));
     EXPECT_TRUE(proven) << proven.error().text;
     EXPECT_LT(std::chrono::steady_clock::now() - begin, std::chrono::seconds(15));
 }

@@ -217,9 +217,8 @@ TEST(CodecLimits, EvidenceIsAcceptedUpToEachLimit) {
     EXPECT_FALSE(evidence(1, {0, longest + 'n', 0, 0, 0}));
     EXPECT_FALSE(evidence(1, {0, "a\n", 0, 0, 0}));
     const auto request = [](std::string_view subject) {
-        return accepted([&](Encoder& e) {
-            e.message(sample_envelope(), EvidenceRequest{1, subject}, 0);
-        });
+        return accepted(
+            [&](Encoder& e) { e.message(sample_envelope(), EvidenceRequest{1, subject}, 0); });
     };
     EXPECT_TRUE(request(longest));
     EXPECT_FALSE(request(longest + 'n'));
@@ -474,13 +473,11 @@ TEST(CodecLimits, ProbesMustBeSmallButOtherMessagesMayBeLong) {
     };
     EXPECT_TRUE(limit_is(kProbeBytesMax, [&](Encoder& e) { e.message(from, Ping{}, 0); }));
     EXPECT_TRUE(limit_is(kProbeBytesMax, [&](Encoder& e) { e.message(from, Ack{}, 0); }));
-    EXPECT_TRUE(limit_is(kProbeBytesMax, [&](Encoder& e) {
-        e.message(from, PingReq{1, "a", 1, 0}, 0);
-    }));
+    EXPECT_TRUE(
+        limit_is(kProbeBytesMax, [&](Encoder& e) { e.message(from, PingReq{1, "a", 1, 0}, 0); }));
     EXPECT_TRUE(limit_is(kProbeBytesMax, [&](Encoder& e) { e.message(from, Nack{}, 0); }));
-    EXPECT_TRUE(limit_is(kProbeBytesMax, [&](Encoder& e) {
-        e.message(from, Alive{"a", 1, 0, 0}, 0);
-    }));
+    EXPECT_TRUE(
+        limit_is(kProbeBytesMax, [&](Encoder& e) { e.message(from, Alive{"a", 1, 0, 0}, 0); }));
     EXPECT_TRUE(limit_is(kProbeBytesMax, [&](Encoder& e) { e.message(from, Suspicion{}, 0); }));
     EXPECT_TRUE(limit_is(kMessageBytesMax, [&](Encoder& e) { e.message(from, Gossip{}, 0); }));
     EXPECT_TRUE(limit_is(kMessageBytesMax, [&](Encoder& e) { e.message(from, Sync{}, 0); }));

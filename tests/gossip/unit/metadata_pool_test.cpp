@@ -133,12 +133,10 @@ TEST(Metadata, IsValidUpToEachLimit) {
     EXPECT_FALSE(valid_with([](Metadata& p) { p.tags = {{"", "v"}}; }));
     EXPECT_FALSE(valid_with([](Metadata& p) { p.tags = {{"b", ""}, {"a", ""}}; }));
     EXPECT_FALSE(valid_with([](Metadata& p) { p.tags = {{"a", ""}, {"a", ""}}; }));
-    EXPECT_TRUE(valid_with([](Metadata& p) {
-        p.tags = {{std::string(kTagKeyBytesMax, 'k'), ""}};
-    }));
-    EXPECT_FALSE(valid_with([](Metadata& p) {
-        p.tags = {{std::string(kTagKeyBytesMax + 1, 'k'), ""}};
-    }));
+    EXPECT_TRUE(
+        valid_with([](Metadata& p) { p.tags = {{std::string(kTagKeyBytesMax, 'k'), ""}}; }));
+    EXPECT_FALSE(
+        valid_with([](Metadata& p) { p.tags = {{std::string(kTagKeyBytesMax + 1, 'k'), ""}}; }));
 }
 
 TEST(Metadata, IsValidUpToTheLimitOfItsSize) {

@@ -100,8 +100,7 @@ TEST_F(TransportKeys, AKeylessMemberLearnsWhetherAPeerThatClosesEarlyUsesKeys) {
         });
 
         keyless.send(peer, "keyless");
-        EXPECT_TRUE(run_until(
-            {&keyless}, [&] { return is_named.load(); }, 20s));
+        EXPECT_TRUE(run_until({&keyless}, [&] { return is_named.load(); }, 20s));
 
         EXPECT_EQ(keyless.transport().key_refusal() == peer, mechanism == "CURVE") << mechanism;
         EXPECT_EQ(keyless.event_count(peer, LinkState::Refused), 0U)

@@ -48,7 +48,7 @@ class KeyFiles : public ::testing::Test {
 };
 
 mode_t mode_of(const std::string& path) {
-    struct stat status {};
+    struct stat status{};
 
     return stat(path.c_str(), &status) == 0 ? status.st_mode & 0777U : 0;
 }

@@ -128,8 +128,7 @@ class GroupCommit : public ::testing::Test {
                 throw std::range_error("refused by the application");
             }
             if (end == BlockEnd::Nests) {
-                rooms->hold(
-                    "inner " + key, [&](ChatLines& inner) { inner = lines; }, 60s);
+                rooms->hold("inner " + key, [&](ChatLines& inner) { inner = lines; }, 60s);
             }
             EXPECT_TRUE(end != BlockEnd::ReturnsLate || may_return.acquire());
         };

@@ -13,10 +13,12 @@
 int main(int, char** words) {  // NOLINT(bugprone-exception-escape)
     using namespace std::chrono_literals;
     auto cluster = memberd::connect(words[1], 30s);
-    auto counts = cluster.shard<int>("count", static_cast<std::uint16_t>(std::stoi(words[2])),
-                                     {.load = [](auto&) { return std::pair<int, std::int64_t>(); },
-                                      .save = [](auto&&...) { std::cout << "saved\n" << std::flush; },
-                                      .save_after = 1s});
+    auto counts =
+        cluster.shard<int>("count", static_cast<std::uint16_t>(std::stoi(words[2])),
+                           {.load = [](auto&) { return std::pair<int, std::int64_t>(); },
+                            .save = [](auto&&...) { std::cout << "saved\n"
+                                                              << std::flush; },
+                            .save_after = 1s});
     (void)counts.read("key", 30s);
     std::cout << "ready\n" << std::flush;
     for (std::string line; std::getline(std::cin, line);) {

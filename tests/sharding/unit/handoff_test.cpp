@@ -431,8 +431,8 @@ class Writer {
     Micro begin() {
         const auto present = stage_.present();
         if (stage_.now < stage_.whole_at ||
-            std::any_of(present.begin(), present.end(),
-                        [](const auto& node) { return node->part; })) {
+            std::any_of(
+                present.begin(), present.end(), [](const auto& node) { return node->part; })) {
             return pause();  // Both parts might accept writes.
         }
         const auto names = stage_.choose(present)->names(key());

@@ -127,8 +127,7 @@ std::string disconnected_sender(TransportNode& node) {
 }
 
 void run_for(const std::vector<TransportNode*>& nodes, std::chrono::milliseconds time) {
-    run_until(
-        nodes, [] { return false; }, time);
+    run_until(nodes, [] { return false; }, time);
 }
 
 TransportNode make_node(std::size_t connections_max) {

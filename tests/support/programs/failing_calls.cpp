@@ -119,7 +119,7 @@ bool refuses(Kind kind, int error) {
 }
 
 bool is_on_disk(int fd) {
-    struct stat status {};
+    struct stat status{};
 
     return ::fstat(fd, &status) == 0 && S_ISREG(status.st_mode);
 }

@@ -30,11 +30,7 @@ Struct filled_struct(auto... fillers) {
     if constexpr (requires { Struct{fillers..., FieldFiller()}; }) {
         return filled_struct<Struct>(fillers..., FieldFiller{2 + sizeof...(fillers)});
     } else {
-        static_assert(
-            !requires {
-                Struct{fillers..., {}};
-            },
-            "a field takes no filler");
+        static_assert(!requires { Struct{fillers..., {}}; }, "a field takes no filler");
 // GCC warns that it converts a filler by the constructor of std::optional. Both ways fill it.
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wconversion"

@@ -136,24 +136,21 @@ void add_others(std::vector<Sample>& samples) {
     samples.push_back(sample("refuse-of-version-2", [](Encoder& e) {
         e.refuse({2, RefuseCode::OtherVersion, 2, "blue", "this cluster speaks version 2"});
     }));
-    samples.push_back(sample("sync", [&](Encoder& e) {
-        e.message(from, Sync{{encoded_items, 3}}, 0);
-    }));
+    samples.push_back(
+        sample("sync", [&](Encoder& e) { e.message(from, Sync{{encoded_items, 3}}, 0); }));
     samples.push_back(sample("sync-with-services", [&](Encoder& e) {
         e.message(from, Sync{}, 1);
         e.update(life(metadata), services());
     }));
     Buffer news;
     Encoder(news).service_entry("node-00009", kSubjectInstance, services().entries().front());
-    samples.push_back(sample("service-news", [&](Encoder& e) {
-        e.message(from, ServiceNews{{news, 1}}, 0);
-    }));
+    samples.push_back(
+        sample("service-news", [&](Encoder& e) { e.message(from, ServiceNews{{news, 1}}, 0); }));
     news.clear();
     Encoder(news).service_entry("node-00009", kSubjectInstance,
                                 detailed_services().entries().front());
-    samples.push_back(sample("service-news-with-details", [&](Encoder& e) {
-        e.message(from, ServiceNews{{news, 1}}, 0);
-    }));
+    samples.push_back(sample("service-news-with-details",
+                             [&](Encoder& e) { e.message(from, ServiceNews{{news, 1}}, 0); }));
     samples.push_back(sample("sync-with-service-details", [&](Encoder& e) {
         e.message(from, Sync{}, 1);
         e.update(life(metadata), detailed_services());
@@ -201,15 +198,12 @@ void add_others(std::vector<Sample>& samples) {
     samples.push_back(sample("ack-with-clock", [&](Encoder& e) {
         e.message(from, Ack{4711, 850, 1'700'000'000'000}, 0);
     }));
-    samples.push_back(sample("ack-with-gap", [&](Encoder& e) {
-        e.message(from, Ack{4711, 850, 0, 1}, 0);
-    }));
-    samples.push_back(sample("ack-with-listing", [&](Encoder& e) {
-        e.message(from, Ack{4711, 850, 0, 0, 60'000}, 0);
-    }));
-    samples.push_back(sample("complaint", [&](Encoder& e) {
-        e.message(from, Complaint{"web", 2, 15'000}, 0);
-    }));
+    samples.push_back(
+        sample("ack-with-gap", [&](Encoder& e) { e.message(from, Ack{4711, 850, 0, 1}, 0); }));
+    samples.push_back(sample(
+        "ack-with-listing", [&](Encoder& e) { e.message(from, Ack{4711, 850, 0, 0, 60'000}, 0); }));
+    samples.push_back(
+        sample("complaint", [&](Encoder& e) { e.message(from, Complaint{"web", 2, 15'000}, 0); }));
     Buffer secret(kSecretBytes);
     std::iota(secret.begin(), secret.end(), std::uint8_t{1});
     Buffer missing;

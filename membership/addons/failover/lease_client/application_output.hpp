@@ -44,7 +44,7 @@ class ApplicationOutput {
 
     // 0 for a file or a terminal, whose reader can't be observed.
     static int count_unread_bytes() {
-        struct stat output {};
+        struct stat output{};
 
         int count = 0;
         if (::fstat(STDOUT_FILENO, &output) == 0 &&

@@ -47,7 +47,7 @@ struct FileOrigin {
 
 // Asks for no attribute, so that a network file system doesn't ask its server.
 std::optional<FileOrigin> origin_of(const std::string& path) {
-    struct statx file {};
+    struct statx file{};
 
     if (::statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, 0, &file) != 0 ||
         (file.stx_mask & STATX_MNT_ID) == 0) {
@@ -475,9 +475,10 @@ void Disks::note(Instant now, const Unit& unit) {
 }
 
 bool Disks::is_noting(Instant now) const {
-    return now < watch_until_ && std::any_of(disks_.begin(), disks_.end(), [](const auto& disk) {
-               return disk->state() == FileSystem::State::New;
-           });
+    return now < watch_until_ &&
+           std::any_of(
+               disks_.begin(), disks_.end(),
+               [](const auto& disk) { return disk->state() == FileSystem::State::New; });
 }
 
 void Disks::forget_if(const std::function<bool(FileSystem&)>& is_over) {

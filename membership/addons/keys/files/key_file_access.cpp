@@ -59,7 +59,7 @@ Result<std::optional<KeyFile>> read_if_present(const std::string& path, std::siz
     const OwnedFd file =
         open_below(name == 0 ? "." : path.substr(0, name), path.substr(name), O_RDONLY);
 
-    struct stat status {};
+    struct stat status{};
 
     if (file.get() < 0 && errno == ENOENT) {
         return std::optional<KeyFile>();
@@ -166,7 +166,7 @@ Status share_key_files(const std::string& directory) {
         const OwnedFd file(openat(dirfd(folder.get()), entry->d_name,
                                   O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
 
-        struct stat status {};
+        struct stat status{};
 
         if (fstat(file.get(), &status) == 0 && S_ISREG(status.st_mode) &&
             !share_with_group(file.get(), (status.st_mode & 0770U) | S_IRGRP, status.st_uid)) {

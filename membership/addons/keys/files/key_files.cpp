@@ -226,7 +226,7 @@ Result<UsableKeys> read_usable_keys(const std::string& directory, const std::str
     }
     usable.can_change = access(directory.c_str(), W_OK | X_OK) == 0;
 
-    struct stat folder {};
+    struct stat folder{};
 
     const std::optional<uid_t> agent = agent_user();
     usable.is_kept = !usable.can_change && agent && stat(directory.c_str(), &folder) == 0 &&

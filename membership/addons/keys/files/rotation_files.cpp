@@ -130,7 +130,7 @@ Status write_roster(const std::string& directory, const Roster& roster) {
 }
 
 std::string roster_stamp(const std::string& directory) {
-    struct stat file {};
+    struct stat file{};
 
     return stat(roster_path(directory).c_str(), &file) != 0
                ? ""

@@ -26,7 +26,7 @@ double start_of(const ServiceOwner& process) {
 // The wall-clock time at which this machine or container began, as the clock said then. The kernel
 // makes /dev anew each time. 0 if it doesn't tell.
 double begin_of_machine() {
-    struct statx devices {};
+    struct statx devices{};
 
     const bool is_told = ::statx(AT_FDCWD, "/dev", 0, STATX_BTIME, &devices) == 0 &&
                          (devices.stx_mask & STATX_BTIME) != 0;
@@ -45,7 +45,7 @@ bool is_left_over(const timespec& written, const ServiceOwner& process) {
 
 // Rereads the pid file and looks its process up, if the file has changed. False if it is missing.
 bool PidFile::follow() {
-    struct stat file {};
+    struct stat file{};
 
     if (::stat(path_.c_str(), &file) != 0) {
         return errno != ENOENT;

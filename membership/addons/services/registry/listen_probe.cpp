@@ -37,7 +37,7 @@ bool is_probed(const RegisteredService& registered) {
 }
 
 std::uint32_t user_of(pid_t process) {
-    struct stat info {};
+    struct stat info{};
 
     return ::stat(("/proc/" + std::to_string(process)).c_str(), &info) == 0 ? info.st_uid
                                                                             : UINT32_MAX;

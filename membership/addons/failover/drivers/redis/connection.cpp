@@ -31,7 +31,7 @@ timeval timeval_of(Duration time) {
 }  // namespace
 
 Result<Login> read_login(const std::string& file) {
-    struct stat facts {};
+    struct stat facts{};
 
     if (::stat(file.c_str(), &facts) != 0 && errno == ENOENT) {
         return Login{file, "", ""};
