@@ -31,7 +31,7 @@ RELEASE = list(RELEASES)[-1]
 PATIENCE_S = 60
 SKIPPED = 77
 BEFORE_COMPILER = ["nice", "env", "GLIBC_TUNABLES=glibc.malloc.hugetlb=1"]  # See the build preset `whole`.
-FLAGS = ["-std=c++2b", "-U__cpp_if_consteval", "-O0", "-w", "-pthread"]  # -U: for clang 14, see the top CMakeLists.txt
+FLAGS = ["-std=c++23", "-O0", "-w", "-pthread"]
 
 
 def build(compiler, folder):
