@@ -62,7 +62,7 @@ void add(CLI::App& app,
 std::string unknown_argument_text(const CLI::App& app, const std::string& argument) {
     const std::string flag = argument.substr(0, argument.find('='));
     std::string name = flag.starts_with("--") ? flag.substr(2) : "";
-    std::replace(name.begin(), name.end(), '-', '_');
+    std::ranges::replace(name, '-', '_');
     for (const Setting& setting : all_settings()) {
         if (setting.flag.empty() && setting.name == name) {
             return fmt::format("there is no option '{}': set {} in the file of --config", flag,

@@ -5,7 +5,7 @@
 namespace memberd {
 
 bool Accusations::add(MemberId subject, MemberId accuser, Instant expires_at) {
-    const auto known = std::find_if(list_.begin(), list_.end(), [&](const Accusation& accusation) {
+    const auto known = std::ranges::find_if(list_, [&](const Accusation& accusation) {
         return accusation.subject == subject && accusation.accuser == accuser;
     });
     if (known != list_.end()) {
@@ -30,7 +30,7 @@ std::vector<MemberId> Accusations::drop(Predicate is_over) {
         return false;
     });
     std::erase_if(subjects, [this](MemberId subject) { return is_accused(subject); });
-    std::sort(subjects.begin(), subjects.end());
+    std::ranges::sort(subjects);
     subjects.erase(std::unique(subjects.begin(), subjects.end()), subjects.end());
     return subjects;
 }
@@ -52,9 +52,8 @@ std::vector<MemberId> Accusations::forget(MemberId member) {
 }
 
 bool Accusations::is_accused(MemberId subject) const {
-    return std::any_of(list_.begin(), list_.end(), [subject](const Accusation& accusation) {
-        return accusation.subject == subject;
-    });
+    return std::ranges::any_of(
+        list_, [subject](const Accusation& accusation) { return accusation.subject == subject; });
 }
 
 std::vector<MemberId> Accusations::accusers_of(Instant now, MemberId subject) const {

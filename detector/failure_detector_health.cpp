@@ -41,7 +41,7 @@ void FailureDetector::await_restarts() {
 // its subjects are restarting, it assumes the same of any peer that refuses connections, because
 // no member may have been left to pass on that peer's announcement.
 void FailureDetector::excuse_requests() {
-    if (std::none_of(peers_.begin(), peers_.end(), [this](const Peer& peer) {
+    if (std::ranges::none_of(peers_, [this](const Peer& peer) {
             const bool may_restart = health_.awaits_restarts(now_) && peer.refusals;
             return peer.silence && peer.traffic.pinged_at >= last_answer_ && !may_restart;
         })) {

@@ -46,9 +46,8 @@ Duration LoadMeter::TypicalDelay::update(Instant now, Duration elapsed, const Lo
            (!samples.empty() && samples.back().at <= now - timing.sample_kept)) {
         samples.pop_back();
     }
-    std::transform(samples.begin(), samples.end(), delays.begin(),
-                   [](const Sample& one) { return one.delay; });
-    std::sort(delays.begin(), delays.end(), std::greater<>());
+    std::ranges::transform(samples, delays.begin(), [](const Sample& one) { return one.delay; });
+    std::ranges::sort(delays, std::greater<>());
     // The average weighs each value by how long it lasted. So the late acks that arrive together
     // when a short partition heals are soon forgotten.
     const double weight = seconds(elapsed) / seconds(elapsed + timing.averaged_over);

@@ -35,15 +35,14 @@ ProbedPeer* ProbedPeers::find(MemberId member) {
 }
 
 const ProbedPeer* ProbedPeers::find(MemberId member) const {
-    const auto found = std::find_if(peers_.begin(), peers_.end(),
-                                    [member](const Peer& peer) { return peer.member == member; });
+    const auto found =
+        std::ranges::find_if(peers_, [member](const Peer& peer) { return peer.member == member; });
     return found == peers_.end() ? nullptr : &*found;
 }
 
 ProbedPeer* ProbedPeers::find_answering_subject() {
-    const auto found = std::find_if(peers_.begin(), peers_.end(), [](const Peer& peer) {
-        return peer.is_subject() && peer.is_answering();
-    });
+    const auto found = std::ranges::find_if(
+        peers_, [](const Peer& peer) { return peer.is_subject() && peer.is_answering(); });
     return found == peers_.end() ? nullptr : &*found;
 }
 
@@ -96,8 +95,8 @@ void ProbedPeers::measure_timer(Instant now, Duration lateness) {
 }
 
 std::size_t ProbedPeers::suspect_count() const {
-    return static_cast<std::size_t>(std::count_if(
-        peers_.begin(), peers_.end(), [](const Peer& peer) { return peer.suspicion.has_value(); }));
+    return static_cast<std::size_t>(
+        std::ranges::count_if(peers_, [](const Peer& peer) { return peer.suspicion.has_value(); }));
 }
 
 Duration ProbedPeers::timeout(const Peer& peer) const {
@@ -206,7 +205,7 @@ Duration ProbedPeers::link_timeout(MemberId member) const {
 // True if a peer owes an ack and doesn't refuse connections, or is within its restart grace.
 // Otherwise all peers that owe an ack have exited, which is no sign of a partition.
 bool ProbedPeers::is_any_peer_silent(Instant now) const {
-    return std::any_of(peers_.begin(), peers_.end(), [&](const Peer& peer) {
+    return std::ranges::any_of(peers_, [&](const Peer& peer) {
         const bool owes_ack = peer.silence || peer.traffic.unheard_since;
         return now < peer.excused_until || (owes_ack && !is_refused(now, peer));
     });
@@ -312,7 +311,7 @@ std::size_t ProbedPeers::accuser_quorum(Instant now,
                                         std::uint32_t peer_count) const {
     // The quorum of accusers grows with the number of reachable peers. An observed peer that has
     // answered all pings counts as reachable even if its last ack is old, because pings are rare.
-    const auto reached = std::count_if(peers_.begin(), peers_.end(), [&](const Peer& peer) {
+    const auto reached = std::ranges::count_if(peers_, [&](const Peer& peer) {
         return peer.member != accused.member &&
                (peer.traffic.answered_at >= now - timing_.reachable_window ||
                 (peer.is_subject() && !peer.silence && peer.traffic.answered_at));

@@ -53,7 +53,7 @@ class Clocks {
         if (all.size() < 3) {
             return Duration::zero();
         }
-        std::sort(all.begin(), all.end());
+        std::ranges::sort(all);
         // An even number of clocks has two medians. The one nearer to this machine's clock counts.
         const Duration low = all[(all.size() - 1) / 2];
         const Duration high = all[all.size() / 2];

@@ -435,7 +435,7 @@ bool Engine::has_link_trouble() const {
 std::vector<std::string_view> Engine::broken_links() const {
     std::vector<std::string_view> names =
         names_of(impl_->core, impl_->detection.links().monitor().broken());
-    std::sort(names.begin(), names.end());
+    std::ranges::sort(names);
     return names;
 }
 

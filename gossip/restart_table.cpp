@@ -180,8 +180,8 @@ Result<SavedTable> decode_restart_table(Bytes bytes, Instant saved_at) {
 const char* mismatch_of(const Core& core, const Metadata& before, std::string_view cluster) {
     const Metadata own = core.pool.open(core.table[core.self].metadata);
     const bool accepts_key =
-        own.key_id == before.key_id || std::find(own.accepted_keys.begin(), own.accepted_keys.end(),
-                                                 before.key_id) != own.accepted_keys.end();
+        own.key_id == before.key_id ||
+        std::ranges::find(own.accepted_keys, before.key_id) != own.accepted_keys.end();
     return before.machine_boot != own.machine_boot          ? "it is from another boot"
            : before.name != own.name                        ? "it is from a member of another name"
            : cluster != core.config.cluster || !accepts_key ? "it is from another cluster"

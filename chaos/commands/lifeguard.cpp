@@ -181,7 +181,7 @@ bool hold(const std::string& what, double value, double most) {
 }
 
 double quantile(std::vector<double>& values, double share) {
-    std::sort(values.begin(), values.end());
+    std::ranges::sort(values);
     const auto place = static_cast<std::size_t>(share * static_cast<double>(values.size()));
     return values.empty() ? 1e9 : values[std::min(place, values.size() - 1)];
 }
@@ -218,7 +218,7 @@ int run(LifeguardArguments& arguments) {
                                           : Milliseconds{128, 512, 2048, 8192, 16384, 32768};
     }
     arguments.run_ms = is_threshold ? Milliseconds{0} : arguments.run_ms;
-    if (*std::max_element(arguments.blocked.begin(), arguments.blocked.end()) >= arguments.n) {
+    if (*std::ranges::max_element(arguments.blocked) >= arguments.n) {
         return cannot_start("--c must be less than --n");
     }
     const std::vector<Cell> cells = cells_of(arguments);

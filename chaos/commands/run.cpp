@@ -51,7 +51,7 @@ void print_figures(const std::vector<Report>& reports) {
     }
     for (const std::string& name : names) {
         std::vector<double>& sorted = values[name];
-        std::sort(sorted.begin(), sorted.end());
+        std::ranges::sort(sorted);
         fmt::print("{:<28} {:<10.5g}", name, sorted[sorted.size() / 2]);
         fmt::print("{}\n", sorted.size() == 1
                                ? ""

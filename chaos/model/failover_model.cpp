@@ -144,7 +144,7 @@ bool needs_all_rules(Settings settings) {
 
 int run(const std::vector<std::string_view>& words) {
     const auto has = [&words](std::string_view word) {
-        return std::find(words.begin(), words.end(), word) != words.end();
+        return std::ranges::find(words, word) != words.end();
     };
     Settings settings{has("bucket"), !has("--quick") && !has("--disks"), has("--disks")};
     for (std::size_t i = 0; has("--without") && i < kRules.size(); ++i) {

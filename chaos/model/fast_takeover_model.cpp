@@ -123,7 +123,7 @@ struct State {
             const bool counts = extended[i] != kNever && now < extended[i] + kFastKillAfter;
             parts[i] += counts ? ModelInspector::age(now, extended[i], 2) : ' ';
         }
-        std::sort(parts.begin(), parts.end());
+        std::ranges::sort(parts);
         std::string result = parts[0] + parts[1] + parts[2];
         result += ModelInspector::of_grants(now, revision, waiter);
         for (const Write* const write : {&of_ash, &of_elm}) {

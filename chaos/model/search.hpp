@@ -179,7 +179,7 @@ class Search {
         }
         if constexpr (kSeeksCycles) {
             path_.resize(origin.parent);
-            if (std::find(path_.begin(), path_.end(), fingerprint) != path_.end()) {
+            if (std::ranges::find(path_, fingerprint) != path_.end()) {
                 report(model_.cycle_violation(state), origin, state);
             }
             path_.push_back(fingerprint);
@@ -196,7 +196,7 @@ class Search {
         for (; origin.parent != 0; origin = origins_[origin.parent - 1]) {
             steps.push_back(origin.step);
         }
-        std::reverse(steps.begin(), steps.end());
+        std::ranges::reverse(steps);
         is_over_ = !on_violation_(violation, state, steps);
         return true;
     }

@@ -78,8 +78,8 @@ class Everyday {
     Plan finish() {
         std::erase_if(plan_.operations,
                       [this](const Operation& of) { return of.at >= plan_.faults_end; });
-        std::stable_sort(plan_.operations.begin(), plan_.operations.end(),
-                         [](const Operation& a, const Operation& b) { return a.at < b.at; });
+        std::ranges::stable_sort(
+            plan_.operations, [](const Operation& a, const Operation& b) { return a.at < b.at; });
         const Status status = check(plan_);
         MEMBERD_CHECK(status.has_value(), status.error().text);
         return plan_;

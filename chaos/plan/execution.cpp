@@ -42,8 +42,7 @@ std::vector<Step> steps_of(const Plan& plan) {
             at += of.on + of.off;
         } while (flips && at < end);
     }
-    std::stable_sort(steps.begin(), steps.end(),
-                     [](const Step& a, const Step& b) { return a.at < b.at; });
+    std::ranges::stable_sort(steps, [](const Step& a, const Step& b) { return a.at < b.at; });
     return steps;
 }
 

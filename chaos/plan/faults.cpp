@@ -36,7 +36,7 @@ void worsen(Conditions& conditions, const Operation& of) {
 std::uint32_t group_of(const Operation& partition, Member member) {
     for (std::uint32_t i = 0; i < partition.groups.size(); ++i) {
         const std::vector<Member>& group = partition.groups[i];
-        if (std::find(group.begin(), group.end(), member) != group.end()) {
+        if (std::ranges::find(group, member) != group.end()) {
             return i + 1;
         }
     }
@@ -132,7 +132,7 @@ bool Faults::begin(std::size_t operation) {
 bool Faults::hold(std::size_t operation) {
     const Operation& of = plan_.operations[operation];
     const std::uint64_t generation = cluster_.world().generation(of.member);
-    const bool is_held = std::any_of(held_.begin(), held_.end(), [&](const auto& each) {
+    const bool is_held = std::ranges::any_of(held_, [&](const auto& each) {
         const Operation& other = plan_.operations[each.first];
         return other.kind == of.kind && other.member == of.member && each.second == generation;
     });

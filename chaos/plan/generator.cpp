@@ -174,7 +174,7 @@ void add_pauses(Draft& draft) {
         const Member member = draft.member();
         const Duration length = draft.wide_ms(50, draft.is_mild ? tolerated : 60'000);
         std::vector<std::uint64_t>& before = times[member];
-        const bool is_soon = std::any_of(before.begin(), before.end(), [&](std::uint64_t other) {
+        const bool is_soon = std::ranges::any_of(before, [&](std::uint64_t other) {
             return std::max(at, other) - std::min(at, other) < kPauseGapMs;
         });
         if (!draft.is_mild || !is_soon) {
@@ -420,7 +420,7 @@ void draw_drifts(Draft& draft) {
 // lost, and after a pause messages must get through.
 void keep_promises_apart(Plan& plan) {
     const auto has = [&plan](const auto& fault) {
-        return std::any_of(plan.operations.begin(), plan.operations.end(), fault);
+        return std::ranges::any_of(plan.operations, fault);
     };
     const bool is_lossy = has([](const Operation& of) { return of.kind == OperationKind::Lose; });
     const bool is_corrupt = has([](const Operation& of) { return of.corrupt > 0.0; });
@@ -470,8 +470,8 @@ Plan generate_plan(std::uint64_t seed, std::size_t n_max) {
     if (plan.no_false_deaths) {
         keep_promises_apart(plan);
     }
-    std::stable_sort(plan.operations.begin(), plan.operations.end(),
-                     [](const Operation& a, const Operation& b) { return a.at < b.at; });
+    std::ranges::stable_sort(plan.operations,
+                             [](const Operation& a, const Operation& b) { return a.at < b.at; });
     add_values(plan, values);
     const Status status = check(plan);
     MEMBERD_CHECK(status.has_value(), status.error().text);

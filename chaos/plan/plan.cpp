@@ -46,9 +46,8 @@ Error bad(std::string text) {
 
 Status set_timing(Timing& timing, const std::map<std::string, double>& values) {
     for (const auto& [key, value] : values) {
-        const auto* const constant =
-            std::find_if(kTimingConstants.begin(), kTimingConstants.end(),
-                         [&key = key](const TimingConstant& each) { return each.key == key; });
+        const auto* const constant = std::ranges::find_if(
+            kTimingConstants, [&key = key](const TimingConstant& each) { return each.key == key; });
         if (constant == kTimingConstants.end() ||
             !(value >= constant->min && value <= constant->max)) {
             return bad(fmt::format("timing: {}={} is unknown or out of bounds", key, value));
@@ -90,7 +89,7 @@ Status check_operations(const Plan& plan) {
         if (of.at < before || of.at > plan.faults_end) {
             return wrong("the times must be in ascending order and not after faults_end");
         }
-        if (const Member most = *std::max_element(all.begin(), all.end()); most >= members) {
+        if (const Member most = *std::ranges::max_element(all); most >= members) {
             return wrong(fmt::format("there is no member {}", most));
         }
         if (adds_member(of.kind) && (of.member < plan.n || !added.insert(of.member).second ||
@@ -164,10 +163,9 @@ Status check(const Plan& plan) {
     if (plan.hold < 0s || plan.hold > kPlanLengthMax) {
         return bad("hold_ms is out of bounds");
     }
-    const bool are_there =
-        std::all_of(plan.without.begin(), plan.without.end(),
-                    [&](Member member) { return member >= plan.seed_count && member < plan.n; });
-    if (!are_there || !std::is_sorted(plan.without.begin(), plan.without.end())) {
+    const bool are_there = std::ranges::all_of(
+        plan.without, [&](Member member) { return member >= plan.seed_count && member < plan.n; });
+    if (!are_there || !std::ranges::is_sorted(plan.without)) {
         return bad("without: only members below n that aren't seeds, in ascending order");
     }
     Timing timing = timing_of(plan.profile);

@@ -80,7 +80,7 @@ class Shrinking {
         const auto candidates = [this] {
             std::vector<Member> members;
             for (auto member = static_cast<Member>(best_.seed_count); member < best_.n; ++member) {
-                if (!std::binary_search(best_.without.begin(), best_.without.end(), member)) {
+                if (!std::ranges::binary_search(best_.without, member)) {
                     members.push_back(member);
                 }
             }
@@ -94,7 +94,7 @@ class Shrinking {
                                  members.begin() + static_cast<std::ptrdiff_t>(first);
                              plan.without.insert(plan.without.end(), begin,
                                                  begin + static_cast<std::ptrdiff_t>(count));
-                             std::sort(plan.without.begin(), plan.without.end());
+                             std::ranges::sort(plan.without);
                          });
                      });
     }

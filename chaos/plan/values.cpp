@@ -57,7 +57,7 @@ std::vector<std::pair<std::string, std::string>> padding_tags(std::size_t bytes)
 void add_values(Plan& plan, Random& random) {
     std::vector<Operation>& all = plan.operations;
     const bool allows_large =
-        plan.n <= kLargeValuesMembersMax && std::none_of(all.begin(), all.end(), loses_segments);
+        plan.n <= kLargeValuesMembersMax && std::ranges::none_of(all, loses_segments);
     for (std::uint64_t left = 1 + random.below(kValuesPerPlanMax); left > 0; --left) {
         const ValueRange& range =
             kValueRanges.at(random.below(allows_large ? kValueRanges.size() : kSmallValueRanges));
@@ -75,7 +75,7 @@ void add_values(Plan& plan, Random& random) {
             of.at = std::max<Duration>(fault.at - 1s, 0s);
         }
         const auto is_later = [&of](const Operation& other) { return other.at > of.at; };
-        all.insert(std::find_if(all.begin(), all.end(), is_later), of);
+        all.insert(std::ranges::find_if(all, is_later), of);
     }
 }
 

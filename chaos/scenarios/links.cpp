@@ -29,7 +29,7 @@ std::set<Member> keyless_members(const Cluster& cluster) {
 
 bool has_link_reports(const Cluster& cluster) {
     const std::vector<Member> members = cluster.up();
-    return std::any_of(members.begin(), members.end(), [&](Member member) {
+    return std::ranges::any_of(members, [&](Member member) {
         const auto& metadata =
             cluster.engine(member).metadata_pool()[cluster.engine(member).self().metadata];
         return metadata.is_poorly_reached || metadata.reports_broken_links;
@@ -91,7 +91,7 @@ bool is_connected(const Cluster& cluster) {
     std::vector<Member> reached{0};
     for (std::size_t i = 0; i < reached.size(); ++i) {
         for (Member other = 0; other < cluster.size(); ++other) {
-            if (std::count(reached.begin(), reached.end(), other) == 0 &&
+            if (std::ranges::count(reached, other) == 0 &&
                 !(is_cut_off(cluster, reached[i], other, false) &&
                   is_cut_off(cluster, other, reached[i], false))) {
                 reached.push_back(other);
@@ -106,8 +106,7 @@ bool misses_two_observers(const Cluster& cluster, Member member) {
     const std::vector<std::string_view> observers = cluster.engine(member).observers();
     std::size_t count = 0;
     for (Member other = 0; other < cluster.size(); ++other) {
-        const bool observes =
-            std::count(observers.begin(), observers.end(), cluster.name(other)) > 0;
+        const bool observes = std::ranges::count(observers, cluster.name(other)) > 0;
         count += observes && is_cut_off(cluster, member, other, false) ? 1U : 0U;
     }
     return count >= 2;
@@ -122,15 +121,13 @@ bool is_hard_to_reach(const Cluster& cluster, Member member, bool or_unasked) {
     };
     std::vector<Member> sample = cluster.up();
     std::erase(sample, member);
-    std::sort(sample.begin(), sample.end(), [&](Member a, Member b) {
+    std::ranges::sort(sample, [&](Member a, Member b) {
         return mix64(key_of(a) ^ key_of(member)) < mix64(key_of(b) ^ key_of(member));
     });
     const bool is_complete = sample.size() <= kSampleMax;
     sample.resize(std::min(sample.size(), kSampleMax));
-    const auto count =
-        static_cast<std::size_t>(std::count_if(sample.begin(), sample.end(), [&](Member other) {
-            return is_cut_off(cluster, member, other, or_unasked);
-        }));
+    const auto count = static_cast<std::size_t>(std::ranges::count_if(
+        sample, [&](Member other) { return is_cut_off(cluster, member, other, or_unasked); }));
     return is_complete ? 2 * count > sample.size() : 3 * count > 2 * sample.size();
 }
 
@@ -150,13 +147,12 @@ void expect_right_members(Trial& trial) {
         }
     }
     const std::set<Member> keyless = keyless_members(*trial);
-    trial.expect(std::includes(may.begin(), may.end(), keyless.begin(), keyless.end()),
+    trial.expect(std::ranges::includes(may, keyless),
                  "a member that most can reach has given up its keys");
     const bool are_fewer =
         2 * may.size() < std::min<std::size_t>(n, LinkReportCounts::kSentinelsMax);
-    trial.expect(
-        !are_fewer || std::includes(keyless.begin(), keyless.end(), must.begin(), must.end()),
-        "a member that most can't reach still owns keys");
+    trial.expect(!are_fewer || std::ranges::includes(keyless, must),
+                 "a member that most can't reach still owns keys");
     trial.add("hard_to_reach", static_cast<double>(must.size()));
 }
 

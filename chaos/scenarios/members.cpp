@@ -145,10 +145,9 @@ void restart(Trial& trial) {
     }
     const auto all_know = [&] {
         const std::vector<Member> up = trial->up();
-        return trial->all_see_all() &&
-               std::all_of(victims.begin(), victims.end(), [&](Member victim) {
+        return trial->all_see_all() && std::ranges::all_of(victims, [&](Member victim) {
                    const std::uint64_t run = trial->engine(victim).self().claim.instance;
-                   return std::all_of(up.begin(), up.end(), [&](Member observer) {
+                   return std::ranges::all_of(up, [&](Member observer) {
                        const auto view = trial->engine(observer).find(trial->name(victim));
                        return view && view->claim.instance == run;
                    });
@@ -245,9 +244,9 @@ void offer_all(Trial& trial, std::size_t each) {
 // Whether all members know this state of the instance.
 bool all_know(Trial& trial, Member of, const ServiceInstance& instance) {
     const std::vector<Member> up = trial->up();
-    return std::all_of(up.begin(), up.end(), [&](Member member) {
+    return std::ranges::all_of(up, [&](Member member) {
         const auto known = trial->engine(member).services(trial->name(of));
-        return std::find(known.begin(), known.end(), instance) != known.end();
+        return std::ranges::find(known, instance) != known.end();
     });
 }
 

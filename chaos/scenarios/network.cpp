@@ -97,7 +97,7 @@ void partition_half(Trial& trial) {
     const Instant healed = trial->now();
     trial.expect_whole("whole_again_s", length <= 60s ? 5s : 30s);
     const auto is_late = [&](const Death& death) { return death.at > healed + kOldNewsMax; };
-    trial.expect(std::none_of(trial->deaths().begin(), trial->deaths().end(), is_late),
+    trial.expect(std::ranges::none_of(trial->deaths(), is_late),
                  "a member was declared dead although the cut had ended");
 }
 
@@ -126,7 +126,7 @@ void cut_off(Trial& trial) {
     const auto shows_all_gone = [&](Member member) { return trial->status(member).dead >= others; };
     const Contract contract(trial->options().timing);
     const Instant limit = cut + contract.settled + contract.survivor_wait(trial->size());
-    while (trial->now() < limit && !std::all_of(side.begin(), side.end(), shows_all_gone)) {
+    while (trial->now() < limit && !std::ranges::all_of(side, shows_all_gone)) {
         trial.run_for(500ms);
     }
     trial.expect(trial->now() < limit, "the side still shows others as alive");
@@ -138,7 +138,7 @@ void cut_off(Trial& trial) {
     const auto is_within_a_side = [&](const Death& death) {
         return is_inside(death.observer) == is_inside(death.victim);
     };
-    trial.expect(std::none_of(trial->deaths().begin(), trial->deaths().end(), is_within_a_side),
+    trial.expect(std::ranges::none_of(trial->deaths(), is_within_a_side),
                  "a member was declared dead on its own side");
     if (fault == 0) {
         trial->heal();
@@ -210,7 +210,7 @@ void sites(Trial& trial) {
         return death.victim != kVictim[0] &&
                (is_apart(death.victim) == is_apart(death.observer) || death.at > last_news);
     };
-    const auto wrong = std::count_if(trial->deaths().begin(), trial->deaths().end(), is_wrong);
+    const auto wrong = std::ranges::count_if(trial->deaths(), is_wrong);
     trial.add("wrong_deaths", static_cast<double>(wrong));
     trial.expect(wrong == 0, "a member was declared dead on its own side, or after the partition");
 }
@@ -236,8 +236,8 @@ void cut_pairs(Trial& trial, std::size_t between_count, const IsCut& is_cut) {
     const std::vector<Death>& deaths = trial->deaths();
     trial.add("deaths", static_cast<double>(deaths.size()));
     trial.expect(
-        std::all_of(deaths.begin(), deaths.end(),
-                    [&](const Death& death) { return is_cut(death.observer, death.victim); }),
+        std::ranges::all_of(
+            deaths, [&](const Death& death) { return is_cut(death.observer, death.victim); }),
         "a member was declared dead by one that reaches it");
     trial.expect(deaths.empty() || trial->size() > kMembersForEachBetweenMax * between_count,
                  "a member was declared dead although many others can reach it");

@@ -21,8 +21,7 @@ std::vector<Scenario> all_scenarios() {
                             network_scenarios(), rapid_scenarios()}) {
         all.insert(all.end(), some.begin(), some.end());
     }
-    std::sort(all.begin(), all.end(),
-              [](const Scenario& a, const Scenario& b) { return a.name < b.name; });
+    std::ranges::sort(all, [](const Scenario& a, const Scenario& b) { return a.name < b.name; });
     return all;
 }
 
@@ -55,9 +54,8 @@ const std::vector<Scenario>& scenarios() {
 }
 
 const Scenario* find_scenario(std::string_view name) {
-    const auto found =
-        std::find_if(scenarios().begin(), scenarios().end(),
-                     [&](const Scenario& scenario) { return scenario.name == name; });
+    const auto found = std::ranges::find_if(
+        scenarios(), [&](const Scenario& scenario) { return scenario.name == name; });
     return found == scenarios().end() ? nullptr : &*found;
 }
 
@@ -170,8 +168,7 @@ void Trial::add_deaths(std::span<const Member> victims, Instant since) {
     std::optional<Instant> first;
     std::optional<Instant> last;
     for (const Death& death : cluster_.deaths()) {
-        if (death.at >= since &&
-            std::find(victims.begin(), victims.end(), death.victim) != victims.end()) {
+        if (death.at >= since && std::ranges::find(victims, death.victim) != victims.end()) {
             first = first.value_or(death.at);
             last = death.at;
         }

@@ -64,7 +64,7 @@ std::size_t bytes_max(const Message& message) {
 }
 
 bool is_same(Bytes a, Bytes b) {
-    return std::equal(a.begin(), a.end(), b.begin(), b.end());
+    return std::ranges::equal(a, b);
 }
 
 }  // namespace

@@ -150,7 +150,7 @@ void Cluster::restore_all() {
 }
 
 bool Cluster::is_absent(Member member) const {
-    return std::binary_search(options_.absent.begin(), options_.absent.end(), member);
+    return std::ranges::binary_search(options_.absent, member);
 }
 
 Member Cluster::add(const NewMember& wanted) {
@@ -430,7 +430,7 @@ bool Cluster::bring_back(Member by, Member member) {
 
 bool Cluster::is_out_everywhere(Member member, bool is_out) const {
     const std::vector<Member> observers = up();
-    return std::all_of(observers.begin(), observers.end(), [&](Member observer) {
+    return std::ranges::all_of(observers, [&](Member observer) {
         const MemberInfo* const shown = seen_by_programs(observer).view().find(name(member));
         return shown != nullptr && (shown->weight_milli == 0) == is_out;
     });
@@ -497,14 +497,14 @@ std::optional<MemberState> Cluster::state(Member observer, Member member) const 
 
 bool Cluster::everywhere(Member member, MemberState wanted) const {
     const std::vector<Member> running = up();
-    return std::all_of(running.begin(), running.end(), [&](Member observer) {
+    return std::ranges::all_of(running, [&](Member observer) {
         return observer == member || state(observer, member) == wanted;
     });
 }
 
 bool Cluster::all_live_everywhere() const {
     const std::vector<Member> running = up();
-    return std::all_of(running.begin(), running.end(), [&](Member member) {
+    return std::ranges::all_of(running, [&](Member member) {
         return state(member, member) == MemberState::Alive &&
                everywhere(member, MemberState::Alive);
     });
@@ -516,12 +516,12 @@ bool Cluster::all_see_all() const {
         return false;
     }
     const std::uint64_t ring = status(running.front()).ring_digest;
-    const bool are_equal = std::all_of(running.begin(), running.end(), [&](Member member) {
+    const bool are_equal = std::ranges::all_of(running, [&](Member member) {
         const EngineStatus each = status(member);
         return each.alive == running.size() && each.suspect == 0 && each.ring_digest == ring;
     });
     // All have the same ring, so checking the view of one member is enough.
-    return are_equal && std::all_of(running.begin(), running.end(), [&](Member member) {
+    return are_equal && std::ranges::all_of(running, [&](Member member) {
                return state(running.front(), member) == MemberState::Alive;
            });
 }
@@ -545,10 +545,9 @@ std::size_t Cluster::death_count(Member member) const {
 }
 
 std::size_t Cluster::deaths_except(std::span<const Member> members) const {
-    return static_cast<std::size_t>(
-        std::count_if(deaths().begin(), deaths().end(), [&](const Death& death) {
-            return std::find(members.begin(), members.end(), death.victim) == members.end();
-        }));
+    return static_cast<std::size_t>(std::ranges::count_if(deaths(), [&](const Death& death) {
+        return std::ranges::find(members, death.victim) == members.end();
+    }));
 }
 
 std::string Cluster::explain() const {

@@ -63,8 +63,8 @@ void Topology::set_pair(ProcessId from, ProcessId to, const Override& layer) {
 
 void Topology::set_group(ProcessId process, std::uint32_t group) {
     location(process).group = group;
-    has_groups_ = std::any_of(locations_.begin(), locations_.end(),
-                              [](const Location& each) { return each.group != 0; });
+    has_groups_ =
+        std::ranges::any_of(locations_, [](const Location& each) { return each.group != 0; });
     ++version_;
 }
 

@@ -110,14 +110,14 @@ void ContractChecker::poll(Instant now,
 // A machine whose seeds are all down can't find the other members, however well it is.
 void ContractChecker::find_clusters(Instant now, const ObservedViews& observed_views) {
     std::vector<ProcessId> cluster(members_.size());
-    std::iota(cluster.begin(), cluster.end(), 0);
+    std::ranges::iota(cluster, 0);
     const auto is_in = [this](ProcessId id) {
         return members_[id].well_since != kNever && !members_[id].condition.is_leaving;
     };
     const auto unite = [&](ProcessId a, ProcessId b) {
         const ProcessId from = cluster[b];
         if (from != cluster[a] && is_in(b)) {
-            std::replace(cluster.begin(), cluster.end(), from, cluster[a]);
+            std::ranges::replace(cluster, from, cluster[a]);
         }
     };
     for (ProcessId id = 0; id < members_.size(); ++id) {
@@ -181,8 +181,8 @@ void ContractChecker::check_owners(Instant now,
         if (well_for(now, id, id) >= contract_.settled && !members_[id].condition.is_leaving) {
             const std::vector<ObservedView::Owner>& own = observed_views(id).owners;
             const auto& previous = observers.empty() ? own : *observers.back().second;
-            std::set_symmetric_difference(own.begin(), own.end(), previous.begin(), previous.end(),
-                                          std::inserter(disputed, disputed.end()));
+            std::ranges::set_symmetric_difference(own, previous,
+                                                  std::inserter(disputed, disputed.end()));
             observers.emplace_back(id, &own);
         }
     }
@@ -195,7 +195,7 @@ void ContractChecker::check_owners(Instant now,
         Opinions before = std::exchange(opinions, Opinions(members_.size()));
         before.resize(members_.size());
         for (const auto& [id, owners] : observers) {
-            const bool is_owner = std::binary_search(owners->begin(), owners->end(), owner);
+            const bool is_owner = std::ranges::binary_search(*owners, owner);
             opinions[id] = {
                 is_owner, is_owner == before[id].is_owner ? std::min(before[id].since, now) : now};
         }
@@ -237,7 +237,7 @@ bool ContractChecker::is_in_grace(Instant now, const ObservedView::Listed& liste
     }
     const Member& member = members_[listed.process];
     return member.condition.health == TrueHealth::Stopped &&
-           std::any_of(absences_.begin(), absences_.end(), [&](const auto& absence) {
+           std::ranges::any_of(absences_, [&](const auto& absence) {
                return member.gone_since >= absence.first - kAroundRestart &&
                       member.gone_since <= absence.second + kAroundRestart &&
                       now < absence.second + contract_.restart_grace;
@@ -267,8 +267,8 @@ void ContractChecker::check_gone(Instant now,
     const auto is_missed = [this](const ObservedView::Listed& listed) {
         return !is_gone(listed.state) && members_[listed.process].gone_since != kNever;
     };
-    const auto missed = static_cast<std::size_t>(
-        std::count_if(observed.members.begin(), observed.members.end(), is_missed));
+    const auto missed =
+        static_cast<std::size_t>(std::ranges::count_if(observed.members, is_missed));
     std::size_t& missed_most = members_[observer].missed_most;
     missed_most = before.empty() ? missed : std::max(missed_most, missed);
     for (const ObservedView::Listed& listed : observed.members) {

@@ -35,7 +35,7 @@ class EventQueue {
   public:
     void push(Instant at, EventKind kind, std::uint32_t subject, std::uint32_t version = 0) {
         heap_.push_back({at, pushed_++, kind, subject, version});
-        std::push_heap(heap_.begin(), heap_.end(), is_later);
+        std::ranges::push_heap(heap_, is_later);
     }
 
     // Requires !empty(), as pop().
@@ -43,7 +43,7 @@ class EventQueue {
 
     Event pop() {
         MEMBERD_CHECK(!heap_.empty(), "there is no event left");
-        std::pop_heap(heap_.begin(), heap_.end(), is_later);
+        std::ranges::pop_heap(heap_, is_later);
         const Event event = heap_.back();
         heap_.pop_back();
         return event;

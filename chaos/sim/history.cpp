@@ -7,19 +7,18 @@
 namespace memberd::sim {
 
 std::uint64_t History::false_deaths() const {
-    return static_cast<std::uint64_t>(std::count_if(
-        deaths.begin(), deaths.end(), [](const Death& death) { return death.is_false; }));
+    return static_cast<std::uint64_t>(
+        std::ranges::count_if(deaths, [](const Death& death) { return death.is_false; }));
 }
 
 std::uint64_t History::false_deaths_at_healthy() const {
-    return static_cast<std::uint64_t>(std::count_if(
-        deaths.begin(), deaths.end(),
-        [](const Death& death) { return death.is_false && death.observer_is_healthy; }));
+    return static_cast<std::uint64_t>(std::ranges::count_if(
+        deaths, [](const Death& death) { return death.is_false && death.observer_is_healthy; }));
 }
 
 std::uint64_t History::deaths_of_slow_members() const {
-    return static_cast<std::uint64_t>(std::count_if(
-        deaths.begin(), deaths.end(), [](const Death& death) { return death.is_of_slow_member; }));
+    return static_cast<std::uint64_t>(
+        std::ranges::count_if(deaths, [](const Death& death) { return death.is_of_slow_member; }));
 }
 
 void TraceHash::add(Bytes bytes) {

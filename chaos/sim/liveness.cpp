@@ -68,9 +68,8 @@ class Liveness {
     [[nodiscard]] Duration elapsed() const { return cluster_.now() - start_; }
 
     void violated(std::string_view invariant, const std::string& text) {
-        const bool is_known =
-            std::any_of(violations_.begin(), violations_.end(),
-                        [&](const Violation& known) { return known.invariant == invariant; });
+        const bool is_known = std::ranges::any_of(
+            violations_, [&](const Violation& known) { return known.invariant == invariant; });
         if (!is_known) {
             violations_.push_back(
                 {std::string(invariant),
@@ -101,12 +100,12 @@ class Liveness {
             const Engine& engine = cluster_.engine(member);
             const std::vector<ServiceInstance> instances = engine.services(cluster_.name(member));
             return !cluster_.world().pool()[engine.self().metadata].has_weight ||
-                   std::any_of(instances.begin(), instances.end(), [](const ServiceInstance& one) {
+                   std::ranges::any_of(instances, [](const ServiceInstance& one) {
                        return one.weight_milli == 0 && one.request_weight() > 0;
                    });
         };
         while (cluster_.violations().empty()) {
-            const auto keyless = std::find_if(core_.begin(), core_.end(), is_keyless);
+            const auto keyless = std::ranges::find_if(core_, is_keyless);
             if (keyless == core_.end()) {
                 return;
             }
@@ -173,7 +172,7 @@ class Liveness {
     // Checks L1 and L2 in O(core). With equal digests, the view of one member is the view of all.
     [[nodiscard]] bool is_whole() const {
         const std::uint64_t view = cluster_.status(core_.front()).view_digest;
-        return std::all_of(core_.begin(), core_.end(), [&](Member member) {
+        return std::ranges::all_of(core_, [&](Member member) {
             const EngineStatus each = cluster_.status(member);
             return each.view_digest == view && each.suspect == 0 && each.alive == core_.size() &&
                    !is_unwell(each) && cluster_.state(core_.front(), member) == MemberState::Alive;
@@ -190,9 +189,8 @@ class Liveness {
         for (const Member observer : core_) {
             for (const MemberView& view : cluster_.engine(observer).members()) {
                 const MetadataPool::Entry& metadata = cluster_.world().pool()[view.metadata];
-                const bool is_of_core = std::any_of(core_.begin(), core_.end(), [&](Member member) {
-                    return cluster_.name(member) == metadata.name();
-                });
+                const bool is_of_core = std::ranges::any_of(
+                    core_, [&](Member member) { return cluster_.name(member) == metadata.name(); });
                 // A member that announced its restart is shown as alive for a while.
                 const bool is_awaited =
                     metadata.restarting && elapsed() < budget_.converged + grace;

@@ -120,7 +120,7 @@ void ProbeChecker::judge(const EngineCall& call, bool is_calm, Violations& viola
             return ghost.engine != nullptr && ghost.endpoint == sent.send->to;
         };
         if (last != kNever && call.now - last > 5 * period_ / 2 &&
-            std::any_of(call.ghosts.all().begin(), call.ghosts.all().end(), runs_there)) {
+            std::ranges::any_of(call.ghosts.all(), runs_there)) {
             violations.add(
                 call.now, "I13",
                 fmt::format("nobody has pinged {} for {:.2f} s in an idle cluster",

@@ -52,9 +52,8 @@ std::string find_wrong_view(const Cluster& cluster, std::span<const Member> memb
                                    name_of(member));
             }
         }
-        const auto live =
-            std::count_if(view.members().begin(), view.members().end(),
-                          [](const auto& entry) { return entry.second.is_on_ring(); });
+        const auto live = std::ranges::count_if(
+            view.members(), [](const auto& entry) { return entry.second.is_on_ring(); });
         if (static_cast<std::size_t>(live) != members.size()) {
             return fmt::format("programs at {} see {} live members", name_of(observer), live);
         }

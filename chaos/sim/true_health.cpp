@@ -36,7 +36,7 @@ class GroupSearch {
 
     [[nodiscard]] Processes members_of_groups(std::size_t size) const {
         Candidates all(twins_.size());
-        std::iota(all.begin(), all.end(), 0);
+        std::ranges::iota(all, 0);
         Processes found;
         for (const std::size_t each : all) {
             if (can_grow(twins_[each].members.size(), peers_among(each, all), size)) {
@@ -73,7 +73,7 @@ class GroupSearch {
             std::size_t largest = 0;
             for (const std::size_t each : rest) {
                 const auto is_linked = [&](std::size_t other) { return are_linked(each, other); };
-                if (std::any_of(unlinked.begin(), unlinked.end(), is_linked)) {
+                if (std::ranges::any_of(unlinked, is_linked)) {
                     later.push_back(each);
                 } else {
                     unlinked.push_back(each);
@@ -128,7 +128,7 @@ std::vector<TrueHealth> true_health_of(const std::vector<Speed>& speeds, const L
         for (ProcessId id = 0; id < speeds.size(); ++id) {
             const auto has_link = [&](ProcessId to) { return links(id, to) != LinkQuality::None; };
             if (health_of_all[id] == TrueHealth::CutOff && speeds[id] != Speed::Blocked &&
-                std::any_of(reached.begin(), reached.end(), has_link)) {
+                std::ranges::any_of(reached, has_link)) {
                 health_of_all[id] = TrueHealth::Impaired;
                 next.push_back(id);
             }
@@ -159,12 +159,11 @@ std::vector<std::uint64_t> sides_of(const std::vector<Speed>& speeds,
             rest.erase(joined, rest.end());
         }
         const auto is_sound = [&](ProcessId a) {
-            return speeds[a] == Speed::Full &&
-                   std::all_of(connected.begin(), connected.end(), [&](ProcessId b) {
+            return speeds[a] == Speed::Full && std::ranges::all_of(connected, [&](ProcessId b) {
                        return b <= a || links(a, b) == LinkQuality::Good;
                    });
         };
-        if (std::all_of(connected.begin(), connected.end(), is_sound)) {
+        if (std::ranges::all_of(connected, is_sound)) {
             std::uint64_t side = 0;
             for (const ProcessId id : connected) {
                 side += mix64(id);

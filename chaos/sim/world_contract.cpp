@@ -123,7 +123,7 @@ const ObservedView& World::observed_view_of(ProcessId observer) {
                 process.observed.owners.push_back({listed.process});
             }
         }
-        std::sort(process.observed.owners.begin(), process.observed.owners.end());
+        std::ranges::sort(process.observed.owners);
     }
     return process.observed;
 }

@@ -28,13 +28,13 @@ std::vector<Endpoint> addresses_of(const Document& info) {
             Endpoint address = own.address;
             address.port = bind->port;
             if (can_be_reached(address) && (address.is_ipv4() || !bind->is_ipv4()) &&
-                std::find(addresses.begin(), addresses.end(), address) == addresses.end()) {
+                std::ranges::find(addresses, address) == addresses.end()) {
                 addresses.push_back(address);
             }
         }
     }
-    std::stable_partition(addresses.begin(), addresses.end(),
-                          [](const Endpoint& each) { return !is_only_for_guests(each); });
+    std::ranges::stable_partition(addresses,
+                                  [](const Endpoint& each) { return !is_only_for_guests(each); });
     addresses.resize(std::min(addresses.size(), kAddressesMax));
     return addresses;
 }

@@ -35,7 +35,7 @@ Arrival::Arrival(Session& session, std::string service)
     // Without an answer, wait() learns the same from the lease store.
     if (const auto members = session_.members_with(service_)) {
         const auto instances = shown_instances(*members, service_);
-        is_shown_ = std::any_of(instances.begin(), instances.end(), [](const ShownInstance& shown) {
+        is_shown_ = std::ranges::any_of(instances, [](const ShownInstance& shown) {
             return failed_start_of(*shown.instance).empty();
         });
     }

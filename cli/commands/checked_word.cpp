@@ -25,15 +25,15 @@ std::string checksum(std::string_view bytes) {
 // URL-safe Base64, without padding (RFC 4648, section 5).
 std::string to_word(std::string_view bytes) {
     std::string word = failover::to_base64(bytes);
-    std::replace(word.begin(), word.end(), '+', '-');
-    std::replace(word.begin(), word.end(), '/', '_');
-    word.erase(std::find(word.begin(), word.end(), '='), word.end());
+    std::ranges::replace(word, '+', '-');
+    std::ranges::replace(word, '/', '_');
+    word.erase(std::ranges::find(word, '='), word.end());
     return word;
 }
 
 std::string from_word(std::string word) {
-    std::replace(word.begin(), word.end(), '-', '+');
-    std::replace(word.begin(), word.end(), '_', '/');
+    std::ranges::replace(word, '-', '+');
+    std::ranges::replace(word, '_', '/');
     word.resize((word.size() + 3) / 4 * 4, '=');
     return failover::from_base64(word);
 }
@@ -64,7 +64,7 @@ std::optional<std::string> leading_checked_word(std::string_view text) {
     std::vector<std::size_t> ends;  // of each piece between separators, in `joined`
     while (!text.empty()) {
         const auto length = static_cast<std::size_t>(
-            std::find_if_not(text.begin(), text.end(), is_word_character) - text.begin());
+            std::ranges::find_if_not(text, is_word_character) - text.begin());
         if (length > 0) {
             ends.push_back(joined.append(text.substr(0, length)).size());
         }
@@ -96,7 +96,7 @@ std::vector<std::string> checked_words_in(std::string_view text, std::string_vie
         text.remove_prefix(begin + prefix.size());
         begin = text.find(prefix);
         auto bytes = leading_checked_word(text.substr(0, begin));
-        if (bytes && std::find(found.begin(), found.end(), *bytes) == found.end()) {
+        if (bytes && std::ranges::find(found, *bytes) == found.end()) {
             found.push_back(*std::move(bytes));
         }
     }

@@ -68,9 +68,8 @@ std::string checks_text(const Document& reports, const Look& look) {
                 continue;
             }
         }
-        const bool have_passed =
-            std::all_of(checks.begin(), checks.end(),
-                        [](const Document& check) { return text_at(check, "result") == "passed"; });
+        const bool have_passed = std::ranges::all_of(
+            checks, [](const Document& check) { return text_at(check, "result") == "passed"; });
         if (have_passed && report.contains("unhealthy")) {
             const std::string reason = printable(text_at(report, "unhealthy"));
             wrong += fmt::format("{} is unhealthy all the same{}{}.\n", printable(service),

@@ -104,8 +104,7 @@ constexpr std::array<std::pair<std::string_view, std::string_view>, 28> kGuesses
 
 std::string_view command_for(std::string_view guess) {
     const auto* const found =
-        std::find_if(kGuesses.begin(), kGuesses.end(),
-                     [guess](const auto& each) { return each.first == guess; });
+        std::ranges::find_if(kGuesses, [guess](const auto& each) { return each.first == guess; });
     return found == kGuesses.end() ? std::string_view() : found->second;
 }
 

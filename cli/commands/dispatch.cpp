@@ -41,7 +41,7 @@ int run_command(Session& session) {
     Options unused;
     RawValues unused_raw;
     const std::vector<CommandRow> table = command_table(unused, unused_raw);
-    const auto row = std::find_if(table.begin(), table.end(), [&session](const CommandRow& each) {
+    const auto row = std::ranges::find_if(table, [&session](const CommandRow& each) {
         return each.words == session.options().command;
     });
     if (row->basis != Basis::None && !session.is_json()) {

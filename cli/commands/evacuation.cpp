@@ -130,9 +130,8 @@ std::vector<std::string> busy_clients(const std::set<std::uint16_t>& ports) {
     for (const auto& [client, count] : sightings) {
         clients.push_back(client);
     }
-    std::stable_sort(clients.begin(), clients.end(), [&](const auto& a, const auto& b) {
-        return sightings.at(a) > sightings.at(b);
-    });
+    std::ranges::stable_sort(
+        clients, [&](const auto& a, const auto& b) { return sightings.at(a) > sightings.at(b); });
     return clients;
 }
 

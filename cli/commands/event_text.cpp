@@ -55,8 +55,8 @@ std::string ring_words(const ShownEvent& ring) {
         text += fmt::format(" (part {} of {})", ring.part, ring.parts);
     }
     std::vector<std::pair<Transfer, double>> transfers(shares.begin(), shares.end());
-    std::stable_sort(transfers.begin(), transfers.end(),
-                     [](const auto& a, const auto& b) { return a.second > b.second; });
+    std::ranges::stable_sort(transfers,
+                             [](const auto& a, const auto& b) { return a.second > b.second; });
     std::string_view before = ": ";
     for (const auto& [transfer, part] : transfers) {
         text += fmt::format("{}{} {} to {}", before, share_text(part), owner(transfer.first),

@@ -76,11 +76,10 @@ failover::SupervisorOptions supervisor_options(const Options& all,
     result.service = options.offer.service;
     result.failback = options.policy.failback;
     result.standbys_run_all_checks =
-        !options.checks.empty() &&
-        std::all_of(options.checks.begin(), options.checks.end(), [&](const auto& check) {
-            return std::any_of(
-                standby_checks.begin(), standby_checks.end(),
-                [&check](const auto& other) { return has_same_target(check, other); });
+        !options.checks.empty() && std::ranges::all_of(options.checks, [&](const auto& check) {
+            return std::ranges::any_of(standby_checks, [&check](const auto& other) {
+                return has_same_target(check, other);
+            });
         });
     return result;
 }

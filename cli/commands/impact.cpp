@@ -91,8 +91,7 @@ std::optional<std::size_t> release_of(const Loss& loss, const std::string& servi
         const auto& instances = event.subject().services;
         const auto is_held = [&service](const auto& each) { return each.service == service; };
         if (event.subject().name == loss.name &&
-            (event.type == EventType::Forgotten ||
-             std::none_of(instances.begin(), instances.end(), is_held))) {
+            (event.type == EventType::Forgotten || std::ranges::none_of(instances, is_held))) {
             return start_of_run(loss.events, i) > loss.life ? std::nullopt : std::optional(i);
         }
     }

@@ -46,7 +46,7 @@ std::vector<Document> key_holders(const Document& answer) {
         const Document& members = array_at(answer, list);
         all.insert(all.end(), members.begin(), members.end());
     }
-    std::sort(all.begin(), all.end(), [](const Document& a, const Document& b) {
+    std::ranges::sort(all, [](const Document& a, const Document& b) {
         return text_at(a, "name") < text_at(b, "name");
     });
     return all;
@@ -55,7 +55,7 @@ std::vector<Document> key_holders(const Document& answer) {
 bool accepts_any(const Document& member, const std::vector<std::string>& ids) {
     std::vector<std::string> keys = texts_of(array_at(member, "accepts"));
     keys.push_back(text_at(member, "key"));
-    return std::find_first_of(keys.begin(), keys.end(), ids.begin(), ids.end()) != keys.end();
+    return std::ranges::find_first_of(keys, ids) != keys.end();
 }
 
 bool accepts_only(const Document& member, const std::string& id) {
@@ -180,7 +180,7 @@ std::optional<std::vector<std::string>> ask_who_is_trusted(Session& session,
         text + "\nAre these all yours? Type yes, or the names of those that are not: ");
     std::string line;
     std::getline(std::cin, line);
-    std::replace(line.begin(), line.end(), ',', ' ');
+    std::ranges::replace(line, ',', ' ');
     std::istringstream words(line);
     std::set<std::string> strangers;
     for (std::string word; words >> word;) {
@@ -189,10 +189,9 @@ std::optional<std::vector<std::string>> ask_who_is_trusted(Session& session,
     if (strangers == std::set<std::string>{"yes"}) {
         return here;
     }
-    const bool are_known =
-        std::all_of(strangers.begin(), strangers.end(), [&here](const auto& each) {
-            return std::find(here.begin(), here.end(), each) != here.end();
-        });
+    const bool are_known = std::ranges::all_of(strangers, [&here](const auto& each) {
+        return std::ranges::find(here, each) != here.end();
+    });
     if (strangers.empty() || !are_known) {
         return std::nullopt;
     }
@@ -206,7 +205,7 @@ std::string leak_text(const Document& before,
     std::vector<std::string> excluded;
     for (const Document& member : key_holders(before)) {
         const std::string name = text_at(member, "name");
-        if (std::find(trusted.begin(), trusted.end(), name) == trusted.end()) {
+        if (std::ranges::find(trusted, name) == trusted.end()) {
             excluded.push_back(name);
         }
     }

@@ -112,9 +112,9 @@ void name_others(Session& session, const std::string& service, const Document& h
     }
     for (const ShownInstance& shown : shown_instances(*members, service)) {
         const std::string& member = shown.member->name;
-        const bool is_holder = std::any_of(
-            holders.begin(), holders.end(),
-            [&member](const Document& holder) { return text_at(holder, "member") == member; });
+        const bool is_holder = std::ranges::any_of(holders, [&member](const Document& holder) {
+            return text_at(holder, "member") == member;
+        });
         if (!is_holder && shown.state() == ServiceState::Ready) {
             session.console().print_error(fmt::format(
                 "memberctl leader: {} also runs on {}, without the lease. Stop it there.",

@@ -129,8 +129,8 @@ std::vector<Term> without_restarts(std::vector<Term> terms,
 bool competes_for(const MemberInfo& member, const std::string& service) {
     const auto tags = {kHolderTag, "memberd-waits", "memberd-unfit", "memberd-stale",
                        "memberd-off"};
-    return std::any_of(tags.begin(), tags.end(),
-                       [&](const char* tag) { return has_role(member, tag, service); });
+    return std::ranges::any_of(tags,
+                               [&](const char* tag) { return has_role(member, tag, service); });
 }
 
 std::string latest_end_of_term(const MemberInfo& member, const std::string& service) {
@@ -168,7 +168,7 @@ std::vector<Term> terms_as_announced(std::vector<Term> terms,
             }
         }
     }
-    const bool has_holder = std::any_of(terms.begin(), terms.end(), [&news](const Term& term) {
+    const bool has_holder = std::ranges::any_of(terms, [&news](const Term& term) {
         return !term.end && first_held_at(term, news[term.member]);
     });
     std::vector<Term> held;
@@ -183,8 +183,7 @@ std::vector<Term> terms_as_announced(std::vector<Term> terms,
             held.push_back(term);
         }
     }
-    std::stable_sort(held.begin(), held.end(),
-                     [](const Term& a, const Term& b) { return a.begin < b.begin; });
+    std::ranges::stable_sort(held, [](const Term& a, const Term& b) { return a.begin < b.begin; });
     return without_restarts(std::move(held), news);
 }
 

@@ -93,9 +93,8 @@ Cell version_or_unknown(const MemberRow& row) {
 // Without --wide, the table shows the address only if no member has services.
 std::vector<MemberColumn> member_columns(const std::vector<const MemberInfo*>& shown,
                                          bool is_wide) {
-    const bool has_services = std::any_of(shown.begin(), shown.end(), [](const MemberInfo* each) {
-        return services_of(*each).text != "-";
-    });
+    const bool has_services = std::ranges::any_of(
+        shown, [](const MemberInfo* each) { return services_of(*each).text != "-"; });
     return {
         {name_column(), [](const MemberRow& row) { return Cell{row.member.name}; }},
         {{.title = "STATE", .whole_up_to = 7},
@@ -136,8 +135,8 @@ std::vector<MemberColumn> member_columns(const std::vector<const MemberInfo*>& s
 
 Table empty_table(const std::vector<MemberColumn>& columns) {
     std::vector<Column> layouts(columns.size());
-    std::transform(columns.begin(), columns.end(), layouts.begin(),
-                   [](const MemberColumn& column) { return column.layout; });
+    std::ranges::transform(columns, layouts.begin(),
+                           [](const MemberColumn& column) { return column.layout; });
     return Table(std::move(layouts));
 }
 
@@ -146,12 +145,11 @@ std::vector<const MemberInfo*> sorted(const MemberList& members, const Options& 
     for (const MemberInfo* const member : asked_for(members, options)) {
         ranked.emplace_back(rank_of(*member), member);
     }
-    std::stable_sort(ranked.begin(), ranked.end(), [](const auto& a, const auto& b) {
+    std::ranges::stable_sort(ranked, [](const auto& a, const auto& b) {
         return a.first != b.first ? a.first < b.first : a.second->name < b.second->name;
     });
     std::vector<const MemberInfo*> shown(ranked.size());
-    std::transform(ranked.begin(), ranked.end(), shown.begin(),
-                   [](const auto& each) { return each.second; });
+    std::ranges::transform(ranked, shown.begin(), [](const auto& each) { return each.second; });
     return shown;
 }
 
@@ -171,17 +169,15 @@ std::string place_of(const MemberInfo& member) {
 
 bool is_asked_for(const MemberInfo& member, const Options& options) {
     const auto& states = options.members.states;
-    if (!states.empty() &&
-        std::find(states.begin(), states.end(), to_string(member.state)) == states.end()) {
+    if (!states.empty() && std::ranges::find(states, to_string(member.state)) == states.end()) {
         return false;
     }
     if (options.members.zone && member.zone != *options.members.zone) {
         return false;
     }
-    return std::all_of(
-        options.members.tags.begin(), options.members.tags.end(), [&member](const Tag& tag) {
-            return member.tags.contains(tag.first) && member.tags.at(tag.first) == tag.second;
-        });
+    return std::ranges::all_of(options.members.tags, [&member](const Tag& tag) {
+        return member.tags.contains(tag.first) && member.tags.at(tag.first) == tag.second;
+    });
 }
 
 std::vector<const MemberInfo*> asked_for(const MemberList& members, const Options& options) {
@@ -222,10 +218,9 @@ std::string members_text(const MemberList& members,
     for (const MemberInfo* const member : shown) {
         const MemberRow row{*member, versions, now, member->name == agent};
         std::vector<Cell> cells(columns.size());
-        std::transform(columns.begin(), columns.end(), cells.begin(),
-                       [&row](const MemberColumn& column) {
-                           return column.layout.is_hidden ? Cell() : column.cell_of(row);
-                       });
+        std::ranges::transform(columns, cells.begin(), [&row](const MemberColumn& column) {
+            return column.layout.is_hidden ? Cell() : column.cell_of(row);
+        });
         table.add(std::move(cells));
     }
     const std::string headline = headline_text(status, look);

@@ -43,7 +43,7 @@ std::optional<failover::LeaseMove> find_vacant_lease(const failover::Entries& en
             return failover::kLeasePrefix + text_at(holder, "slot") == lease;
         };
         if (failover::is_lease_key(key) && value.state != failover::RecordState::Stuck &&
-            !value.member.empty() && std::none_of(holders.begin(), holders.end(), is_same)) {
+            !value.member.empty() && std::ranges::none_of(holders, is_same)) {
             move.from = value.member;
             move.lease = key;
             return move;

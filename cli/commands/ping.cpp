@@ -68,7 +68,7 @@ PingSummary summary_of(const std::vector<std::optional<double>>& round_trips_ms)
     }
     PingSummary summary{round_trips_ms.size(), answered.size(), {}, {}, {}};
     if (!answered.empty()) {
-        std::sort(answered.begin(), answered.end());
+        std::ranges::sort(answered);
         const std::size_t middle = answered.size() / 2;
         summary.min_ms = answered.front();
         summary.median_ms = answered.size() % 2 == 1

@@ -191,9 +191,8 @@ int run_ring_lookup(Session& session) {
         return session.fail(answers.error());
     }
     session.print(*answers, lookup_text(*answers, session.console().look()));
-    const bool owned = std::all_of(answers->begin(), answers->end(), [](const Document& answer) {
-        return !text_at(answer, "owner").empty();
-    });
+    const bool owned = std::ranges::all_of(
+        *answers, [](const Document& answer) { return !text_at(answer, "owner").empty(); });
     return owned ? kExitDone : session.refuse("the ring is empty, so no key has an owner");
 }
 

@@ -330,7 +330,7 @@ int run_services(Session& session) {
                                 ? instances_json(*members, listed)
                                 : instances_text(listed, look, waits) +
                                       check_output_text(session, service, self, listed));
-    const bool runs = std::any_of(listed.begin(), listed.end(), [](const ShownInstance& shown) {
+    const bool runs = std::ranges::any_of(listed, [](const ShownInstance& shown) {
         return failed_start_of(*shown.instance).empty();
     });
     return runs ? kExitDone : kExitNo;

@@ -367,10 +367,10 @@ class Setup {
 
     [[nodiscard]] bool has_invited_keys() const {
         const Result<UsableKeys> present = load_usable_keys(folder_ / "keys");
-        return present && std::any_of(present->keys.accepted.begin(), present->keys.accepted.end(),
-                                      [this](const ClusterKey& key) {
-                                          return key.public_key == invitation_->server;
-                                      });
+        return present &&
+               std::ranges::any_of(present->keys.accepted, [this](const ClusterKey& key) {
+                   return key.public_key == invitation_->server;
+               });
     }
 
     [[nodiscard]] std::string own_name() const {

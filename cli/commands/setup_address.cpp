@@ -22,9 +22,8 @@ Endpoint with_port(Endpoint address, std::uint16_t port) {
 std::vector<OwnAddress> networks_of(std::span<const OwnAddress> own) {
     std::vector<OwnAddress> networks;
     for (const OwnAddress& each : own) {
-        const bool is_known =
-            std::any_of(networks.begin(), networks.end(),
-                        [&](const OwnAddress& known) { return known.shares_network(each); });
+        const bool is_known = std::ranges::any_of(
+            networks, [&](const OwnAddress& known) { return known.shares_network(each); });
         if (!is_known && can_be_reached(each.address)) {
             networks.push_back(each);
         }
@@ -35,8 +34,8 @@ std::vector<OwnAddress> networks_of(std::span<const OwnAddress> own) {
 // IPv4 wins if the machine has both: IPv6 addresses appear by autoconfiguration, so they show no
 // intent.
 std::vector<OwnAddress> of_one_family(std::vector<OwnAddress> networks) {
-    const bool has_v4 = std::any_of(networks.begin(), networks.end(),
-                                    [](const OwnAddress& each) { return each.address.is_ipv4(); });
+    const bool has_v4 = std::ranges::any_of(
+        networks, [](const OwnAddress& each) { return each.address.is_ipv4(); });
     std::erase_if(networks,
                   [has_v4](const OwnAddress& each) { return each.address.is_ipv4() != has_v4; });
     return networks;
@@ -44,8 +43,8 @@ std::vector<OwnAddress> of_one_family(std::vector<OwnAddress> networks) {
 
 Error several_networks(std::span<const OwnAddress> networks) {
     std::vector<std::string> hosts;
-    std::transform(networks.begin(), networks.end(), std::back_inserter(hosts),
-                   [](const OwnAddress& each) { return ip_text(each.address); });
+    std::ranges::transform(networks, std::back_inserter(hosts),
+                           [](const OwnAddress& each) { return ip_text(each.address); });
     return Error{
         ErrorCode::BadInput,
         fmt::format(
@@ -68,13 +67,13 @@ bool is_private(const Endpoint& address) {
 
 std::string silent_inviter_text(std::span<const Endpoint> addresses) {
     std::vector<std::string> texts;
-    std::transform(addresses.begin(), addresses.end(), std::back_inserter(texts),
-                   [](const Endpoint& each) { return to_string(each); });
+    std::ranges::transform(addresses, std::back_inserter(texts),
+                           [](const Endpoint& each) { return to_string(each); });
     std::string text = fmt::format(
         "the inviting member does not answer at {}: can this machine reach that port? The "
         "invitation is still good",
         fmt::join(texts, " or "));
-    if (std::all_of(addresses.begin(), addresses.end(), is_private)) {
+    if (std::ranges::all_of(addresses, is_private)) {
         text +=
             ". If that member is behind address translation (NAT), give it an address that this "
             "machine can reach: `advertise` in its memberd.toml, or memberd --advertise. Then "
@@ -98,9 +97,9 @@ Result<Endpoint> address_to_listen_at(std::span<const Endpoint> seeds,
     }
     const OwnAddress& chosen = way ? *way : networks.front();
     const Endpoint all = *parse_ip(chosen.address.is_ipv4() ? "0.0.0.0" : "::", port);
-    const bool is_closed = networks.size() == 1 ||
-                           std::all_of(networks.begin(), networks.end(),
-                                       [](const auto& each) { return is_private(each.address); });
+    const bool is_closed =
+        networks.size() == 1 ||
+        std::ranges::all_of(networks, [](const auto& each) { return is_private(each.address); });
     if (has_keys) {
         return all;
     }
@@ -116,8 +115,7 @@ bool is_in_network_of(std::span<const Endpoint> seeds,
                       std::span<const OwnAddress> own,
                       const Endpoint& present) {
     const auto way = address_for(seeds, own);
-    return is_among(present, own) &&
-           (!way || std::any_of(own.begin(), own.end(), [&](const OwnAddress& each) {
+    return is_among(present, own) && (!way || std::ranges::any_of(own, [&](const OwnAddress& each) {
                return each.address.ip == present.ip && each.shares_network(*way);
            }));
 }
@@ -127,7 +125,7 @@ std::string with_default_port(const std::string& address) {
         (!address.empty() && address.front() == '[' && address.back() != ']')) {
         return address;
     }
-    const auto colons = std::count(address.begin(), address.end(), ':');
+    const auto colons = std::ranges::count(address, ':');
     if (colons > 1 && address.front() != '[') {
         return fmt::format("[{}]:{}", address, kDefaultPort);
     }
@@ -151,7 +149,7 @@ bool is_own_seed(const std::string& seed, const Endpoint& bind) {
                (bind.is_wildcard() ? is_among(address, own) : address == bind);
     };
     const std::vector<Endpoint> addresses = resolve_seeds({seed});
-    return !addresses.empty() && std::all_of(addresses.begin(), addresses.end(), is_own);
+    return !addresses.empty() && std::ranges::all_of(addresses, is_own);
 }
 
 }  // namespace memberd::ctl

@@ -67,7 +67,7 @@ bool uses_keys_of(const std::string& folder, const Document& keys, const std::st
         ids.push_back(key_id_text(id));
     }
     const Document& members = array_at(keys, "members");
-    const bool takes_keys = std::any_of(members.begin(), members.end(), [&self](const auto& each) {
+    const bool takes_keys = std::ranges::any_of(members, [&self](const auto& each) {
         return text_at(each, "name") == self && true_at(each, "takes_keys");
     });
     struct stat found = {};

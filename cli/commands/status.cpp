@@ -49,7 +49,7 @@ std::string places_text(const ListedService& service) {
         std::erase(unhealthy, member);
         const std::string place =
             fmt::format("{} ({} of {} ready)", member, ready_count, ready_count + unhealthy_count);
-        std::replace(runs.begin(), runs.end(), member, place);
+        std::ranges::replace(runs, member, place);
         impaired.insert(place);
     }
     std::vector<std::pair<std::vector<std::string>, std::string_view>> groups{
@@ -63,9 +63,10 @@ std::string places_text(const ListedService& service) {
         count += group.first.size();
     }
     if (count > kPlacesShown) {  // A list that is cut begins with the worst.
-        std::stable_partition(groups.front().first.begin(), groups.front().first.end(),
-                              [&](const std::string& place) { return impaired.contains(place); });
-        std::reverse(groups.begin(), groups.end());
+        std::ranges::stable_partition(groups.front().first, [&](const std::string& place) {
+            return impaired.contains(place);
+        });
+        std::ranges::reverse(groups);
     }
     for (const auto& [names, state] : groups) {
         const std::size_t shown = std::min(left, names.size());

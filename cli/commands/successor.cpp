@@ -25,14 +25,14 @@ bool is_only_drained(const ServiceInstance& instance) {
 
 bool runs_service(const MemberInfo& member, const std::string& service) {
     return member.state == MemberState::Alive &&
-           std::any_of(member.services.begin(), member.services.end(), [&](const auto& instance) {
+           std::ranges::any_of(member.services, [&](const auto& instance) {
                return instance.service == service &&
                       (instance.state == ServiceState::Ready || is_only_drained(instance));
            });
 }
 
 const MemberInfo* member_in_store(const MemberList& members, const std::string& name) {
-    const auto found = std::find_if(members.begin(), members.end(), [&name](const auto& member) {
+    const auto found = std::ranges::find_if(members, [&name](const auto& member) {
         return failover::name_in_store(member.name) == name;
     });
     return found == members.end() ? nullptr : &*found;

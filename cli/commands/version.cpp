@@ -17,7 +17,7 @@ std::string versions_text(const Document& versions) {
     if (versions.is_object()) {
         for (const auto& [key, value] : versions.items()) {
             std::string name = key;
-            std::replace(name.begin(), name.end(), '_', ' ');
+            std::ranges::replace(name, '_', ' ');
             parts.push_back(name + ' ' +
                             (value.is_string() ? value.get<std::string>() : compact_json(value)));
         }

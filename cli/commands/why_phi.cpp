@@ -88,8 +88,8 @@ std::string more_time_text(const Document& why) {
         return number_at(observer, key).value_or(0) / 1000;
     };
     // The least patient observer decides.
-    const Document& least = *std::min_element(
-        observers.begin(), observers.end(), [&](const Document& a, const Document& b) {
+    const Document& least =
+        *std::ranges::min_element(observers, [&](const Document& a, const Document& b) {
             return seconds_at(a, "silence_ms") < seconds_at(b, "silence_ms");
         });
     const double silence = seconds_at(least, "silence_ms");

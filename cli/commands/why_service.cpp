@@ -233,7 +233,7 @@ bool may_have_lease(const ServiceCase& about,
         return competes_for(member, about.service);
     };
     if ((about.holders && !about.holders->empty()) || !obstacles_of(about).empty() ||
-        std::any_of(members.begin(), members.end(), competes)) {
+        std::ranges::any_of(members, competes)) {
         return true;
     }
     const bool has_fault =
@@ -403,8 +403,8 @@ std::vector<TimedLine> timeline_of(const std::vector<Term>& terms) {
         }
     }
     // Terms of several members may overlap. Lines without a time come first.
-    std::stable_sort(lines.begin(), lines.end(),
-                     [](const TimedLine& a, const TimedLine& b) { return a.time < b.time; });
+    std::ranges::stable_sort(
+        lines, [](const TimedLine& a, const TimedLine& b) { return a.time < b.time; });
     return lines;
 }
 

@@ -46,7 +46,7 @@ struct Evidence {
 
 // Reads "declared-dead" as well as "declared dead".
 EvidenceKind kind_in(std::string text) {
-    std::replace(text.begin(), text.end(), ' ', '-');
+    std::ranges::replace(text, ' ', '-');
     for (std::uint32_t i = 0; i < kEvidenceKindCount; ++i) {
         if (const auto kind = static_cast<EvidenceKind>(i); text == to_string(kind)) {
             return kind;
@@ -60,8 +60,8 @@ std::string words_in(const Document& entry) {
     std::string text = text_at(entry, "text");
     if (text.empty()) {
         text = text_at(entry, "kind");
-        std::replace(text.begin(), text.end(), '_', ' ');
-        std::replace(text.begin(), text.end(), '-', ' ');
+        std::ranges::replace(text, '_', ' ');
+        std::ranges::replace(text, '-', ' ');
         const std::string other = text_at(entry, "other");
         text += other.empty() ? "" : ": " + other;
         const auto age = number_at(entry, "age_ms");
@@ -135,8 +135,8 @@ std::string departure_text(const MemberInfo& member, const MemberList& overview)
 
 std::string agreed_text(const Findings& found) {
     NameSet doubters;
-    std::set_difference(found.defenders.begin(), found.defenders.end(), found.accusers.begin(),
-                        found.accusers.end(), std::inserter(doubters, doubters.end()));
+    std::ranges::set_difference(found.defenders, found.accusers,
+                                std::inserter(doubters, doubters.end()));
     const std::size_t all = found.accusers.size() + doubters.size();
     if (found.accusers.empty() || all == 1) {
         return "";  // No accuser, or no other member to compare it with.
@@ -289,7 +289,7 @@ bool is_during(const PastDeath& death,
 const PastDeath* recorded_death(const Incident& incident,
                                 const Evidence& evidence,
                                 const std::vector<PastDeath>& deaths) {
-    const auto found = std::find_if(deaths.begin(), deaths.end(), [&](const PastDeath& death) {
+    const auto found = std::ranges::find_if(deaths, [&](const PastDeath& death) {
         return !incident.is_complete && is_during(death, incident, evidence, kClocksDifferBy);
     });
     return found == deaths.end() ? nullptr : &*found;

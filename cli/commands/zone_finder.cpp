@@ -65,9 +65,8 @@ Centres first_centres(const std::vector<Position>& members, std::size_t count) {
         const auto far = [&centres](const Position& position) {
             return distance(centres[nearest_centre(centres, position)], position);
         };
-        centres.push_back(*std::max_element(
-            members.begin(), members.end(),
-            [&far](const Position& a, const Position& b) { return far(a) < far(b); }));
+        centres.push_back(*std::ranges::max_element(
+            members, [&far](const Position& a, const Position& b) { return far(a) < far(b); }));
     }
     return centres;
 }
@@ -144,7 +143,7 @@ bool are_apart(const std::vector<Position>& members,
         sums[groups[i]].first += silhouette(members, groups, compared, i);
         sums[groups[i]].second += 1.0;
     }
-    return sums.size() == count && std::all_of(sums.begin(), sums.end(), [](const auto& group) {
+    return sums.size() == count && std::ranges::all_of(sums, [](const auto& group) {
                return group.second.first / group.second.second >= kSilhouetteMin;
            });
 }
@@ -159,7 +158,7 @@ bool share_a_landmark(const std::vector<Position>& members,
             votes[groups[i]] += members[i][landmark] < kSamePlaceMs ? 1 : -1;
         }
         const auto is_there = [](const auto& group) { return group.second > 0; };
-        if (std::count_if(votes.begin(), votes.end(), is_there) > 1) {
+        if (std::ranges::count_if(votes, is_there) > 1) {
             return true;
         }
     }
@@ -170,10 +169,9 @@ bool share_a_landmark(const std::vector<Position>& members,
 
 std::size_t farthest_member(const std::vector<Position>& members) {
     const auto far = [](const Position& a, const Position& b) {
-        return *std::min_element(a.begin(), a.end()) < *std::min_element(b.begin(), b.end());
+        return *std::ranges::min_element(a) < *std::ranges::min_element(b);
     };
-    return static_cast<std::size_t>(std::max_element(members.begin(), members.end(), far) -
-                                    members.begin());
+    return static_cast<std::size_t>(std::ranges::max_element(members, far) - members.begin());
 }
 
 bool fits_zone(const Position& position,
@@ -225,7 +223,7 @@ std::vector<std::string> name_places(const std::vector<std::size_t>& places,
     for (const auto& [wish, size] : members) {
         wishes.emplace_back(-size, wish);
     }
-    std::sort(wishes.begin(), wishes.end());
+    std::ranges::sort(wishes);
     for (const auto& [size, wish] : wishes) {
         const auto& [place, zone] = wish;
         if (names[place].empty() && given.insert(zone).second) {

@@ -238,12 +238,11 @@ Result<ZoneSurvey> take_survey(Session& session) {
         sample.landmarks.push_back(landmark);
         const std::size_t farthest = farthest_member(sample.positions);
         const Position& position = sample.positions.at(farthest);
-        if (!rest.members.empty() &&
-            *std::min_element(position.begin(), position.end()) < kOtherSiteMs) {
+        if (!rest.members.empty() && *std::ranges::min_element(position) < kOtherSiteMs) {
             break;  // Each site has a landmark, and a further one costs a ping for each member.
         }
         landmark = sample.members[farthest];
-        if (std::count(sample.landmarks.begin(), sample.landmarks.end(), landmark) > 0) {
+        if (std::ranges::count(sample.landmarks, landmark) > 0) {
             break;  // The farthest member is a landmark already.
         }
     }
@@ -276,7 +275,7 @@ Document document_of(const ZoneSurvey& survey) {
 // How many members have no zone, and how many a wrong one.
 std::string summary(const ZoneSurvey& survey, std::size_t missing, std::size_t wrong) {
     const std::vector<std::size_t> places = find_places(survey.positions);
-    const std::size_t last = places.empty() ? 0 : *std::max_element(places.begin(), places.end());
+    const std::size_t last = places.empty() ? 0 : *std::ranges::max_element(places);
     if (last == 0) {
         return survey.members.size() < 2 ? "No other member answers.\n"
                                          : fmt::format(

@@ -30,7 +30,7 @@ void LineOwner::update(Instant now, const View& view, const std::string& instanc
 bool LineOwner::is_found(const View& view, const Ring& next) const {
     const auto before = ring_.members();
     return view.problem().kind != ProblemKind::Alone &&
-           std::all_of(before.begin(), before.end(), [&](const RingMember& instance) {
+           std::ranges::all_of(before, [&](const RingMember& instance) {
                const MemberInfo* const member = view.find(instance.runs_on);
                return next.find(instance.name) != nullptr ||
                       (member != nullptr && !member->is_on_ring());

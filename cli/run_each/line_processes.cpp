@@ -264,14 +264,13 @@ FailingLines LineProcesses::failing(Instant now) const {
 }
 
 bool LineProcesses::all_fail() const {
-    return !processes_.empty() &&
-           std::all_of(processes_.begin(), processes_.end(), [](const auto& entry) {
-               return entry.second.is_wanted && entry.second.errors >= kErrorsMax;
-           });
+    return !processes_.empty() && std::ranges::all_of(processes_, [](const auto& entry) {
+        return entry.second.is_wanted && entry.second.errors >= kErrorsMax;
+    });
 }
 
 bool LineProcesses::has_worked(Instant now) const {
-    return std::any_of(processes_.begin(), processes_.end(), [now](const auto& entry) {
+    return std::ranges::any_of(processes_, [now](const auto& entry) {
         return entry.second.leader != 0 && now >= entry.second.started_at + kWasWell;
     });
 }

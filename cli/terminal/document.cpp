@@ -18,7 +18,7 @@ bool is_internal_tag(std::string_view key) {
                                    consul::kNodeTag};
     return key.starts_with("memberd-") || key.starts_with("memberd.") ||
            key.starts_with(consul::kMoreTag) ||
-           std::find(kOfConsul.begin(), kOfConsul.end(), key) != kOfConsul.end();
+           std::ranges::find(kOfConsul, key) != kOfConsul.end();
 }
 
 }  // namespace

@@ -96,7 +96,7 @@ std::string listed_commands() {
     std::vector<CommandRow> rows = command_table(unused, unused_raw);
     std::erase_if(rows,
                   [](const CommandRow& row) { return row.help.group == CommandGroup::Unlisted; });
-    std::stable_sort(rows.begin(), rows.end(), [](const CommandRow& a, const CommandRow& b) {
+    std::ranges::stable_sort(rows, [](const CommandRow& a, const CommandRow& b) {
         return std::pair(a.help.group, !a.help.is_first_of_group) <
                std::pair(b.help.group, !b.help.is_first_of_group);
     });

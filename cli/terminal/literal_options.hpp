@@ -15,7 +15,7 @@ namespace memberd {
 // For App::parse(), which expects the reverse order. A NUL, which no argument can contain, hides a
 // closing bracket.
 inline std::vector<std::string> escaped_arguments(std::vector<std::string> arguments) {
-    std::reverse(arguments.begin(), arguments.end());
+    std::ranges::reverse(arguments);
     for (std::string& argument : arguments) {
         if (argument.ends_with(']')) {
             argument.push_back('\0');

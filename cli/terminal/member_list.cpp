@@ -15,8 +15,8 @@ constexpr local::Described kPartly{local::kAnyFields};
 
 // Removes the array at this key from the entries, and returns its elements.
 PackedValues take_array(local::PackedEntries& entries, std::string_view key) {
-    const auto found = std::find_if(entries.begin(), entries.end(),
-                                    [key](const auto& entry) { return entry.first == key; });
+    const auto found =
+        std::ranges::find_if(entries, [key](const auto& entry) { return entry.first == key; });
     if (found == entries.end()) {
         return {};
     }

@@ -122,7 +122,7 @@ Status check_known(const std::vector<std::string>& words,
                    const std::vector<std::string>& known,
                    std::string_view what) {
     for (const std::string& word : words) {
-        if (std::find(known.begin(), known.end(), word) == known.end()) {
+        if (std::ranges::find(known, word) == known.end()) {
             return wrong_usage(
                 fmt::format("unknown {} '{}' (known are {})", what, word, enumeration(known)));
         }
@@ -475,7 +475,7 @@ class Parser {
                 command.front()));
         }
         const auto has_place = [](const std::string& word) { return word.contains("{}"); };
-        if (!run->each.empty() && std::none_of(command.begin(), command.end(), has_place)) {
+        if (!run->each.empty() && std::ranges::none_of(command, has_place)) {
             return wrong_usage("--each needs {} in the command, where the line goes");
         }
         const bool says_how_to_stop =

@@ -228,7 +228,7 @@ bool is_before_a_value(std::string_view word) {
     Options options;
     RawValues raw;
     const std::vector<OptionRow> table = option_table(options, raw);
-    return std::any_of(table.begin(), table.end(), [word](const OptionRow& row) {
+    return std::ranges::any_of(table, [word](const OptionRow& row) {
         return row.command.empty() && !row.argument.empty() && row.name == word;
     });
 }
@@ -236,7 +236,7 @@ bool is_before_a_value(std::string_view word) {
 }  // namespace
 
 std::vector<std::string> take_command(std::vector<std::string>& arguments) {
-    const auto separator = std::find(arguments.begin(), arguments.end(), "--");
+    const auto separator = std::ranges::find(arguments, "--");
     for (auto word = arguments.begin(); word != separator; ++word) {
         if (is_before_a_value(*word)) {
             if (++word == separator) {

@@ -27,7 +27,7 @@ constexpr std::chrono::milliseconds kLookEvery{100};
 constexpr std::chrono::milliseconds kAskWhetherStartingAfter{1000};
 
 bool changes_something(std::string_view op) {
-    return std::find(kChanges.begin(), kChanges.end(), op) != kChanges.end();
+    return std::ranges::find(kChanges, op) != kChanges.end();
 }
 
 // Makes the text end with exactly one full stop.

@@ -86,7 +86,7 @@ std::string toml_text(std::string_view text) {
 
 std::string toml_list(const std::vector<std::string>& texts) {
     std::vector<std::string> quoted;
-    std::transform(texts.begin(), texts.end(), std::back_inserter(quoted), toml_text);
+    std::ranges::transform(texts, std::back_inserter(quoted), toml_text);
     return fmt::format("[{}]", fmt::join(quoted, ", "));
 }
 

@@ -48,8 +48,8 @@ std::vector<ShownInstance> shown_instances(const MemberList& members, const std:
     std::vector<ShownInstance> all;
     for (auto& [name, instances] : by_service) {
         const auto by_name = [](const auto& a, const auto& b) { return a.name < b.name; };
-        if (!std::is_sorted(instances.begin(), instances.end(), by_name)) {  // It mostly is.
-            std::stable_sort(instances.begin(), instances.end(), by_name);
+        if (!std::ranges::is_sorted(instances, by_name)) {  // It mostly is.
+            std::ranges::stable_sort(instances, by_name);
         }
         mark_unreached(instances);
         all.insert(all.end(), std::move_iterator(instances.begin()),

@@ -52,8 +52,8 @@ Cell list_cell(std::vector<ListItem> items) {
     for (const ListItem& item : items) {
         cell.text.append(cell.text.empty() ? "" : " ").append(item.text);
     }
-    std::stable_sort(items.begin(), items.end(),
-                     [](const ListItem& a, const ListItem& b) { return a.badness > b.badness; });
+    std::ranges::stable_sort(
+        items, [](const ListItem& a, const ListItem& b) { return a.badness > b.badness; });
     cell.worst_first.reserve(items.size());
     for (const ListItem& item : items) {
         cell.worst_first.push_back(printable(item.text));
@@ -80,11 +80,10 @@ void Table::add(std::vector<Cell> row) {
 
 std::size_t Table::natural_width(std::size_t column) const {
     const auto& hidden_if = columns_[column].hidden_if;
-    const bool is_shown =
-        !columns_[column].is_hidden &&
-        (!hidden_if || std::any_of(rows_.begin(), rows_.end(), [&](const auto& row) {
-            return row[column].text != *hidden_if;
-        }));
+    const bool is_shown = !columns_[column].is_hidden &&
+                          (!hidden_if || std::ranges::any_of(rows_, [&](const auto& row) {
+                              return row[column].text != *hidden_if;
+                          }));
     if (!is_shown) {
         return 0;
     }

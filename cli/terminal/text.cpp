@@ -26,7 +26,7 @@ constexpr std::array kUnsafe{
 };
 
 bool is_unsafe(std::uint32_t code_point) {
-    return std::any_of(kUnsafe.begin(), kUnsafe.end(), [code_point](const Range& range) {
+    return std::ranges::any_of(kUnsafe, [code_point](const Range& range) {
         return code_point >= range.first && code_point <= range.last;
     });
 }
@@ -68,8 +68,7 @@ std::size_t columns_of(const Character& character) {
 
 // Such text needs no decoding: each byte is safe, and takes one column.
 bool is_printable_ascii(std::string_view text) {
-    return std::all_of(text.begin(), text.end(),
-                       [](char each) { return each >= ' ' && each <= '~'; });
+    return std::ranges::all_of(text, [](char each) { return each >= ' ' && each <= '~'; });
 }
 
 }  // namespace

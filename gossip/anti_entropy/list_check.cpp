@@ -57,7 +57,7 @@ void ListCheck::on_sync(Row sender) {
         round_->has_news |= anti_entropy_.transfer().page() == ListTransfer::Page::Repeated;
     }
     const auto is_sender = [sender](const Peer& peer) { return peer.member == sender; };
-    if (std::none_of(peers_.begin(), peers_.end(), is_sender) && note_peer({sender})) {
+    if (std::ranges::none_of(peers_, is_sender) && note_peer({sender})) {
         poll_soon();
     }
 }

@@ -20,8 +20,8 @@ class NameConflicts {
         const std::uint64_t key = core_.table.metadata(row).key;
         const Duration pause = core_.timing.membership.digest_settle;
         std::erase_if(reports_, [&](const Report& sent) { return core_.now - sent.at >= pause; });
-        const bool is_reported = std::any_of(reports_.begin(), reports_.end(),
-                                             [key](const Report& sent) { return sent.key == key; });
+        const bool is_reported =
+            std::ranges::any_of(reports_, [key](const Report& sent) { return sent.key == key; });
         if (is_reported || reports_.size() >= kReportsMax) {
             return;
         }

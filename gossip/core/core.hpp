@@ -26,7 +26,7 @@
 namespace memberd {
 
 inline bool is_among(std::span<const Row> members, Row member) {
-    return std::find(members.begin(), members.end(), member) != members.end();
+    return std::ranges::find(members, member) != members.end();
 }
 
 // An engine runs, may begin to leave, and stops after its leave or when it has lost its name.

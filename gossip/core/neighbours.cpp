@@ -121,7 +121,7 @@ void Neighbours::list(const Rings& rings, std::vector<Row>& members) const {
     for (int ring = 0; ring < ring_count_; ++ring) {
         members.push_back(rings[static_cast<std::size_t>(ring)].member);
     }
-    std::sort(members.begin(), members.end());
+    std::ranges::sort(members);
     members.erase(std::unique(members.begin(), members.end()), members.end());
 }
 

@@ -25,7 +25,7 @@ void find_neighbours(const MemberTable& table,
     for (int ring = 0; ring < ring_count; ++ring) {
         found.push_back(nearest_on_ring(table, member, ring, direction).member);
     }
-    std::sort(found.begin(), found.end());
+    std::ranges::sort(found);
     found.erase(std::unique(found.begin(), found.end()), found.end());
 }
 

@@ -19,7 +19,7 @@ bool is_answered(const OpenPing& open_ping,
 
 template <typename Matches>
 std::optional<OpenPing> OpenPings::pop(const Matches& matches) {
-    const auto found = std::find_if(open_pings_.begin(), open_pings_.end(), matches);
+    const auto found = std::ranges::find_if(open_pings_, matches);
     if (found == open_pings_.end()) {
         return std::nullopt;
     }
@@ -85,8 +85,8 @@ void OpenPings::on_resume() {
 }
 
 std::size_t OpenPings::count(PingPurpose purpose) const {
-    return static_cast<std::size_t>(std::count_if(
-        open_pings_.begin(), open_pings_.end(),
+    return static_cast<std::size_t>(std::ranges::count_if(
+        open_pings_,
         [purpose](const OpenPing& open_ping) { return open_ping.purpose == purpose; }));
 }
 

@@ -38,7 +38,7 @@ class RecentSenders {
     [[nodiscard]] const Sender* find(Instant now,
                                      Row member,
                                      ReplyToken token = kNoReplyToken) const {
-        const auto found = std::find_if(all_.begin(), all_.end(), [&](const Sender& s) {
+        const auto found = std::ranges::find_if(all_, [&](const Sender& s) {
             return s.member == member &&
                    (!is_request(token) || !is_request(s.token) || s.token == token);
         });

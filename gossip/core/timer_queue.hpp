@@ -42,7 +42,7 @@ class TimerQueue {
   public:
     void set(Instant at, TimerKind kind, std::uint32_t key = 0) {
         heap_.push_back({at, next_order_++, kind, key});
-        std::push_heap(heap_.begin(), heap_.end(), fires_later);
+        std::ranges::push_heap(heap_, fires_later);
     }
 
     [[nodiscard]] Instant next() const { return heap_.empty() ? kNever : heap_.front().at; }
@@ -53,7 +53,7 @@ class TimerQueue {
             return false;
         }
         timer = heap_.front();
-        std::pop_heap(heap_.begin(), heap_.end(), fires_later);
+        std::ranges::pop_heap(heap_, fires_later);
         heap_.pop_back();
         return true;
     }

@@ -52,13 +52,12 @@ void InboundCheck::follow_observers() {
     });
     for (const Row row : rows) {
         const auto is_it = [row](const Heard& one) { return one.member == row; };
-        if (may_ask(row) && std::none_of(observers_.begin(), observers_.end(), is_it)) {
+        if (may_ask(row) && std::ranges::none_of(observers_, is_it)) {
             observers_.push_back({row, core_.now});
         }
     }
-    const auto missing = static_cast<std::size_t>(
-        std::count_if(observers_.begin(), observers_.end(),
-                      [this](const Heard& one) { return one.at < missing_before(core_); }));
+    const auto missing = static_cast<std::size_t>(std::ranges::count_if(
+        observers_, [this](const Heard& one) { return one.at < missing_before(core_); }));
     missing_count_ = missing >= kMissingObserversMin ? missing : 0;
 }
 
@@ -118,7 +117,7 @@ void InboundCheck::begin_census() {
         }
     }
     const std::uint64_t own_key = core_.table.metadata(core_.self).key;
-    std::sort(unheard_.begin(), unheard_.end(), [&](Row a, Row b) {
+    std::ranges::sort(unheard_, [&](Row a, Row b) {
         return mix64(core_.table.metadata(a).key ^ own_key) <
                mix64(core_.table.metadata(b).key ^ own_key);
     });

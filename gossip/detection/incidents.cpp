@@ -216,8 +216,7 @@ Cause cause_of(const Findings& found, std::string_view seen) {
         return Cause::Rebooted;
     }
     const bool is_link = !found.has_died && !found.unlinked.empty() &&
-                         std::includes(found.unlinked.begin(), found.unlinked.end(),
-                                       found.observers.begin(), found.observers.end());
+                         std::ranges::includes(found.unlinked, found.observers);
     return found.stood_still > Duration::zero()                              ? Cause::StoodStill
            : found.is_restart && !found.has_returned                         ? Cause::Restarting
            : found.is_restart                                                ? Cause::Restarted

@@ -66,7 +66,7 @@ std::vector<Row> Recipients::of_ping_req(const detector::Action& action) {
 std::vector<Row> Recipients::of_accusation(const detector::Action& action) const {
     std::vector<Row> members = other_observers_of(action.subject);
     members.insert(members.end(), action.recruits.begin(), action.recruits.end());
-    std::sort(members.begin(), members.end());
+    std::ranges::sort(members);
     members.erase(std::unique(members.begin(), members.end()), members.end());
     std::erase_if(members, [this](Row member) {
         return !core_.table.is_live(member) || detector_.is_refusing(core_.now, member) ||

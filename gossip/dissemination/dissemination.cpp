@@ -70,7 +70,7 @@ std::vector<Row> Dissemination::receivers() {
     if (both_ways) {
         members.insert(members.end(), detection_.subjects().observers().begin(),
                        detection_.subjects().observers().end());
-        std::sort(members.begin(), members.end());
+        std::ranges::sort(members);
         members.erase(std::unique(members.begin(), members.end()), members.end());
     }
     if (has_urgent_update || is_long || is_storm) {

@@ -47,8 +47,7 @@ std::vector<ServiceInstance> seen_changes(const ServiceList* before,
                                           const ServiceList& after,
                                           const NumberedInstance& change) {
     const auto has_more = [](const NumberedInstance& entry) { return !entry.more.empty(); };
-    const bool had_more = before != nullptr &&
-                          std::any_of(before->entries().begin(), before->entries().end(), has_more);
+    const bool had_more = before != nullptr && std::ranges::any_of(before->entries(), has_more);
     return !had_more && !has_more(change)
                ? std::vector{change.instance}
                : after.changes_since(before == nullptr ? ServiceList() : *before);
@@ -78,8 +77,8 @@ NumberedInstance place(std::vector<NumberedInstance>& all, const ServiceInstance
         return all.emplace_back(numbered(0, instance));
     }
     const std::size_t further = further_bytes(instance);
-    NumberedInstance& best = *std::min_element(
-        all.begin(), all.end(),
+    NumberedInstance& best = *std::ranges::min_element(
+        all,
         [further](const auto& a, const auto& b) { return rank(a, further) < rank(b, further); });
     std::vector<ServiceInstance> more = best.more;
     more.push_back(instance);
@@ -93,8 +92,8 @@ std::vector<NumberedInstance> changed_entries(std::vector<NumberedInstance> all,
     const auto is_it = [&instance](const ServiceInstance& other) {
         return other.is_same_place(instance);
     };
-    const auto own = std::find_if(all.begin(), all.end(),
-                                  [&](const auto& entry) { return is_it(entry.instance); });
+    const auto own =
+        std::ranges::find_if(all, [&](const auto& entry) { return is_it(entry.instance); });
     if (own != all.end() && !is_gone(instance)) {
         return {numbered(0, instance, own->more)};
     }
@@ -113,7 +112,7 @@ std::vector<NumberedInstance> changed_entries(std::vector<NumberedInstance> all,
     }
     for (const NumberedInstance& entry : all) {
         std::vector<ServiceInstance> more = entry.more;
-        const auto found = std::find_if(more.begin(), more.end(), is_it);
+        const auto found = std::ranges::find_if(more, is_it);
         if (found != more.end()) {
             is_gone(instance) ? void(more.erase(found)) : void(*found = instance);
             return {numbered(0, entry.instance, std::move(more))};
@@ -133,9 +132,8 @@ Services::Services(Core& core)
 bool Services::put(const ServiceInstance& instance) {
     ServiceList list = *core_.table.services(core_.self);
     const std::vector<ServiceInstance> offered = list.instances();
-    const auto known = std::find_if(offered.begin(), offered.end(), [&](const auto& other) {
-        return other.is_same_place(instance);
-    });
+    const auto known = std::ranges::find_if(
+        offered, [&](const auto& other) { return other.is_same_place(instance); });
     if (known == offered.end() ? is_gone(instance) : *known == instance) {
         return true;
     }
@@ -144,12 +142,11 @@ bool Services::put(const ServiceInstance& instance) {
         change.number = list.version() + 1;
         list.apply(change);
     }
-    const bool is_further =
-        std::none_of(list.entries().begin(), list.entries().end(),
-                     [&](const auto& entry) { return entry.instance.is_same_place(instance); });
+    const bool is_further = std::ranges::none_of(
+        list.entries(), [&](const auto& entry) { return entry.instance.is_same_place(instance); });
     const bool has_room = have_room(list.entries()) &&
                           (!is_further || further_bytes(instance) <= kFurtherInstanceBytesMax) &&
-                          std::all_of(changes.begin(), changes.end(), [](const auto& change) {
+                          std::ranges::all_of(changes, [](const auto& change) {
                               return change.details.size() <= kServiceDetailsBytesMax;
                           });
     if (!is_valid(instance) ||
@@ -373,8 +370,8 @@ void Services::store(Row member, ServiceList list) {
 }
 
 void Services::fetch(Row member, Row from) {
-    const auto known = std::find_if(fetched_.begin(), fetched_.end(),
-                                    [member](const Fetched& one) { return one.member == member; });
+    const auto known = std::ranges::find_if(
+        fetched_, [member](const Fetched& one) { return one.member == member; });
     if (known != fetched_.end() && core_.now < known->until) {
         return;
     }
@@ -439,8 +436,8 @@ void Services::flush(std::span<const Row> subjects, std::span<const Row> observe
     flush_is_set_ = false;
     flushed_at_ = core_.now;
     std::vector<Row> others;
-    std::copy_if(observers.begin(), observers.end(), std::back_inserter(others),
-                 [&](Row row) { return !is_among(subjects, row); });
+    std::ranges::copy_if(observers, std::back_inserter(others),
+                         [&](Row row) { return !is_among(subjects, row); });
     send(subjects, false);
     send(others, true);
     waiting_.clear();

@@ -29,9 +29,8 @@ bool Callbacks::defer_join(const Update& newcomer, ReplyToken token) {
     }
     std::erase_if(callbacks_,
                   [this](const Callback& old) { return old.at + kCallbackKept < core_.now; });
-    const auto known = std::find_if(callbacks_.begin(), callbacks_.end(), [&](const Callback& one) {
-        return one.instance == newcomer.claim.instance;
-    });
+    const auto known = std::ranges::find_if(
+        callbacks_, [&](const Callback& one) { return one.instance == newcomer.claim.instance; });
     const bool is_first = known == callbacks_.end();
     if (is_first && callbacks_.size() >= kCallbacksMax) {
         return false;

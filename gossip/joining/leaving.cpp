@@ -47,7 +47,7 @@ void Leaving::send_leave() {
             continue;
         }
         const std::uint64_t key = core_.table.metadata(row).key;
-        if (std::find(leave_acked_.begin(), leave_acked_.end(), key) != leave_acked_.end()) {
+        if (std::ranges::find(leave_acked_, key) != leave_acked_.end()) {
             continue;
         }
         // A leave message includes the member's metadata. The leave has replaced any metadata
@@ -72,7 +72,7 @@ void Leaving::on_leave_ack(const LeaveAck& ack, Row sender) {
     }
     const std::uint64_t key = core_.table.metadata(sender).key;
     if (!is_among(leave_asked_, sender) ||
-        std::find(leave_acked_.begin(), leave_acked_.end(), key) != leave_acked_.end()) {
+        std::ranges::find(leave_acked_, key) != leave_acked_.end()) {
         return;
     }
     leave_acked_.push_back(key);

@@ -28,7 +28,7 @@ std::vector<ServiceInstance> ServiceList::instances() const {
     }
     // While a service instance moves between two entries of a member's service list, both may
     // contain it. The entry that changed last wins.
-    std::stable_sort(found.begin(), found.end(), [](const auto& a, const auto& b) {
+    std::ranges::stable_sort(found, [](const auto& a, const auto& b) {
         return is_earlier(*a.second, *b.second) ||
                (!is_earlier(*b.second, *a.second) && a.first > b.first);
     });
@@ -47,8 +47,7 @@ std::vector<ServiceInstance> ServiceList::changes_since(const ServiceList& befor
     const std::vector<ServiceInstance> old = before.instances();
     const std::vector<ServiceInstance> now = instances();
     std::vector<ServiceInstance> changes;
-    std::set_difference(old.begin(), old.end(), now.begin(), now.end(), std::back_inserter(changes),
-                        is_earlier);
+    std::ranges::set_difference(old, now, std::back_inserter(changes), is_earlier);
     for (ServiceInstance& gone : changes) {
         gone.state = ServiceState::Ended;
         gone.hold_ms = 0;
@@ -70,13 +69,13 @@ void ServiceList::begin_run(std::uint64_t first) {
 
 bool ServiceList::has_news_of_run(std::uint64_t first) const {
     return version_ > first ||
-           std::any_of(entries_.begin(), entries_.end(),
-                       [first](const NumberedInstance& entry) { return entry.number > first; });
+           std::ranges::any_of(
+               entries_, [first](const NumberedInstance& entry) { return entry.number > first; });
 }
 
 bool ServiceList::has_old(std::uint64_t first) const {
-    return std::any_of(entries_.begin(), entries_.end(),
-                       [first](const NumberedInstance& entry) { return entry.number <= first; });
+    return std::ranges::any_of(
+        entries_, [first](const NumberedInstance& entry) { return entry.number <= first; });
 }
 
 bool ServiceList::drop_old(std::uint64_t first) {
@@ -86,8 +85,7 @@ bool ServiceList::drop_old(std::uint64_t first) {
 }
 
 bool ServiceList::apply(const NumberedInstance& change) {
-    if (change.number <= version_ ||
-        std::find(ahead_.begin(), ahead_.end(), change.number) != ahead_.end()) {
+    if (change.number <= version_ || std::ranges::find(ahead_, change.number) != ahead_.end()) {
         return false;
     }
     const bool is_changed = put(change);
@@ -104,7 +102,7 @@ bool ServiceList::apply(std::uint64_t version, std::vector<NumberedInstance> who
     }
     const std::vector<ServiceInstance> before = instances();
     std::vector<NumberedInstance> old = std::exchange(entries_, std::move(whole));
-    std::sort(entries_.begin(), entries_.end(), is_before);
+    std::ranges::sort(entries_, is_before);
     version_ = version;
     for (const NumberedInstance& entry : old) {
         if (entry.number > version) {
@@ -118,7 +116,7 @@ bool ServiceList::apply(std::uint64_t version, std::vector<NumberedInstance> who
 // Stores the change, unless a later change of the same service instance is known. Returns true if
 // applications see a difference.
 bool ServiceList::put(const NumberedInstance& change) {
-    const auto place = std::lower_bound(entries_.begin(), entries_.end(), change, is_before);
+    const auto place = std::ranges::lower_bound(entries_, change, is_before);
     if (place == entries_.end() || !place->instance.is_same_place(change.instance)) {
         entries_.insert(place, change);
         return !change.is_gone();
@@ -134,7 +132,7 @@ bool ServiceList::put(const NumberedInstance& change) {
 }
 
 void ServiceList::advance() {
-    std::sort(ahead_.begin(), ahead_.end());
+    std::ranges::sort(ahead_);
     std::size_t taken = 0;
     while (taken < ahead_.size() && ahead_[taken] <= version_ + 1) {
         version_ = std::max(version_, ahead_[taken]);

@@ -30,8 +30,8 @@ std::uint64_t holds_version(const ServiceList* list) {
     if (list == nullptr) {
         return kHoldsUnknown;
     }
-    const auto ahead = std::count_if(list->entries().begin(), list->entries().end(),
-                                     [&](const auto& one) { return one.number > list->version(); });
+    const auto ahead = std::ranges::count_if(
+        list->entries(), [&](const auto& one) { return one.number > list->version(); });
     return list->version() + static_cast<std::uint64_t>(ahead);
 }
 
@@ -40,7 +40,7 @@ std::vector<ServiceInstance> holdable_in(const ServiceList* list) {
     const auto may_hold = [](const NumberedInstance& entry) {
         return entry.instance.hold_ms != 0 || !entry.more.empty();
     };
-    if (list == nullptr || std::none_of(list->entries().begin(), list->entries().end(), may_hold)) {
+    if (list == nullptr || std::ranges::none_of(list->entries(), may_hold)) {
         return {};
     }
     std::vector<ServiceInstance> instances = list->instances();
@@ -56,7 +56,7 @@ std::uint64_t change_number(const ServiceList* list, const ServiceInstance& plac
     const auto is_it = [&](const ServiceInstance& other) { return other.is_same_place(place); };
     std::uint64_t number = 0;
     for (const NumberedInstance& entry : list->entries()) {
-        if (is_it(entry.instance) || std::any_of(entry.more.begin(), entry.more.end(), is_it)) {
+        if (is_it(entry.instance) || std::ranges::any_of(entry.more, is_it)) {
             number = std::max(number, entry.number);
         }
     }
@@ -64,9 +64,8 @@ std::uint64_t change_number(const ServiceList* list, const ServiceInstance& plac
 }
 
 auto* find_hold(auto& holds, const ServiceInstance& place) {
-    const auto found = std::find_if(holds.begin(), holds.end(), [&](const auto& hold) {
-        return hold.instance.is_same_place(place);
-    });
+    const auto found = std::ranges::find_if(
+        holds, [&](const auto& hold) { return hold.instance.is_same_place(place); });
     return found == holds.end() ? nullptr : &*found;
 }
 
@@ -341,7 +340,7 @@ std::vector<ServiceInstance> Holds::shown(Row row) const {
                 instances.push_back(hold.instance);
             }
         }
-        std::sort(instances.begin(), instances.end(), [](const auto& a, const auto& b) {
+        std::ranges::sort(instances, [](const auto& a, const auto& b) {
             return std::tie(a.service, a.number) < std::tie(b.service, b.number);
         });
     }
@@ -386,8 +385,7 @@ bool Holds::has_inherited(Row row) const {
         return false;
     }
     const std::vector<Hold>& holds = members_.at(row).holds;
-    return std::any_of(holds.begin(), holds.end(),
-                       [](const Hold& one) { return one.is_inherited; });
+    return std::ranges::any_of(holds, [](const Hold& one) { return one.is_inherited; });
 }
 
 Holds::Entry& Holds::entry_of(Row row) {

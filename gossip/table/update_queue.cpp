@@ -25,13 +25,13 @@ void UpdateQueue::mark_first_hand(Row member) {
 }
 
 bool UpdateQueue::has_first_hand(Row self) const {
-    return std::any_of(entries_.begin(), entries_.end(), [self](const QueuedUpdate& entry) {
+    return std::ranges::any_of(entries_, [self](const QueuedUpdate& entry) {
         return entry.is_first_hand || entry.member == self;
     });
 }
 
 bool UpdateQueue::has_urgent_update() const {
-    return std::any_of(entries_.begin(), entries_.end(), [](const QueuedUpdate& entry) {
+    return std::ranges::any_of(entries_, [](const QueuedUpdate& entry) {
         return entry.kind == UpdateClass::Verdict || entry.kind == UpdateClass::Departure;
     });
 }

@@ -110,7 +110,7 @@ Tags short_tags(const ServiceInstance& instance, std::uint32_t details) {
             tags.pop_back();
         }
     }
-    std::sort(tags.begin(), tags.end());
+    std::ranges::sort(tags);
     return tags;
 }
 

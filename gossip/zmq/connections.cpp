@@ -53,9 +53,9 @@ Endpoint ConnectionTable::eviction(Instant now) const {
         // The connection id breaks ties, so that eviction doesn't depend on the hash table's order.
         return std::tuple(in_use, in_use && waits, connection.last_used, connection.id);
     };
-    const auto first = std::min_element(
-        connections_.begin(), connections_.end(),
-        [&](const auto& a, const auto& b) { return rank(a.second) < rank(b.second); });
+    const auto first = std::ranges::min_element(connections_, [&](const auto& a, const auto& b) {
+        return rank(a.second) < rank(b.second);
+    });
     return first->first;
 }
 

@@ -12,8 +12,8 @@ void KeyChoice::replace_keys(const ClusterKeys& keys) {
 }
 
 std::size_t KeyChoice::index_of(std::uint32_t key_id) const {
-    const auto found = std::find_if(keys_.accepted.begin(), keys_.accepted.end(),
-                                    [key_id](const ClusterKey& key) { return key.id == key_id; });
+    const auto found = std::ranges::find_if(
+        keys_.accepted, [key_id](const ClusterKey& key) { return key.id == key_id; });
     return found == keys_.accepted.end() ? keys_.in_use
                                          : static_cast<std::size_t>(found - keys_.accepted.begin());
 }
@@ -38,7 +38,7 @@ void KeyChoice::note_request(const Endpoint& peer, Bytes message) {
         peers_.clear();  // The next connections find the right keys again.
     }
     Peer& known = peers_[peer];
-    if (!std::equal(message.begin(), message.end(), known.message.begin(), known.message.end())) {
+    if (!std::ranges::equal(message, known.message)) {
         // Each new message gets a fresh budget of attempts to find an encryption key that the peer
         // accepts. The budget is smaller if the peer has refused all keys before.
         known.failures = known.backoff_until == Instant::min() ? 0 : kTriesMax - kTriesAfterBackoff;

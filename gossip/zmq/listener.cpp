@@ -68,8 +68,7 @@ void ZmqListener::add_keys(const ClusterKeys& old, const ClusterKeys& keys) {
         return;
     }
     for (const ClusterKey& key : keys.accepted) {
-        const bool is_new =
-            std::find(old.accepted.begin(), old.accepted.end(), key) == old.accepted.end();
+        const bool is_new = std::ranges::find(old.accepted, key) == old.accepted.end();
         if (is_new && !listen(bound_, &key)) {
             unbind();
             return;

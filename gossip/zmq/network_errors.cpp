@@ -32,15 +32,13 @@ int expected_connect_error(int error) {
     constexpr std::array kExpected{0,        ECONNREFUSED, ECONNRESET,   ECONNABORTED,
                                    EINTR,    ETIMEDOUT,    EHOSTUNREACH, ENETUNREACH,
                                    ENETDOWN, ENETRESET,    EINVAL};
-    const bool is_expected =
-        std::find(kExpected.begin(), kExpected.end(), error) != kExpected.end();
+    const bool is_expected = std::ranges::find(kExpected, error) != kExpected.end();
     return is_expected ? error : EHOSTUNREACH;
 }
 
 int expected_send_error(int error) {
     constexpr std::array kUnexpected{EACCES, EMSGSIZE, ENOMEM, EOPNOTSUPP};
-    const bool is_unexpected =
-        std::find(kUnexpected.begin(), kUnexpected.end(), error) != kUnexpected.end();
+    const bool is_unexpected = std::ranges::find(kUnexpected, error) != kUnexpected.end();
     return is_unexpected ? ECONNRESET : error;
 }
 

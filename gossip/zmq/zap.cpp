@@ -53,7 +53,7 @@ bool proves(const PublicKey& key, const ZapFrames& frames, std::size_t count) {
         return false;
     }
     const auto shown = frame_bytes(frames[kKeyAt]);
-    return std::equal(shown.begin(), shown.end(), key.begin(), key.end());
+    return std::ranges::equal(shown, key);
 }
 
 }  // namespace
@@ -125,9 +125,9 @@ bool ZapHandler::serve_one(Instant now) {
     const std::string address(frames[kAddressAt].to_string_view());
     if (*domain == ZapDomain::Incoming && !keys_.empty()) {
         const auto is_shown = [&](const PublicKey& key) { return proves(key, frames, count); };
-        const auto guest = std::find_if(guests_.begin(), guests_.end(), is_shown);
-        if (std::any_of(keys_.accepted.begin(), keys_.accepted.end(),
-                        [&](const ClusterKey& key) { return is_shown(key.public_key); })) {
+        const auto guest = std::ranges::find_if(guests_, is_shown);
+        if (std::ranges::any_of(keys_.accepted,
+                                [&](const ClusterKey& key) { return is_shown(key.public_key); })) {
             answer(ticket, true);
         } else if (guest != guests_.end()) {
             ticket.user = std::string(kGuestUser) + key_id_text(key_id(*guest));

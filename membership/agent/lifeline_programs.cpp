@@ -70,7 +70,7 @@ void LifelinePrograms::search() {
 
 void LifelinePrograms::on_found(const std::vector<LifelineHolder>& holders, Duration cpu_time) {
     for (const LifelineHolder& holder : holders) {
-        if (std::none_of(programs_.begin(), programs_.end(), [&](const Program& known) {
+        if (std::ranges::none_of(programs_, [&](const Program& known) {
                 return known.holder.process == holder.process;
             })) {
             programs_.push_back({holder});

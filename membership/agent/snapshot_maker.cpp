@@ -157,8 +157,7 @@ void SnapshotMaker::count_starts(const std::vector<Event>& events) {
         return event.type == EventType::Service && event.instance &&
                event.service_change == ServiceChange::Started;
     };
-    if (core_.now < core_.started.at + kLearnsFor ||
-        std::none_of(events.begin(), events.end(), is_start)) {
+    if (core_.now < core_.started.at + kLearnsFor || std::ranges::none_of(events, is_start)) {
         return;
     }
     ServiceStarts starts = *starts_;

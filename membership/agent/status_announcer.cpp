@@ -114,8 +114,7 @@ std::vector<FullDisk> full_disks() {
 
         struct statvfs space{};
 
-        if (std::find(kDataFileSystems.begin(), kDataFileSystems.end(), mount.mnt_type) ==
-                kDataFileSystems.end() ||
+        if (std::ranges::find(kDataFileSystems, mount.mnt_type) == kDataFileSystems.end() ||
             ::stat(mount.mnt_dir, &folder) != 0 || !seen.insert(folder.st_dev).second ||
             ::statvfs(mount.mnt_dir, &space) != 0) {
             continue;
@@ -127,8 +126,8 @@ std::vector<FullDisk> full_disks() {
         }
     }
     ::endmntent(mounts);
-    std::stable_sort(found.begin(), found.end(),
-                     [](const auto& a, const auto& b) { return a.used_percent > b.used_percent; });
+    std::ranges::stable_sort(
+        found, [](const auto& a, const auto& b) { return a.used_percent > b.used_percent; });
     return found;
 }
 
@@ -204,7 +203,7 @@ void StatusAnnouncer::restore(const DeclarationLedger::Saved& declarations) {
 StatusTags StatusAnnouncer::facts() const {
     StatusTags facts;
     std::vector<FailedProgram> failures = parts_.services.failures();
-    std::sort(failures.begin(), failures.end(), [](const auto& a, const auto& b) {
+    std::ranges::sort(failures, [](const auto& a, const auto& b) {
         return std::pair(b.last_at, a.service) < std::pair(a.last_at, b.service);
     });
     for (const FailedProgram& failed : failures) {
@@ -461,8 +460,7 @@ void StatusAnnouncer::compare_keys() {
 
 void StatusAnnouncer::check_disks() {
     const MemberInfo* const self = core_.recorder.view().find(core_.config.name);
-    const bool has_hung_stop =
-        self != nullptr && std::any_of(self->services.begin(), self->services.end(), is_hung);
+    const bool has_hung_stop = self != nullptr && std::ranges::any_of(self->services, is_hung);
     const std::string folder = core_.config.has_service_files ? "" : core_.config.service_folder;
     if (!has_hung_stop && folder.empty() && parts_.files->problems().empty()) {
         on_disks_.clear();

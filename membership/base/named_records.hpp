@@ -71,8 +71,8 @@ class NamedRecords {
 
     // The index of the first record whose name is not below `name`. O(log n).
     [[nodiscard]] std::size_t lower_bound(std::string_view name) const {
-        const auto found = std::partition_point(
-            slots_.begin(), slots_.end(), [&](auto slot) { return in_slot(slot)->name < name; });
+        const auto found = std::ranges::partition_point(
+            slots_, [&](auto slot) { return in_slot(slot)->name < name; });
         return static_cast<std::size_t>(found - slots_.begin());
     }
 
@@ -144,8 +144,8 @@ class NamedRecords {
     using Chunk = std::array<Record, kChunkSize>;
 
     static void keep_last_by_name(std::vector<Record>& records) {
-        std::stable_sort(records.begin(), records.end(),
-                         [](const Record& a, const Record& b) { return a->name < b->name; });
+        std::ranges::stable_sort(
+            records, [](const Record& a, const Record& b) { return a->name < b->name; });
         const auto first_kept =
             std::unique(records.rbegin(), records.rend(),
                         [](const Record& a, const Record& b) { return a->name == b->name; });
@@ -158,8 +158,8 @@ class NamedRecords {
         std::vector<Change> changes;
         for (const std::string& name : names) {
             const std::uint32_t slot = slot_of(name);
-            const auto put = std::partition_point(sorted_put.begin(), sorted_put.end(),
-                                                  [&](const auto& r) { return r->name < name; });
+            const auto put = std::ranges::partition_point(
+                sorted_put, [&](const auto& r) { return r->name < name; });
             const bool is_put = put != sorted_put.end() && (*put)->name == name;
             if (slot != kNoRecord && !is_put && indices_[slot] != kNoRecord) {
                 indices_[slot] = kNoRecord;

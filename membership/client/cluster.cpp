@@ -46,10 +46,9 @@ ShardOptions<ShardEntries::Value> checked_shard_options(ShardOptions<ShardEntrie
 // In a graceful reload, the old worker has the port until its handoff has ended. Meanwhile its
 // weight is 0.
 bool is_port_rival_leaving(const std::vector<Instance>& instances, const Keeping& keeping) {
-    const auto mine = std::find_if(instances.begin(), instances.end(),
-                                   [&](const Instance& one) { return one == keeping; });
-    return mine != instances.end() &&
-           std::none_of(instances.begin(), instances.end(), [&](const Instance& one) {
+    const auto mine =
+        std::ranges::find_if(instances, [&](const Instance& one) { return one == keeping; });
+    return mine != instances.end() && std::ranges::none_of(instances, [&](const Instance& one) {
                return one != *mine && one.member() == mine->member() &&
                       one.address() == mine->address() && one.weight() > 0;
            });

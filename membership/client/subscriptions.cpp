@@ -65,7 +65,7 @@ void feed_rings(ClusterCallback& callback,
             core.changed.notify_all();
         }
         return steps.empty() ? DueCalls() : [call, steps = std::move(steps)] {
-            std::for_each(steps.begin(), steps.end(), call);
+            std::ranges::for_each(steps, call);
         };
     };
 }

@@ -237,8 +237,8 @@ Status read_member(const AgentOptions& options,
     for (const auto& [tag, value] : options.tags) {
         const std::string name = setting_name(toml::key(tag));
         if (config.wording.has_config_file &&
-            std::any_of(all_settings().begin(), all_settings().end(),
-                        [&name](const Setting& setting) { return setting.name == name; })) {
+            std::ranges::any_of(all_settings(),
+                                [&name](const Setting& setting) { return setting.name == name; })) {
             warn(config, misplaced_setting(tag));
         }
     }

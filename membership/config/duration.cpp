@@ -28,8 +28,8 @@ std::optional<double> seconds_of_duration(std::string_view text) {
     do {
         const double number = take_number<double>(text).value_or(-1);
         const std::string_view name = text.substr(0, text.find_first_of("0123456789."));
-        const auto* const unit = std::find_if(
-            kUnits.begin(), kUnits.end(), [name](const auto& one) { return one.first == name; });
+        const auto* const unit =
+            std::ranges::find_if(kUnits, [name](const auto& one) { return one.first == name; });
         if (!(number >= 0) || unit == kUnits.end()) {
             return std::nullopt;
         }

@@ -13,8 +13,8 @@ namespace {
 bool fits_example(const Document& value, const Document& example);
 
 bool all_fit_example(const Document& values, const Document& example) {
-    return std::all_of(values.begin(), values.end(),
-                       [&example](const Document& one) { return fits_example(one, example); });
+    return std::ranges::all_of(
+        values, [&example](const Document& one) { return fits_example(one, example); });
 }
 
 bool field_fits_example(const Document& object, const std::string& key, const Document& example) {

@@ -107,7 +107,7 @@ bool has_lost(const std::vector<std::string>& values, const std::vector<std::str
 
 bool has_lost(const std::map<std::string, std::string>& tags,
               const std::map<std::string, std::string>& merged) {
-    return !std::includes(merged.begin(), merged.end(), tags.begin(), tags.end());
+    return !std::ranges::includes(merged, tags);
 }
 
 }  // namespace

@@ -123,7 +123,7 @@ std::string misplaced_setting(std::string_view tag) {
 
 std::string setting_name(const toml::key& key) {
     std::string name(key.str());
-    std::replace(name.begin(), name.end(), '-', '_');
+    std::ranges::replace(name, '-', '_');
     return name;
 }
 

@@ -88,18 +88,16 @@ std::string nearest(std::string_view word, const std::vector<std::string>& known
 std::string known_spelling(const std::string& name, const std::vector<std::string>& known) {
     const std::string lower = lower_case(name);
     const auto is_alike = [&lower](const std::string& other) { return lower_case(other) == lower; };
-    return std::count_if(known.begin(), known.end(), is_alike) == 1
-               ? *std::find_if(known.begin(), known.end(), is_alike)
-               : name;
+    return std::ranges::count_if(known, is_alike) == 1 ? *std::ranges::find_if(known, is_alike)
+                                                       : name;
 }
 
 std::string suggestion_for(std::string_view name, const std::vector<std::string>& known) {
     constexpr std::size_t kBytesMax = 80;  // No name is that long, and nearest() is quadratic.
     std::vector<std::string> lower(known.size());
-    std::transform(known.begin(), known.end(), lower.begin(), lower_case);
+    std::ranges::transform(known, lower.begin(), lower_case);
     const std::string meant = nearest(lower_case(name.substr(0, kBytesMax)), lower);
-    const auto index =
-        static_cast<std::size_t>(std::find(lower.begin(), lower.end(), meant) - lower.begin());
+    const auto index = static_cast<std::size_t>(std::ranges::find(lower, meant) - lower.begin());
     return index == known.size() ? "" : fmt::format("; did you mean {}?", known[index]);
 }
 

@@ -69,7 +69,7 @@ void close_connections_to(std::uint16_t port) {
             copies.push_back(fd);
         }
     }
-    std::for_each(copies.begin(), copies.end(), ::close);
+    std::ranges::for_each(copies, ::close);
 }
 
 }  // namespace
@@ -282,7 +282,7 @@ void JoinedSource::report() {
         return;
     }
     const std::lock_guard lock(mutex_);
-    std::move(events.begin(), events.end(), std::back_inserter(events_));
+    std::ranges::move(events, std::back_inserter(events_));
     refusal_ = failure.empty()
                    ? ""
                    : fmt::format("{} {}: {}", name_,

@@ -76,8 +76,8 @@ Document ValueReader::map(std::uint64_t count) {
     entries.reserve(count);
     for (; count > 0; --count) {
         const std::string_view key = text();
-        const auto same = std::find_if(entries.begin(), entries.end(),
-                                       [key](const auto& each) { return each.first == key; });
+        const auto same =
+            std::ranges::find_if(entries, [key](const auto& each) { return each.first == key; });
         if (same == entries.end()) {
             entries.emplace_back(key, value());
         } else {

@@ -56,8 +56,8 @@ void PageJoiner::Part::write(MessageBytes& bytes) const {
 }
 
 PageJoiner::Part& PageJoiner::part(std::string_view key) {
-    const auto found = std::find_if(parts_.begin(), parts_.end(),
-                                    [key](const Part& each) { return each.key == key; });
+    const auto found =
+        std::ranges::find_if(parts_, [key](const Part& each) { return each.key == key; });
     return found != parts_.end() ? *found : parts_.emplace_back(Part{std::string(key)});
 }
 
@@ -79,8 +79,8 @@ std::optional<ReplyStatus> PageJoiner::add(std::uint64_t request_id, MessageView
 
 // A value that exceeds a page arrives as pieces of JSON text, so it has to be converted.
 void PageJoiner::restore_large_values() {
-    const auto found = std::find_if(parts_.begin(), parts_.end(),
-                                    [](const Part& each) { return each.key == kWholeKey; });
+    const auto found =
+        std::ranges::find_if(parts_, [](const Part& each) { return each.key == kWholeKey; });
     if (found == parts_.end()) {
         return;
     }

@@ -130,8 +130,7 @@ void PageWriter::end_page(ReplyStatus status) {
     page.pop_back();  // the nil, which stands for the payload
     page.reserve(page_bytes());
     if (is_map_) {
-        const auto count =
-            static_cast<std::size_t>(std::count_if(fields_.begin(), fields_.end(), is_sent));
+        const auto count = static_cast<std::size_t>(std::ranges::count_if(fields_, is_sent));
         if (count < 16) {
             page.push_back(static_cast<std::uint8_t>(0x80 | count));
         } else {
@@ -168,8 +167,7 @@ void restore_whole_values(Document& whole) {
                piece[1].is_string() && piece[2].is_boolean();
     };
     const auto found = whole.find(kWholeKey);
-    if (found == whole.end() || !found->is_array() ||
-        !std::all_of(found->begin(), found->end(), is_piece) ||
+    if (found == whole.end() || !found->is_array() || !std::ranges::all_of(*found, is_piece) ||
         (!found->empty() && found->back()[2] == false)) {
         return;
     }

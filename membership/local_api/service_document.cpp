@@ -62,7 +62,7 @@ std::optional<ServiceInstance> instance_from_offer(const Document& request) {
     }
     auto instance = instance_from_document(whole);
     if (instance) {
-        std::sort(instance->tags.begin(), instance->tags.end());
+        std::ranges::sort(instance->tags);
     }
     return instance;
 }

@@ -91,14 +91,13 @@ Cordons::Cordons(AgentCore& core, OwnMetadata& metadata, ViewUpdater& view)
 }
 
 Cordons::Known* Cordons::find(const Cordon& cordon) {
-    const auto found = std::find_if(known_.begin(), known_.end(), [&cordon](const Known& known) {
-        return known.cordon.is_about_same(cordon);
-    });
+    const auto found = std::ranges::find_if(
+        known_, [&cordon](const Known& known) { return known.cordon.is_about_same(cordon); });
     return found == known_.end() ? nullptr : &*found;
 }
 
 const Cordon* Cordons::about(std::string_view member) const {
-    const auto found = std::find_if(known_.begin(), known_.end(), [member](const Known& known) {
+    const auto found = std::ranges::find_if(known_, [member](const Known& known) {
         return known.cordon.member == member && known.cordon.service.empty() &&
                !known.cordon.is_over;
     });
@@ -131,7 +130,7 @@ void Cordons::serve(const Requester& requester,
     }
     if (length == 0) {
         core_.replies.refuse(requester, "bad_request", "for_s is missing: a cordon must end");
-    } else if (std::find(known.begin(), known.end(), wanted.member) == known.end()) {
+    } else if (std::ranges::find(known, wanted.member) == known.end()) {
         core_.replies.refuse(requester, "unknown_member",
                              unknown_member_text(wanted.member, core_.recorder.view()));
     } else if (const Status given = add(wanted, std::chrono::seconds(length), force); !given) {
@@ -168,9 +167,9 @@ void Cordons::serve_end(const Requester& requester, const local::Request& reques
 Status Cordons::check(const Cordon& wanted, bool force) const {
     const MemberInfo* const member = core_.recorder.view().find(wanted.member);
     if (!wanted.service.empty() &&
-        (member == nullptr ||
-         std::none_of(member->services.begin(), member->services.end(),
-                      [&](const auto& each) { return each.service == wanted.service; }))) {
+        (member == nullptr || std::ranges::none_of(member->services, [&](const auto& each) {
+             return each.service == wanted.service;
+         }))) {
         return Error{ErrorCode::Conflict,
                      fmt::format("no instance of {} runs on {}", wanted.service, wanted.member)};
     }
@@ -228,7 +227,7 @@ Status Cordons::add(Cordon wanted, Duration lasts, bool force) {
 // True if a later cordon of the same service is in force. If concurrent cordons leave too few
 // members in service, the latest is withdrawn first.
 bool Cordons::has_later(const Cordon& cordon) const {
-    return std::any_of(known_.begin(), known_.end(), [&cordon](const Known& known) {
+    return std::ranges::any_of(known_, [&cordon](const Known& known) {
         const Cordon& other = known.cordon;
         return !other.is_over && other.service == cordon.service &&
                std::tie(other.number, other.member) > std::tie(cordon.number, cordon.member);
@@ -255,7 +254,7 @@ void Cordons::recheck(Fresh fresh) {
 }
 
 std::optional<Cordon> Cordons::end(std::string_view member, std::string_view service) {
-    const auto found = std::find_if(known_.begin(), known_.end(), [&](const Known& known) {
+    const auto found = std::ranges::find_if(known_, [&](const Known& known) {
         return known.cordon.member == member && known.cordon.service == service &&
                !known.cordon.is_over;
     });
@@ -333,16 +332,15 @@ void Cordons::learn(const Cordon& cordon) {
 }
 
 bool Cordons::is_announced(const Cordon& cordon) const {
-    return std::any_of(announced_.begin(), announced_.end(), [&cordon](const auto& entry) {
-        return std::find(entry.second.begin(), entry.second.end(), cordon) != entry.second.end();
+    return std::ranges::any_of(announced_, [&cordon](const auto& entry) {
+        return std::ranges::find(entry.second, cordon) != entry.second.end();
     });
 }
 
 bool Cordons::is_first_alive() const {
     const auto& members = core_.recorder.view().members();
-    const auto first = std::find_if(members.begin(), members.end(), [](const auto& entry) {
-        return entry.second.state == MemberState::Alive;
-    });
+    const auto first = std::ranges::find_if(
+        members, [](const auto& entry) { return entry.second.state == MemberState::Alive; });
     return first != members.end() && first->first == core_.config.name;
 }
 

@@ -58,7 +58,7 @@ std::string_view own_finding(const FlightRecorder& recorder, const std::string& 
 bool have_common_keys(const Metadata& a, const Metadata& b) {
     const auto accepts = [](const Metadata& who, std::uint32_t key) {
         const auto& keys = who.accepted_keys;
-        return key == 0 || keys.empty() || std::find(keys.begin(), keys.end(), key) != keys.end();
+        return key == 0 || keys.empty() || std::ranges::find(keys, key) != keys.end();
     };
     return accepts(a, b.key_id) && accepts(b, a.key_id);
 }

@@ -46,15 +46,14 @@ bool ConnectRound::advance(Instant now) {
             attempt.socket.reset();
         }
     }
-    const auto best = std::find_if(attempts_.begin(), attempts_.end(), [](const Attempt& each) {
-        return each.socket || each.has_accepted;
-    });
+    const auto best = std::ranges::find_if(
+        attempts_, [](const Attempt& each) { return each.socket || each.has_accepted; });
     return best == attempts_.end() || best->has_accepted;
 }
 
 std::optional<Endpoint> ConnectRound::winner() const {
-    const auto best = std::find_if(attempts_.begin(), attempts_.end(),
-                                   [](const Attempt& each) { return each.has_accepted; });
+    const auto best =
+        std::ranges::find_if(attempts_, [](const Attempt& each) { return each.has_accepted; });
     return best == attempts_.end() ? std::nullopt : std::optional(best->address);
 }
 

@@ -188,8 +188,8 @@ std::optional<std::vector<ListeningSocket>> sockets_on(const std::set<std::uint1
             }
         }
     }
-    std::stable_sort(all.begin(), all.end(),
-                     [](const auto& a, const auto& b) { return a.address.port < b.address.port; });
+    std::ranges::stable_sort(
+        all, [](const auto& a, const auto& b) { return a.address.port < b.address.port; });
     return all;
 }
 

@@ -117,13 +117,13 @@ bool OwnAddress::shares_network(const OwnAddress& other) const {
 std::vector<OwnAddress> own_addresses() {
     std::vector<Listed> all = all_addresses();
     std::erase_if(all, [](const Listed& each) { return !each.is_usable; });
-    std::stable_sort(all.begin(), all.end(), [](const Listed& a, const Listed& b) {
+    std::ranges::stable_sort(all, [](const Listed& a, const Listed& b) {
         return std::tuple(a.own.interface, a.own.rank, a.created) <
                std::tuple(b.own.interface, b.own.rank, b.created);
     });
     std::vector<OwnAddress> addresses;
-    std::transform(all.begin(), all.end(), std::back_inserter(addresses),
-                   [](const Listed& each) { return each.own; });
+    std::ranges::transform(all, std::back_inserter(addresses),
+                           [](const Listed& each) { return each.own; });
     return addresses;
 }
 
@@ -131,20 +131,19 @@ std::vector<OwnAddress> FirstRanks::apply(std::vector<OwnAddress> own) {
     for (OwnAddress& each : own) {
         each.rank = ranks_.try_emplace(each.address.ip, each.rank).first->second;
     }
-    std::stable_sort(own.begin(), own.end(), [](const OwnAddress& a, const OwnAddress& b) {
+    std::ranges::stable_sort(own, [](const OwnAddress& a, const OwnAddress& b) {
         return std::tuple(a.interface, a.rank) < std::tuple(b.interface, b.rank);
     });
     return own;
 }
 
 std::optional<Endpoint> better_address(const Endpoint& present, std::span<const OwnAddress> own) {
-    const auto known = std::find_if(own.begin(), own.end(), [&present](const OwnAddress& each) {
-        return each.address.ip == present.ip;
-    });
+    const auto known = std::ranges::find_if(
+        own, [&present](const OwnAddress& each) { return each.address.ip == present.ip; });
     if (known == own.end()) {
         return std::nullopt;
     }
-    const auto better = std::find_if(own.begin(), own.end(), [known](const OwnAddress& each) {
+    const auto better = std::ranges::find_if(own, [known](const OwnAddress& each) {
         return each.rank < known->rank && each.shares_network(*known) &&
                can_be_reached(each.address);
     });
@@ -181,9 +180,9 @@ bool is_own_address(const Endpoint& address) {
 
 // The whole network 127.0.0.0/8 is on each machine, though its list has only 127.0.0.1.
 bool is_among(const Endpoint& address, std::span<const OwnAddress> own) {
-    return address.is_loopback() ||
-           std::any_of(own.begin(), own.end(),
-                       [&](const OwnAddress& each) { return each.address.ip == address.ip; });
+    return address.is_loopback() || std::ranges::any_of(own, [&](const OwnAddress& each) {
+               return each.address.ip == address.ip;
+           });
 }
 
 bool can_be_reached(const Endpoint& address) {
@@ -205,8 +204,8 @@ bool is_only_for_guests(std::string_view interface) {
         return interface.starts_with(name) && interface.size() > name.size() &&
                interface.find_first_not_of(digits, name.size()) == std::string_view::npos;
     };
-    return std::any_of(kNames.begin(), kNames.end(),
-                       [&](std::string_view name) { return digits_after(name, "0123456789"); }) ||
+    return std::ranges::any_of(
+               kNames, [&](std::string_view name) { return digits_after(name, "0123456789"); }) ||
            (digits_after(kDockerNetwork, "0123456789abcdef") &&
             interface.size() == kDockerNetwork.size() + 12);
 }
@@ -237,13 +236,13 @@ std::optional<OwnAddress> address_for(std::span<const Endpoint> others,
                                       std::span<const OwnAddress> own) {
     for (const Endpoint& other : others) {
         const auto source = address_towards(other);
-        const auto way = std::find_if(own.begin(), own.end(), [&source](const OwnAddress& each) {
+        const auto way = std::ranges::find_if(own, [&source](const OwnAddress& each) {
             return source && each.address.ip == source->ip;
         });
         if (way == own.end()) {
             continue;
         }
-        const auto best = std::find_if(own.begin(), own.end(), [&](const OwnAddress& each) {
+        const auto best = std::ranges::find_if(own, [&](const OwnAddress& each) {
             return each.shares_network(*way) && can_be_reached(each.address);
         });
         if (best != own.end()) {

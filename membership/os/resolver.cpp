@@ -51,7 +51,7 @@ Addresses resolve_by_system(const HostPort& name) {
             continue;
         }
         const Endpoint endpoint{ip->ip, name.port};
-        if (std::find(addresses.begin(), addresses.end(), endpoint) == addresses.end()) {
+        if (std::ranges::find(addresses, endpoint) == addresses.end()) {
             addresses.push_back(endpoint);
         }
     }
@@ -75,7 +75,7 @@ Resolver::Resolver(ResolveFunction resolve, std::shared_ptr<Inbox> inbox)
       inbox_(std::move(inbox)) {}
 
 bool Resolver::request(const HostPort& name) {
-    if (std::find(waiting_.begin(), waiting_.end(), name) != waiting_.end()) {
+    if (std::ranges::find(waiting_, name) != waiting_.end()) {
         return true;
     }
     if (waiting_.size() + answers_.size() >= kWaitingMax) {

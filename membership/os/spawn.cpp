@@ -45,8 +45,8 @@ std::vector<std::string> environment_with(const Environment& changed) {
     for (char** entry = environ; *entry != nullptr; ++entry) {
         const std::string_view text = *entry;
         const std::string_view name = text.substr(0, text.find('='));
-        if (std::none_of(changed.begin(), changed.end(),
-                         [name](const auto& change) { return change.first == name; })) {
+        if (std::ranges::none_of(changed,
+                                 [name](const auto& change) { return change.first == name; })) {
             result.emplace_back(text);
         }
     }

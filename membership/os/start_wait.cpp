@@ -90,9 +90,8 @@ void StartWait::wait(const std::string& missing,
     }
     pthread_sigmask(SIG_UNBLOCK, &signals, nullptr);
     const Instant end = os_now() + kRetryInterval;
-    const bool is_first_lookup =
-        std::any_of(wanted_.begin(), wanted_.end(),
-                    [this](const std::string& host) { return answers_.count(host) == 0; });
+    const bool is_first_lookup = std::ranges::any_of(
+        wanted_, [this](const std::string& host) { return answers_.count(host) == 0; });
     if (!is_first_lookup) {
         report_missing(missing, runtime_dir, log);
     }

@@ -45,7 +45,7 @@ constexpr std::array<Freezer, 3> kFreezers{{
 // The state of a frozen process is that of any process that sleeps, so only its group can tell.
 bool is_in_frozen_group(pid_t pid) {
     const std::string lines = '\n' + text_of_file(fmt::format("/proc/{}/cgroup", pid));
-    return std::any_of(kFreezers.begin(), kFreezers.end(), [&lines](const Freezer& freezer) {
+    return std::ranges::any_of(kFreezers, [&lines](const Freezer& freezer) {
         const std::size_t found = lines.find(freezer.line_start);
         if (found == std::string::npos) {
             return false;

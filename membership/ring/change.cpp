@@ -186,7 +186,7 @@ RingPlan plan_change(const Ring& before, const Ring& after) {
     plan.balance_before = before.balance();
     plan.balance_after = after.balance();
     auto ranges = moved_ranges(before, after);
-    std::stable_sort(ranges.begin(), ranges.end(), [](const MovedRange& a, const MovedRange& b) {
+    std::ranges::stable_sort(ranges, [](const MovedRange& a, const MovedRange& b) {
         return std::tie(a.from, a.to) < std::tie(b.from, b.to);
     });
     for (const MovedRange& range : ranges) {

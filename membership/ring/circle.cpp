@@ -28,7 +28,7 @@ struct PointOrder {
 void sort_points(std::span<CirclePoint> points, const PointOrder& order, int shift = 56) {
     constexpr std::size_t kRadix = 256;
     if (points.size() < kRadix || shift < 0) {
-        std::sort(points.begin(), points.end(), order);
+        std::ranges::sort(points, order);
         return;
     }
     const auto digit_of = [shift](const CirclePoint& p) { return (p.hash() >> shift) % kRadix; };
@@ -125,7 +125,7 @@ Circle Circle::changed(CircleChange change) const {
         is_touched[after.piece_of(hash)] = true;
         is_group_touched[after.piece_of(hash) / kGroupSize] = true;
     };
-    std::for_each(change.dropped.begin(), change.dropped.end(), touch);
+    std::ranges::for_each(change.dropped, touch);
     for (const CirclePoint& point : change.added) {
         touch(point.hash());
     }
@@ -166,9 +166,9 @@ Circle::SharedPiece Circle::changed_piece(std::size_t number,
     for (Iterator old = before.lower_bound(first); old != end() && old->hash() <= last;
          old.skip(old.run().size())) {
         const auto run = old.run();
-        buffer.insert(buffer.end(), run.begin(),
-                      std::partition_point(run.begin(), run.end(),
-                                           [last](const auto& p) { return p.hash() <= last; }));
+        buffer.insert(
+            buffer.end(), run.begin(),
+            std::ranges::partition_point(run, [last](const auto& p) { return p.hash() <= last; }));
     }
     if (!change.dropped.empty()) {
         std::erase_if(buffer, [&](const CirclePoint& p) { return change.is_dropped[p.slot()]; });

@@ -30,8 +30,7 @@ class PossiblePoints {
         for (std::uint32_t i = 0; i < count_max; ++i) {
             points_.push_back({hashes[i], i, 0});
         }
-        std::sort(points_.begin(), points_.end(),
-                  [](const Point& a, const Point& b) { return a.hash < b.hash; });
+        std::ranges::sort(points_, [](const Point& a, const Point& b) { return a.hash < b.hash; });
         const Circle& circle = table_of(ring).circle;
         const std::uint32_t own = table_of(ring).members.slot_of(member.name);
         auto other = Circle::end();  // the nearest point of another member before `searched`

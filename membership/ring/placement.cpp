@@ -56,7 +56,7 @@ Placement Placement::changed(const RingMembers& before,
             next.zone_sizes_.push_back(zone.size);
         }
     }
-    std::sort(next.zone_sizes_.begin(), next.zone_sizes_.end(), std::greater<>());
+    std::ranges::sort(next.zone_sizes_, std::greater<>());
     return next;
 }
 
@@ -71,19 +71,18 @@ std::vector<Placement::Machine> Placement::machines_with_points(
             machines.emplace_back(&change.slot, 1);
         }
     }
-    std::sort(names.begin(), names.end());
+    std::ranges::sort(names);
     names.erase(std::unique(names.begin(), names.end()), names.end());
     for (const std::string_view name : names) {
-        const auto first =
-            std::partition_point(by_machine_.begin(), by_machine_.end(),
-                                 [&](auto slot) { return members.in_slot(slot)->runs_on < name; });
+        const auto first = std::ranges::partition_point(
+            by_machine_, [&](auto slot) { return members.in_slot(slot)->runs_on < name; });
         machines.emplace_back(first, std::find_if(first, by_machine_.end(), [&](auto slot) {
                                   return members.in_slot(slot)->runs_on != name;
                               }));
     }
     std::erase_if(machines, [&](Machine machine) {
-        return std::none_of(machine.begin(), machine.end(),
-                            [&](auto slot) { return members.in_slot(slot)->weight_milli > 0; });
+        return std::ranges::none_of(
+            machine, [&](auto slot) { return members.in_slot(slot)->weight_milli > 0; });
     });
     return machines;
 }
@@ -103,7 +102,7 @@ void Placement::sort_by_machine(const RingMembers& after,
         return std::tie(after.in_slot(a)->runs_on, after.in_slot(a)->name) <
                std::tie(after.in_slot(b)->runs_on, after.in_slot(b)->name);
     };
-    std::sort(arrived.begin(), arrived.end(), precedes);
+    std::ranges::sort(arrived, precedes);
     insert_sorted<std::uint32_t>(by_machine_, arrived, precedes);
 }
 

@@ -80,9 +80,8 @@ std::span<const RingPoint> Ring::points() const {
 
 const RingMember* Ring::find(std::string_view name) const {
     const auto& members = member_array(*table_);
-    const auto found =
-        std::lower_bound(members.begin(), members.end(), name,
-                         [](const RingMember& a, std::string_view b) { return a.name < b; });
+    const auto found = std::ranges::lower_bound(
+        members, name, {}, [](const RingMember& one) -> std::string_view { return one.name; });
     return found != members.end() && found->name == name ? &*found : nullptr;
 }
 
@@ -98,8 +97,8 @@ std::vector<const RingMember*> Ring::preference(std::uint64_t key_hash,
                                                 std::size_t replicas) const {
     const std::vector<std::uint32_t> slots = table_->preference(key_hash, replicas);
     std::vector<const RingMember*> list(slots.size());
-    std::transform(slots.begin(), slots.end(), list.begin(),
-                   [this](std::uint32_t slot) { return in_member_array(*table_, slot); });
+    std::ranges::transform(slots, list.begin(),
+                           [this](std::uint32_t slot) { return in_member_array(*table_, slot); });
     return list;
 }
 

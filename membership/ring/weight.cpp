@@ -23,8 +23,8 @@ std::optional<std::uint32_t> parse_weight(std::string_view text) {
     const auto decimals =
         point == std::string_view::npos ? std::string_view("0") : text.substr(point + 1);
     if (whole.empty() || whole.size() > kWholeDigitsMax || decimals.empty() ||
-        decimals.size() > kDecimalsMax || !std::all_of(whole.begin(), whole.end(), is_digit) ||
-        !std::all_of(decimals.begin(), decimals.end(), is_digit)) {
+        decimals.size() > kDecimalsMax || !std::ranges::all_of(whole, is_digit) ||
+        !std::ranges::all_of(decimals, is_digit)) {
         return std::nullopt;
     }
     std::uint32_t milli = 0;

@@ -25,8 +25,8 @@ std::vector<RingMember> service_ring_members(const View& view, std::string_view 
             }
         }
     }
-    std::sort(members.begin(), members.end(),
-              [](const RingMember& a, const RingMember& b) { return a.name < b.name; });
+    std::ranges::sort(members,
+                      [](const RingMember& a, const RingMember& b) { return a.name < b.name; });
     return members;
 }
 

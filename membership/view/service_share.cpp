@@ -27,14 +27,14 @@ ServiceShare::ServiceShare(const View& view,
 
 bool ServiceShare::is_there() const {
     const auto instances = ring_.members();
-    return std::any_of(instances.begin(), instances.end(),
-                       [this](const RingMember& one) { return one.runs_on == member_; });
+    return std::ranges::any_of(instances,
+                               [this](const RingMember& one) { return one.runs_on == member_; });
 }
 
 bool ServiceShare::has(std::string_view name) const {
     const auto owners = owners_.preference(ring_key_hash(name), copies_);
-    return std::any_of(owners.begin(), owners.end(),
-                       [this](const RingMember* one) { return one->runs_on == member_; });
+    return std::ranges::any_of(owners,
+                               [this](const RingMember* one) { return one->runs_on == member_; });
 }
 
 }  // namespace memberd

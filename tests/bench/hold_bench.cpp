@@ -48,7 +48,7 @@ void measure(int rate, int seed, const std::function<void()>& request, std::vect
 }
 
 void print(const char* name, int rate, std::vector<double> times) {
-    std::sort(times.begin(), times.end());
+    std::ranges::sort(times);
     std::printf("%-12s %d/s: median %.2f ms, 99 %% %.1f ms\n", name, rate, times[times.size() / 2],
                 times[times.size() * 99 / 100]);
 }

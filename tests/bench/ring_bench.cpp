@@ -153,7 +153,7 @@ void ring_even_shares(benchmark::State& state) {
     };
     const auto emptiest = [](const Ring& ring) {
         const std::vector<double> shares = ring.shares();
-        return *std::min_element(shares.begin(), shares.end()) * static_cast<double>(shares.size());
+        return *std::ranges::min_element(shares) * static_cast<double>(shares.size());
     };
     for ([[maybe_unused]] auto _ : state) {
         for (int cluster = 0; cluster < clusters; ++cluster) {
@@ -194,8 +194,8 @@ void ring_join(benchmark::State& state) {
             moved.push_back(share * (static_cast<double>(state.range(0)) + weight) / weight);
         }
     }
-    std::sort(moved.begin(), moved.end());
-    const auto within = std::upper_bound(moved.begin(), moved.end(), 1.15) - moved.begin();
+    std::ranges::sort(moved);
+    const auto within = std::ranges::upper_bound(moved, 1.15) - moved.begin();
     state.counters["mean"] =
         std::accumulate(moved.begin(), moved.end(), 0.0) / static_cast<double>(moved.size());
     state.counters["p95"] = moved[moved.size() * 95 / 100];

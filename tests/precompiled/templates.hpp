@@ -43,7 +43,7 @@ inline void use_containers(const std::string& text, std::map<std::string, std::s
     set.insert(map[text]);
     set.erase(map.at(text));
     std::vector<std::string> list(set.begin(), set.end());
-    std::sort(list.begin(), list.end());
+    std::ranges::sort(list);
 }
 
 inline void use_document(nlohmann::ordered_json& document, const std::string& text) {

@@ -34,14 +34,14 @@ class MemberFollower {
 
     bool has_line(const std::string& line) {
         const std::lock_guard lock(mutex_);
-        return std::find(lines_.begin(), lines_.end(), line) != lines_.end();
+        return std::ranges::find(lines_, line) != lines_.end();
     }
 
     // True if the moves add up to owner(), and that agrees with a ring built from the view.
     bool agrees_with(const Cluster& cluster) {
         const Ring built = cluster.view().build_ring();
         const std::lock_guard lock(mutex_);
-        return std::all_of(owners_.begin(), owners_.end(), [&](const auto& each) {
+        return std::ranges::all_of(owners_, [&](const auto& each) {
             const RingMember* const owner = built.owner(ring_key_hash(each.first));
             return each.second == cluster.owner(each.first).name() &&
                    each.second == (owner == nullptr ? "" : owner->name);

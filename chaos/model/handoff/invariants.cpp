@@ -80,8 +80,8 @@ void Model::check_stuck_loss(std::size_t i) {
         return;
     }
     const Machine& m = w_.machines[i];
-    const bool is_any_absent = std::any_of(w_.machines.begin(), w_.machines.end(),
-                                           [](const Machine& each) { return each.is_absent; });
+    const bool is_any_absent =
+        std::ranges::any_of(w_.machines, [](const Machine& each) { return each.is_absent; });
     const bool is_excused = is_any_absent || m.phase == Phase::Stopping || w_.has_split_brain ||
                             setup_.events - w_.events_left > 2 ||
                             (has_database() && m.callback_ticks >= kAwaitedMax);
@@ -124,8 +124,8 @@ bool Model::write(std::size_t i, std::size_t key, Mask replicas, std::uint32_t f
 // Reads and writes each key wherever a process admits it. A further write only makes more values
 // stale, so this is the worst case. Returns the keys that were written.
 Mask Model::serve() {
-    const auto away = std::count_if(w_.machines.begin(), w_.machines.end(),
-                                    [](const Machine& m) { return m.is_absent; });
+    const auto away =
+        std::ranges::count_if(w_.machines, [](const Machine& m) { return m.is_absent; });
     check_guarded();
     Mask read = 0;
     Mask written = 0;
@@ -178,8 +178,8 @@ void Model::check_at_rest(Mask served) {
     // A guarded service may wait while a fault lasts, but not if two of three instances are well.
     const bool is_one_of_three =
         setup_.running == kMachines && setup_.events - w_.events_left == 1 && w_.requester == 0 &&
-        std::none_of(w_.machines.begin(), w_.machines.end(),
-                     [](const Machine& m) { return m.pause == Pause::Process; });
+        std::ranges::none_of(w_.machines,
+                             [](const Machine& m) { return m.pause == Pause::Process; });
     if (has_owner && (!has_open_fault() || (is_guarded() ? is_one_of_three : is_only_stuck))) {
         require(served == kAllKeys, "invariant 3: a key is never served");
     }

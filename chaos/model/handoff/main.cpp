@@ -174,9 +174,8 @@ class Findings {
         for (std::size_t run = 0; run < runs && !has_failed(); ++run) {
             Path path;
             for (auto next = model.successors(first); !next.empty();) {
-                const auto others = std::partition_point(
-                    next.begin(), next.end(),
-                    [](const auto& one) { return one.action.act >= Act::Look; });
+                const auto others = std::ranges::partition_point(
+                    next, [](const auto& one) { return one.action.act >= Act::Look; });
                 const auto steps = static_cast<std::size_t>(others - next.begin());
                 const bool is_step = steps == next.size() || (steps > 0 && random.below(8) != 0);
                 const auto chosen =
@@ -295,7 +294,7 @@ Words words_of(const std::string& text) {
 }
 
 bool has_word(const Words& words, const char* word) {
-    return std::count(words.begin(), words.end(), word) != 0;
+    return std::ranges::count(words, word) != 0;
 }
 
 Words all_events() {
@@ -313,7 +312,7 @@ std::optional<Setup> setup_of(const Words& words) {
     const auto is_digit = [](const std::string& word, char most) {
         return word.size() == 1 && word[0] >= '1' && word[0] <= most;
     };
-    const auto* const name = std::find(kProgramNames.begin(), kProgramNames.end(), words.at(0));
+    const auto* const name = std::ranges::find(kProgramNames, words.at(0));
     if (name == kProgramNames.end() || words.size() < 3 || !is_digit(words[1], '3')) {
         return std::nullopt;
     }

@@ -34,19 +34,18 @@ Processes::Processes() : states_(1), wires_(1) {
         for (const std::string& name : replica_names(ring, ring_key_hash(key), kMachines)) {
             order += name.front();
         }
-        if (const auto* const at = std::find(orders.begin(), orders.end(), order);
-            at != orders.end()) {
+        if (const auto* const at = std::ranges::find(orders, order); at != orders.end()) {
             keys_.at(static_cast<std::size_t>(at - orders.begin())) = key;
         }
     }
-    if (std::count(keys_.begin(), keys_.end(), "") != 0) {
+    if (std::ranges::count(keys_, "") != 0) {
         throw std::logic_error("the ring lacks one of the preference lists");
     }
 }
 
 const ServiceTable& Processes::table_of(const std::array<Shown, kMachines>& view) {
     std::array<Shown, kMachines> shape{};
-    std::transform(view.begin(), view.end(), shape.begin(), place_on_ring);
+    std::ranges::transform(view, shape.begin(), place_on_ring);
     const auto [found, is_new] = tables_.try_emplace(shape);
     if (is_new) {
         Members members;
@@ -192,7 +191,7 @@ std::uint32_t Processes::intern(ProcessState state) {
 
 // Admission reads only the ring of a view.
 Admissions Processes::admit(Input input) {
-    std::transform(input.view.begin(), input.view.end(), input.view.begin(), place_on_ring);
+    std::ranges::transform(input.view, input.view.begin(), place_on_ring);
     return admissions_.result_of(input, [&] { return admissions_of(input); });
 }
 

@@ -110,7 +110,7 @@ struct HandoffInspector {
         h.age(rules.detector_.advanced_at_.value_or(now), rules.own_limit() + kLimitMargin / 2);
         h.age(rules.detector_.returned_at_.value_or(now), kRejoinTimeout);
         if (!rules.planner_.work_ranges_.empty() ||
-            std::any_of(s.moving.ranges.begin(), s.moving.ranges.end(), [&](const MovingRange& r) {
+            std::ranges::any_of(s.moving.ranges, [&](const MovingRange& r) {
                 return (r.is_outgoing && r.has) ||
                        (r.is_fetched && !r.must_refetch && has_replicas);
             })) {

@@ -33,7 +33,7 @@ World Model::canonical(World world) const {
         return world;
     }
     for (Machine& m : world.machines) {
-        std::transform(m.view.begin(), m.view.end(), m.view.begin(), place_on_ring);
+        std::ranges::transform(m.view, m.view.begin(), place_on_ring);
         if (m.state != 0 && m.pause == Pause::None && m.agent != Agent::Down &&
             processes[m.state].outputs.returns == m.returns) {
             m.state = processes[m.state].class_before_look;
@@ -115,8 +115,8 @@ std::vector<Action> Model::steps() const {
 // steps cover all delays. So these end only after they have been detected.
 std::vector<Action> Model::faults_and_repairs() {
     std::vector<Action> actions;
-    const auto processes_count = std::count_if(w_.machines.begin(), w_.machines.end(),
-                                               [](const Machine& m) { return m.state != 0; });
+    const auto processes_count =
+        std::ranges::count_if(w_.machines, [](const Machine& m) { return m.state != 0; });
     for (std::uint8_t i = 0; i < kMachines; ++i) {
         const Machine& m = w_.machines[i];
         const auto offer = [&](Act act, bool is_possible) {

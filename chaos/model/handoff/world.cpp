@@ -78,7 +78,7 @@ bool Model::is_overdue(std::size_t i) const {
 
 bool Model::has_open_fault() const {
     return w_.isolated != 0 || w_.unreached != 0 || w_.requester != 0 ||
-           std::any_of(w_.machines.begin(), w_.machines.end(), [](const Machine& m) {
+           std::ranges::any_of(w_.machines, [](const Machine& m) {
                return m.state != 0 && (m.pause != Pause::None || m.agent != Agent::Up);
            });
 }
@@ -319,7 +319,7 @@ void Model::advance(std::size_t i) {
         return one.kind == Notice::Kind::DiscardedAll;
     };
     require(!setup_.starts_apart || !setup_.do_seeds_refuse || had == 0 ||
-                std::none_of(p.outputs.notices.begin(), p.outputs.notices.end(), is_discard),
+                std::ranges::none_of(p.outputs.notices, is_discard),
             "invariant 4: one of two histories is discarded");
     require(w_.requester != i + 1 || !has_bit(p.work_keys, 0), "a callback gets a held key");
     for (std::size_t peer = 0; peer < kMachines; ++peer) {
@@ -428,9 +428,8 @@ void Model::wait() {
     };
     const Mask served = serve();
     const bool is_only_slow = w_.requester != 0 && !w_.has_had_fault && !setup_.has_odd_one;
-    const bool has_owner =
-        std::any_of(w_.machines.begin(), w_.machines.end(),
-                    [](const Machine& m) { return m.state != 0 && m.phase == Phase::Serving; });
+    const bool has_owner = std::ranges::any_of(
+        w_.machines, [](const Machine& m) { return m.state != 0 && m.phase == Phase::Serving; });
     const auto before = noticeable();
     for (std::uint8_t ticks = 1; ticks <= kHorizon; ++ticks) {
         const World earlier = w_;

@@ -33,8 +33,8 @@ void Gossip::change(Call call, Id& machine, Id argument, const Change& changing)
 
 bool Gossip::share_key(Id a, Id b) const {
     const std::vector<std::uint32_t>& keys = machines_[a].keyring.accepted;
-    return std::any_of(keys.begin(), keys.end(),
-                       [&](std::uint32_t id) { return machines_[b].keyring.accepts(id); });
+    return std::ranges::any_of(keys,
+                               [&](std::uint32_t id) { return machines_[b].keyring.accepts(id); });
 }
 
 bool Gossip::can_talk(const Cluster& cluster, std::size_t i, std::size_t j) const {
@@ -133,9 +133,9 @@ void Gossip::expire(Cluster& cluster) {
     for (Id& machine : cluster) {
         change(Call::Expire, machine, 0, [](Machine& m) {
             const auto is_gone = [](const Listing& each) { return each && !each->is_live(); };
-            if (m.power == Power::Running && std::any_of(m.list.begin(), m.list.end(), is_gone)) {
+            if (m.power == Power::Running && std::ranges::any_of(m.list, is_gone)) {
                 m.tick();  // The entry has been there for hours.
-                std::replace_if(m.list.begin(), m.list.end(), is_gone, std::nullopt);
+                std::ranges::replace_if(m.list, is_gone, std::nullopt);
             }
         });
     }

@@ -16,8 +16,7 @@ class Judge {
         check_retirement(world_.cluster, "now");
         check_recipients();
         check_return();
-        if (std::any_of(world_.cluster.begin(), world_.cluster.end(),
-                        [this](Id id) { return !gossip_.runs(id); })) {
+        if (std::ranges::any_of(world_.cluster, [this](Id id) { return !gossip_.runs(id); })) {
             check_absence();
         }
         return violation_;
@@ -108,8 +107,7 @@ class Judge {
 
     void run_for_weeks(Cluster& cluster) {
         const auto rotates = [this](Id id) { return gossip_.runs(id) && gossip_[id].keyring.next; };
-        for (int week = 0; week < 3 && std::any_of(cluster.begin(), cluster.end(), rotates);
-             ++week) {
+        for (int week = 0; week < 3 && std::ranges::any_of(cluster, rotates); ++week) {
             gossip_.pass_week(cluster);
             run(cluster);
         }
@@ -146,9 +144,8 @@ class Judge {
         check_ended(cluster, "weeks later");
 
         // The operator forgets them on one member that still waits.
-        const auto* const waiting = std::find_if(forgotten.begin(), forgotten.end(), [&](Id id) {
-            return gossip_.runs(id) && gossip_[id].keyring.next;
-        });
+        const auto* const waiting = std::ranges::find_if(
+            forgotten, [&](Id id) { return gossip_.runs(id) && gossip_[id].keyring.next; });
         if (waiting == forgotten.end() || !must_end_at_once(forgotten) ||
             world_.without_past != 0) {
             return;

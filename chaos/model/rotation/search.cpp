@@ -163,8 +163,7 @@ class Rotation {
             gossip_.pass_leak_timeout(w.cluster, i);
             gossip_.tick(w.cluster, i);
         };
-        if (std::all_of(world.cluster.begin(), world.cluster.end(),
-                        [this](Id id) { return gossip_.runs(id); })) {
+        if (std::ranges::all_of(world.cluster, [this](Id id) { return gossip_.runs(id); })) {
             fault(world, kHours, {"10 s pass on %1", i}, pass);
         } else {
             step(world, {"10 s pass on %1", i}, pass);
@@ -260,7 +259,7 @@ class Rotation {
                 const Machine& host = gossip_[w.cluster[i]];
                 std::vector<std::uint32_t> keys = host.keyring.keys_for_invitation();
                 machine.keyring.in_use = keys.front();
-                std::sort(keys.begin(), keys.end());
+                std::ranges::sort(keys);
                 machine.keyring.accepted = keys;
                 w.cluster[j] = gossip_.add(std::move(machine));
                 w.without_past |= bit(j);
@@ -270,8 +269,7 @@ class Rotation {
                            id != kFirstKey;
                 };
                 if ((w.excluded & bit(i)) != 0 ||
-                    std::any_of(old.keyring.accepted.begin(), old.keyring.accepted.end(),
-                                is_news)) {
+                    std::ranges::any_of(old.keyring.accepted, is_news)) {
                     w.excluded |= bit(j);
                 }
             });
@@ -310,8 +308,8 @@ class Rotation {
                     w.excluded |= bit(i);
                 }
             }
-            if (std::any_of(later.begin(), later.end(),
-                            [&](Id id) { return gossip_[id].keyring.next.has_value(); })) {
+            if (std::ranges::any_of(later,
+                                    [&](Id id) { return gossip_[id].keyring.next.has_value(); })) {
                 gossip_.pass_week(later);
                 w.cluster = later;
             }

@@ -31,9 +31,9 @@ bool is_running_unit(const World& world, const Machine& machine) {
 }
 
 bool may_be_lost(const World& world, const Machine& machine) {
-    return machine.supervisor &&
-           std::none_of(world.machines.begin(), world.machines.end(),
-                        [](const auto& one) { return one.starts_at == kNever; });
+    return machine.supervisor && std::ranges::none_of(world.machines, [](const auto& one) {
+               return one.starts_at == kNever;
+           });
 }
 
 bool is_beside_holder(const World& world, const Machine& machine) {

@@ -26,10 +26,9 @@ Bounds bounds_of(const Scenario& scenario) {
 }  // namespace
 
 const Machine* World::primary() const {
-    const auto* const found =
-        std::find_if(machines.begin(), machines.end(), [this](const auto& one) {
-            return one.run && one.run->is_promoted && has_address(one) && !has(one, Trouble::Hangs);
-        });
+    const auto* const found = std::ranges::find_if(machines, [this](const auto& one) {
+        return one.run && one.run->is_promoted && has_address(one) && !has(one, Trouble::Hangs);
+    });
     return found == machines.end() ? nullptr : found;
 }
 
@@ -39,7 +38,7 @@ bool World::replicates(const Machine& machine) const {
 }
 
 Instant World::untroubled_at(const Machine& machine) const {
-    return *std::max_element(machine.troubled_until.begin(), machine.troubled_until.end());
+    return *std::ranges::max_element(machine.troubled_until);
 }
 
 bool World::is_untroubled_replica(const Machine& machine) const {
@@ -155,7 +154,7 @@ void World::check() {
 bool World::is_settled() const {
     const Machine* const holder = primary();
     return holder != nullptr && now >= calm_at && holder->supervisor->is_active() &&
-           std::all_of(machines.begin(), machines.end(), [&](const Machine& machine) {
+           std::ranges::all_of(machines, [&](const Machine& machine) {
                // Only a failing standby check makes the supervisor try more demotions.
                const bool has_given_up =
                    scenario->lacks_check && machine.failed_demotions >= kDemotionsMax;

@@ -120,7 +120,7 @@ class Model {
 int run(std::vector<std::string_view> words) {
     Budget budget;
     budget.is_quick = std::erase(words, "--quick") > 0;
-    if (const auto option = std::find(words.begin(), words.end(), "--faults");
+    if (const auto option = std::ranges::find(words, "--faults");
         words.end() - option >= 2 && (option[1] == "1" || option[1] == "2")) {
         budget = {option[1] == "1" ? 1 : 2, 0};
         words.erase(option, option + 2);

@@ -399,10 +399,9 @@ void World::end_hook(Machine& machine, const Hook& hook) {
     } else if (hook.program == kOnActive && has_passed) {
         machine.run->has_served = true;
     } else if (hook.program == kPrepareMove && machine.run) {
-        auto* const successor =
-            std::find_if(machines.begin(), machines.end(), [&hook](const auto& other) {
-                return hook.variable == "MEMBERD_SUCCESSOR=" + other.name;
-            });
+        auto* const successor = std::ranges::find_if(machines, [&hook](const auto& other) {
+            return hook.variable == "MEMBERD_SUCCESSOR=" + other.name;
+        });
         has_passed = has_passed && successor != machines.end() && replicates(*successor);
         machine.run->is_paused = has_passed;
         if (has_passed) {
@@ -496,8 +495,9 @@ void World::follow_run(Machine& machine) {
         machine.reports.push_back({Kind::Started});
     }
     // --on-active promotes whichever run answers while it is at work.
-    if (run.answers && std::any_of(machine.hooks.begin(), machine.hooks.end(),
-                                   [](const Hook& hook) { return hook.program == kOnActive; })) {
+    if (run.answers && std::ranges::any_of(machine.hooks, [](const Hook& hook) {
+            return hook.program == kOnActive;
+        })) {
         run.is_promoted = true;
         run.is_demoted = false;
     }

@@ -212,16 +212,14 @@ class CasTest {
             if (!replies) {
                 return replies.error();
             }
-            const auto winners = static_cast<int>(
-                std::count_if(replies->begin(), replies->end(),
-                              [](const ObjectReply& reply) { return reply.is_done(); }));
+            const auto winners = static_cast<int>(std::ranges::count_if(
+                *replies, [](const ObjectReply& reply) { return reply.is_done(); }));
             if (winners > 1) {
                 return refused("it let " + std::to_string(winners) +
                                " writers in at the same moment");
             }
-            const bool is_busy =
-                std::any_of(replies->begin(), replies->end(),
-                            [](const ObjectReply& reply) { return reply.may_ask_again; });
+            const bool is_busy = std::ranges::any_of(
+                *replies, [](const ObjectReply& reply) { return reply.may_ask_again; });
             if (winners == 1 || !is_busy) {
                 return winners;
             }

@@ -115,8 +115,7 @@ failover::StoreAddress ClusterFacts::store() const {
     result.ask = ask;
     if (own.id == found.id && !own.id.empty()) {
         const std::string& here = own.hosts.front().endpoint;
-        if (std::find(result.endpoints.begin(), result.endpoints.end(), here) ==
-            result.endpoints.end()) {
+        if (std::ranges::find(result.endpoints, here) == result.endpoints.end()) {
             result.endpoints.push_back(here);
         }
     }
@@ -143,7 +142,7 @@ std::string ClusterFacts::state_of(const std::string& etcd_name) const {
 }
 
 bool ClusterFacts::is_unreached(const std::string& etcd_name) const {
-    return std::any_of(members.begin(), members.end(), [&](const MemberInfo& each) {
+    return std::ranges::any_of(members, [&](const MemberInfo& each) {
         return name_in_etcd(each.name) == etcd_name && each.has_broken_link;
     });
 }

@@ -88,9 +88,8 @@ std::string own_host_name() {
     std::array<char, 256> name{};
     gethostname(name.data(), name.size() - 1);
     const std::string result = name.data();
-    const bool is_plain = std::all_of(result.begin(), result.end(), [](unsigned char c) {
-        return std::isalnum(c) != 0 || c == '-' || c == '.';
-    });
+    const bool is_plain = std::ranges::all_of(
+        result, [](unsigned char c) { return std::isalnum(c) != 0 || c == '-' || c == '.'; });
     return is_plain ? result : "";
 }
 

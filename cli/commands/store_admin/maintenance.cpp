@@ -128,8 +128,8 @@ Status stop_if_clone(const ClusterFacts& facts) {
 
 bool may_defragment(std::vector<std::string> ids, const std::string& own, std::int64_t unix_s) {
     constexpr std::int64_t kPauseMax = 60;  // A pause begins in the first half of a slot.
-    std::sort(ids.begin(), ids.end());
-    const auto position = std::find(ids.begin(), ids.end(), own);
+    std::ranges::sort(ids);
+    const auto position = std::ranges::find(ids, own);
     const std::int64_t half = unix_s / kPauseMax % (2 * static_cast<std::int64_t>(ids.size()) + 1);
     return position != ids.end() && half == 2 * (position - ids.begin());
 }

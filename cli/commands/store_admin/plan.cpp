@@ -5,9 +5,8 @@
 namespace memberd::store {
 
 std::size_t voter_count(const std::vector<EtcdMember>& etcd_members) {
-    return static_cast<std::size_t>(
-        std::count_if(etcd_members.begin(), etcd_members.end(),
-                      [](const EtcdMember& member) { return !member.is_learner; }));
+    return static_cast<std::size_t>(std::ranges::count_if(
+        etcd_members, [](const EtcdMember& member) { return !member.is_learner; }));
 }
 
 std::size_t quorum(const std::vector<EtcdMember>& etcd_members) {
@@ -16,8 +15,7 @@ std::size_t quorum(const std::vector<EtcdMember>& etcd_members) {
 
 Step next_step(const SetupState& now) {
     const auto find = [&now](const auto& is_wanted) {
-        const auto found =
-            std::find_if(now.etcd_members.begin(), now.etcd_members.end(), is_wanted);
+        const auto found = std::ranges::find_if(now.etcd_members, is_wanted);
         return found == now.etcd_members.end() ? nullptr : &*found;
     };
     const auto is_lost = [&now](const EtcdMember& member) { return now.lost.contains(member.id); };

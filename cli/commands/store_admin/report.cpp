@@ -74,7 +74,7 @@ struct Missing {
     [[nodiscard]] std::string text() const {
         std::vector<std::string> all = off;
         all.insert(all.end(), broken.begin(), broken.end());
-        std::sort(all.begin(), all.end());
+        std::ranges::sort(all);
         return enumeration(all);
     }
 };
@@ -209,8 +209,8 @@ Report inspect_store(const ClusterFacts& facts, const WriteFaults& writes) {
             }
         }
     }
-    std::sort(result.etcd_members.begin(), result.etcd_members.end(),
-              [](const EtcdMember& a, const EtcdMember& b) { return a.name < b.name; });
+    std::ranges::sort(result.etcd_members,
+                      [](const EtcdMember& a, const EtcdMember& b) { return a.name < b.name; });
     for (const EtcdMember& member : result.etcd_members) {
         if (const auto health = ask_health(member.client_endpoint(), facts)) {
             result.health[member.id] = *health;

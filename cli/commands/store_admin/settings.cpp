@@ -32,8 +32,7 @@ std::string StoreMachine::peer_url() const {
 }
 
 std::string name_in_etcd(std::string member) {
-    std::replace_if(
-        member.begin(), member.end(), [](char c) { return c == ',' || c == '=' || c == ' '; }, '_');
+    std::ranges::replace_if(member, [](char c) { return c == ',' || c == '=' || c == ' '; }, '_');
     return member;
 }
 

@@ -47,8 +47,8 @@ Invitations::Invitations(AgentCore& core, OwnMetadata& metadata, Admit admit)
       accepted_keys_(metadata.attributes().accepted_keys) {}
 
 Invitations::Invitation* Invitations::find(std::uint32_t id) {
-    const auto found = std::find_if(invitations_.begin(), invitations_.end(),
-                                    [id](const Invitation& each) { return each.id == id; });
+    const auto found =
+        std::ranges::find_if(invitations_, [id](const Invitation& each) { return each.id == id; });
     return found == invitations_.end() ? nullptr : &*found;
 }
 
@@ -189,8 +189,8 @@ void Invitations::tick() {
 }
 
 bool Invitations::forget_oldest() {
-    const auto oldest = std::min_element(
-        invitations_.begin(), invitations_.end(), [](const Invitation& a, const Invitation& b) {
+    const auto oldest =
+        std::ranges::min_element(invitations_, [](const Invitation& a, const Invitation& b) {
             return std::pair(a.end.empty(), a.over_at) < std::pair(b.end.empty(), b.over_at);
         });
     if (oldest == invitations_.end() || oldest->end.empty()) {

@@ -43,7 +43,7 @@ std::string listed_name(const SharedView& view, const std::string& wanted) {
     };
     if (view.find(wanted) == nullptr && wanted.contains('_')) {
         for (const auto& [name, member] : view.members()) {
-            if (std::equal(name.begin(), name.end(), wanted.begin(), wanted.end(), is_same)) {
+            if (std::ranges::equal(name, wanted, is_same)) {
                 return name;
             }
         }

@@ -33,7 +33,7 @@ bool is_ours(std::string_view key) {
 
 bool is_map_of_texts(const Document& map) {
     return map.is_object() &&
-           std::all_of(map.begin(), map.end(), [](const auto& one) { return one.is_string(); });
+           std::ranges::all_of(map, [](const auto& one) { return one.is_string(); });
 }
 
 // True for what a registration writes into kMoreTag. Any program can set that tag, and other keys
@@ -41,9 +41,8 @@ bool is_map_of_texts(const Document& map) {
 bool is_registered_setting(std::string_view key, const Document& value) {
     constexpr std::array<std::string_view, 7> kKeys{
         "Address", "Connect", "EnableTagOverride", "ID", "Locality", "TaggedAddresses", "Weights"};
-    return key == "Checks"
-               ? value.is_array() && std::all_of(value.begin(), value.end(), is_map_of_texts)
-               : std::find(kKeys.begin(), kKeys.end(), key) != kKeys.end();
+    return key == "Checks" ? value.is_array() && std::ranges::all_of(value, is_map_of_texts)
+                           : std::ranges::find(kKeys, key) != kKeys.end();
 }
 
 Error too_large(std::string what) {
@@ -90,8 +89,8 @@ Status have_room_for(const std::map<std::string, std::string>& tags) {
 }  // namespace
 
 std::string_view tag_value(const ServiceInstance& instance, std::string_view key) {
-    const auto found = std::find_if(instance.tags.begin(), instance.tags.end(),
-                                    [key](const auto& tag) { return tag.first == key; });
+    const auto found =
+        std::ranges::find_if(instance.tags, [key](const auto& tag) { return tag.first == key; });
     return found == instance.tags.end() ? std::string_view() : found->second;
 }
 

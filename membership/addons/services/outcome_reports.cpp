@@ -41,7 +41,7 @@ void OutcomeReports::serve(const Requester& requester, const local::Request& req
     if (!core_.replies.accept(requester, arguments)) {
         return;
     }
-    if (!std::all_of(list.begin(), list.end(), is_entry)) {
+    if (!std::ranges::all_of(list, is_entry)) {
         core_.replies.refuse(requester, "bad_request",
                              "\"answers\" must have entries [name, good, bad] with numbers up to "
                              "100000");

@@ -24,8 +24,7 @@ constexpr std::size_t kConnectFindingsMax = 3;
 constexpr std::ptrdiff_t kConnectReportersMax = 8;
 
 bool has_enough_reporters(const SharedMembers& members) {
-    return kConnectReportersMax <=
-           std::count_if(members.begin(), members.end(), [](const auto& entry) {
+    return kConnectReportersMax <= std::ranges::count_if(members, [](const auto& entry) {
                return entry.second.is_on_ring() &&
                       std::ranges::any_of(findings_in_tags(entry.second.tags),
                                           [](const MemberFinding& found) {

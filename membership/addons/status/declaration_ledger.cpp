@@ -147,8 +147,7 @@ void DeclarationLedger::account_for(const SharedMembers& members,
         }
     }
     std::erase_if(unlisted_, [&](const Endpoint& address) {
-        const bool stays =
-            std::find(saved_peers.begin(), saved_peers.end(), address) != saved_peers.end();
+        const bool stays = std::ranges::find(saved_peers, address) != saved_peers.end();
         set_accounted(address, stays);
         return !stays;
     });

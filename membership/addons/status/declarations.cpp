@@ -25,7 +25,7 @@ std::vector<std::string> declared_names(const Document& document, const char* ke
         names.push_back(wire::plain_text(name, kServiceBytesMax));
     }
     std::erase(names, "");
-    std::sort(names.begin(), names.end());
+    std::ranges::sort(names);
     return names;
 }
 
@@ -101,8 +101,8 @@ void add_pieces(std::string_view prefix, const Document& document, TagList& tags
 }
 
 bool has_tag_prefix(const MemberTags& tags, std::string_view prefix) {
-    const auto first = std::find_if(tags.begin(), tags.end(),
-                                    [prefix](const auto& tag) { return tag.first >= prefix; });
+    const auto first =
+        std::ranges::find_if(tags, [prefix](const auto& tag) { return tag.first >= prefix; });
     return first != tags.end() && first->first.starts_with(prefix);
 }
 

@@ -115,9 +115,8 @@ const FindingWords& words_of_finding(const MemberFinding& found) {
     if (reason_code(ReasonField::Finding, found.detail) == ReasonCode::NoRuntimeDir) {
         return kNoRuntimeDir;
     }
-    const auto* const known =
-        std::find_if(kFindingWords.begin(), kFindingWords.end(),
-                     [&found](const auto& words) { return words.kind == found.kind; });
+    const auto* const known = std::ranges::find_if(
+        kFindingWords, [&found](const auto& words) { return words.kind == found.kind; });
     return known == kFindingWords.end() ? kUnknownFinding : *known;
 }
 

@@ -58,7 +58,7 @@ bool may_forget_members(const SharedView& view, WallTime now) {
     };
     return alive > counted + terminated ||
            (alive > members.count(MemberState::Suspect) + lost_members(view, now).size() &&
-            std::any_of(members.begin(), members.end(), is_permanent));
+            std::ranges::any_of(members, is_permanent));
 }
 
 std::vector<std::string> EphemeralTimers::due(const Moment& now, const SharedView& view) {

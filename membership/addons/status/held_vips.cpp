@@ -24,10 +24,10 @@ bool may_outlive_agent(const MemberInfo& holder,
                        const SharedMembers& members) {
     const auto runs_it = [&service](const auto& entry) {
         const std::vector<std::string> active = status_tags_in(entry.second.tags).held_leases;
-        return entry.second.is_on_ring() && std::count(active.begin(), active.end(), service) > 0;
+        return entry.second.is_on_ring() && std::ranges::count(active, service) > 0;
     };
     return (holder.state == MemberState::Left || holder.cause == kCauseProcessEnded) &&
-           std::none_of(members.begin(), members.end(), runs_it);
+           std::ranges::none_of(members, runs_it);
 }
 
 }  // namespace

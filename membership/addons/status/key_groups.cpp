@@ -29,14 +29,14 @@ std::vector<KeyMismatch> KeyGroups::mismatches() const {
                 names.insert(names.end(), members.begin(), members.end());
             }
         }
-        std::sort(names.begin(), names.end());
+        std::ranges::sort(names);
         return names;
     };
     std::vector<KeyMismatch> found;
     for (const std::uint32_t key : used) {
         // The protocol lets a member omit the keys that it accepts. Assume that it refuses none.
         std::vector<std::string> refusers = members_of([key](std::uint32_t, const auto& accepted) {
-            return !accepted.empty() && std::count(accepted.begin(), accepted.end(), key) == 0;
+            return !accepted.empty() && std::ranges::count(accepted, key) == 0;
         });
         if (!refusers.empty()) {
             found.push_back(

@@ -71,8 +71,8 @@ Document Relays::choose(Instant now,
 Duration Relays::wait_for(const std::string& key, const std::vector<std::uint64_t>& live) const {
     const std::uint64_t salt = ring_key_hash(key);
     const std::uint64_t own = ring_key_hash(self_) ^ salt;
-    const auto rank = static_cast<std::size_t>(std::count_if(
-        live.begin(), live.end(), [&](std::uint64_t hash) { return (hash ^ salt) < own; }));
+    const auto rank = static_cast<std::size_t>(
+        std::ranges::count_if(live, [&](std::uint64_t hash) { return (hash ^ salt) < own; }));
     // Agents take turns by rank to relay an item about an absent member, so that usually only one
     // does. Turns are 2 s apart: 1 s for the earlier agent's next tick, and 1 s for gossip.
     return std::chrono::seconds(2 * static_cast<int>(std::bit_width(rank)));

@@ -32,9 +32,8 @@ std::vector<std::string> causes_of_unhealthy(const std::vector<ServiceStatus::Tr
     }
     std::vector<std::pair<std::string, std::vector<std::string>>> ranked(members.begin(),
                                                                          members.end());
-    std::stable_sort(ranked.begin(), ranked.end(), [](const auto& a, const auto& b) {
-        return a.second.size() > b.second.size();
-    });
+    std::ranges::stable_sort(
+        ranked, [](const auto& a, const auto& b) { return a.second.size() > b.second.size(); });
     std::vector<std::string> causes;
     for (const auto& [reason, names] : ranked) {
         causes.push_back(cause_text(reason, 1, names));

@@ -52,10 +52,9 @@ std::string full_disks_text(const MemberInfo& member) {
 void count_ready_beside(const MemberInfo& member,
                         const ServiceInstance& unhealthy,
                         ServiceStatus& service_status) {
-    const auto count =
-        std::count_if(member.services.begin(), member.services.end(), [&](const auto& each) {
-            return each.service == unhealthy.service && each.state == ServiceState::Ready;
-        });
+    const auto count = std::ranges::count_if(member.services, [&](const auto& each) {
+        return each.service == unhealthy.service && each.state == ServiceState::Ready;
+    });
     if (count > 0) {
         service_status.ready_counts[member.name] = static_cast<std::size_t>(count);
     }
@@ -113,8 +112,7 @@ void leave_out_failing(ServiceStatus& service_status) {
         }
     }
     std::erase_if(service_status.waits, [&service_status](const std::string& name) {
-        return std::find(service_status.runs.begin(), service_status.runs.end(), name) !=
-               service_status.runs.end();
+        return std::ranges::find(service_status.runs, name) != service_status.runs.end();
     });
 }
 
@@ -126,9 +124,8 @@ std::string cause_of_failures(const std::vector<ServiceStatus::Failure>& failure
         // A health check that has never passed is one lasting failure, so it adds no "N times".
         count += failure.code == ReasonCode::CheckOutage ? 0 : failure.count;
     }
-    const auto last =
-        std::max_element(failures.begin(), failures.end(),
-                         [](const auto& a, const auto& b) { return a.last_at < b.last_at; });
+    const auto last = std::ranges::max_element(
+        failures, [](const auto& a, const auto& b) { return a.last_at < b.last_at; });
     return cause_text(last->reason, count, names);
 }
 
@@ -144,7 +141,7 @@ std::string waiting_text(const Names& waits) {
 }
 
 bool offers_instance_of(const MemberInfo& member, const std::string& service) {
-    return std::any_of(member.services.begin(), member.services.end(), [&](const auto& instance) {
+    return std::ranges::any_of(member.services, [&](const auto& instance) {
         return instance.service == service && instance.state != ServiceState::Ended;
     });
 }
@@ -155,7 +152,7 @@ void add_findings_of(const MemberInfo& member, ServiceStatuses& statuses) {
             add(member.name, statuses[found.subject].missing);
         } else if (found.kind == finding::kHolder) {
             Names& names = statuses[found.subject].unreachable_holders;
-            if (std::find(names.begin(), names.end(), found.detail) == names.end()) {
+            if (std::ranges::find(names, found.detail) == names.end()) {
                 names.push_back(found.detail);
             }
         }
@@ -310,8 +307,7 @@ std::optional<Fault> find_declared_outage(const std::string& service,
     }
     const Names& absent = service_status.absent;
     Names present;
-    std::set_difference(service_status.declared.begin(), service_status.declared.end(),
-                        absent.begin(), absent.end(), std::back_inserter(present));
+    std::ranges::set_difference(service_status.declared, absent, std::back_inserter(present));
     Names causes;
     if (!present.empty()) {
         causes.push_back("it doesn't run on " + few_of(present, kNamesInFault));
@@ -466,8 +462,9 @@ ServiceStatuses service_statuses(const StatusSources& sources, ServiceStatuses s
         for (const std::string& service : facts.held_leases) {
             ServiceStatus& service_status = statuses[service];
             service_status.has_lease = true;
-            if (std::none_of(member.services.begin(), member.services.end(),
-                             [&](const auto& instance) { return instance.service == service; })) {
+            if (std::ranges::none_of(member.services, [&](const auto& instance) {
+                    return instance.service == service;
+                })) {
                 service_status.starts.push_back(name);  // The holder lists no instance yet.
             }
         }
@@ -529,9 +526,9 @@ std::vector<Fault> find_degradation(const std::string& service,
     for (const ServiceStatus::Failure& failure : service_status.failures) {
         // Don't warn of a program that exited once without reporting why, which may be a deliberate
         // stop, nor of one that failed under a lease, because another machine has taken over.
-        const bool is_known =
-            std::any_of(service_status.unhealthy.begin(), service_status.unhealthy.end(),
-                        [&](const auto& trouble) { return trouble.member == failure.member; });
+        const bool is_known = std::ranges::any_of(
+            service_status.unhealthy,
+            [&](const auto& trouble) { return trouble.member == failure.member; });
         if (!is_known && (failure.kind == FailedProgram::Kind::Own ||
                           (failure.kind == FailedProgram::Kind::Gone && failure.count > 1))) {
             faults.push_back(

@@ -42,12 +42,12 @@ std::string maintenance_of(const MemberInfo& member) {
 }
 
 bool is_one_of(std::string_view word, std::initializer_list<std::string_view> words) {
-    return std::find(words.begin(), words.end(), word) != words.end();
+    return std::ranges::find(words, word) != words.end();
 }
 
 bool have_all_cause(const std::vector<const MemberInfo*>& members, std::string_view cause) {
-    return std::all_of(members.begin(), members.end(),
-                       [cause](const auto* member) { return member->cause == cause; });
+    return std::ranges::all_of(members,
+                               [cause](const auto* member) { return member->cause == cause; });
 }
 
 // A seed with other encryption keys closes the handshake, and so does a proxy whose agent is down.
@@ -111,7 +111,7 @@ void find_unknown_status(const StatusSources& sources, Faults& faults) {
     };
     const Document* const quorum = value_of(sources.info, "majority");
     if ((quorum == nullptr || quorum->is_null()) &&
-        std::any_of(others.begin(), others.end(), is_dead_and_ephemeral)) {
+        std::ranges::any_of(others, is_dead_and_ephemeral)) {
         fault.text += " An ephemeral member counts until it has been dead for its set time.";
     }
     fault.members = {self};
@@ -126,9 +126,8 @@ std::string cause_of_death(const std::string& cause) {
         {kCauseNoAnswer, ": it doesn't answer"},
         {kCauseOtherKey, ": its encryption key isn't accepted"},
     }};
-    const auto* const found =
-        std::find_if(kSentences.begin(), kSentences.end(),
-                     [&cause](const auto& sentence) { return sentence.first == cause; });
+    const auto* const found = std::ranges::find_if(
+        kSentences, [&cause](const auto& sentence) { return sentence.first == cause; });
     return found != kSentences.end() ? std::string(found->second)
            : cause.empty()           ? ""
                                      : ": " + cause;
@@ -156,8 +155,8 @@ void find_deaths(const StatusSources& sources, const ServiceStatuses& services, 
             dead.push_back(&member);
         }
     }
-    std::stable_sort(dead.begin(), dead.end(),
-                     [](const auto* a, const auto* b) { return a->since > b->since; });
+    std::ranges::stable_sort(dead,
+                             [](const auto* a, const auto* b) { return a->since > b->since; });
     if (dead.size() <= kDeathsMax) {
         for (const MemberInfo* const member : dead) {
             faults.push_back(
@@ -361,8 +360,8 @@ void sort_worst_first(const StatusSources& sources,
             service != services.end() ? missing_share(service->second)
                                       : static_cast<double>(fault.members.size()) / all);
     };
-    std::stable_sort(faults.begin(), faults.end(),
-                     [&](const Fault& a, const Fault& b) { return badness(a) > badness(b); });
+    std::ranges::stable_sort(
+        faults, [&](const Fault& a, const Fault& b) { return badness(a) > badness(b); });
 }
 
 // The faults that this agent sees, the worst first.
@@ -418,8 +417,8 @@ std::vector<ListedService> listed_services(const ClusterStatus& status, std::siz
                           is_cut ? missing_share(entry->second) : 0.0,
                           is_cut && level != FaultLevel::None);
     };
-    std::stable_sort(listed.begin(), listed.end(),
-                     [&](const auto* a, const auto* b) { return badness(a) > badness(b); });
+    std::ranges::stable_sort(listed,
+                             [&](const auto* a, const auto* b) { return badness(a) > badness(b); });
     std::vector<ListedService> services;
     for (const auto* const entry : listed) {
         services.push_back(services.size() < detail

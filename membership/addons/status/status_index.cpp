@@ -10,8 +10,8 @@ namespace memberd {
 namespace {
 
 bool has_store_instance(const std::vector<ServiceInstance>& instances) {
-    return std::any_of(instances.begin(), instances.end(),
-                       [](const ServiceInstance& each) { return each.service == kStoreService; });
+    return std::ranges::any_of(
+        instances, [](const ServiceInstance& each) { return each.service == kStoreService; });
 }
 
 }  // namespace

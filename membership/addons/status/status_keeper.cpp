@@ -413,8 +413,7 @@ void StatusKeeper::find_missing(const LocalFacts& facts,
     }
     for (const std::string& service : own->failover) {
         if (!facts.supervised.contains(service) && spare[service] == 0) {
-            const bool has_driver =
-                std::count(facts.with_driver.begin(), facts.with_driver.end(), service) > 0;
+            const bool has_driver = std::ranges::count(facts.with_driver, service) > 0;
             note(finding::kNoCandidate, service, has_driver ? kReplicaGapMax : kTransitionMax);
         }
     }
@@ -457,7 +456,7 @@ void StatusKeeper::find_holders(const LocalFacts& facts,
 }
 
 bool StatusKeeper::has_lost_holder(const SharedView& view) const {
-    return std::any_of(holders_on_ring_.begin(), holders_on_ring_.end(), [&view](const auto& name) {
+    return std::ranges::any_of(holders_on_ring_, [&view](const auto& name) {
         const MemberInfo* const member = view.find(name);
         return member == nullptr || !member->is_on_ring();
     });

@@ -47,7 +47,7 @@ std::string text_of(const FailureTag& failure) {
 }
 
 std::optional<FailureTag> failure_in(std::string_view text) {
-    const auto* const kind = std::find(kKinds.begin(), kKinds.end(), take_until(text, ' '));
+    const auto* const kind = std::ranges::find(kKinds, take_until(text, ' '));
     const std::string count = take_until(text, ' ');
     FailureTag result;
     result.last_at = take_until(text, ' ');

@@ -153,8 +153,7 @@ Fault slow_store_fault(const StoreUsers& users) {
 
 std::size_t StoreStatus::count(MemberHealth state) const {
     return static_cast<std::size_t>(
-        std::count_if(machines.begin(), machines.end(),
-                      [state](const auto& one) { return one.second == state; }));
+        std::ranges::count_if(machines, [state](const auto& one) { return one.second == state; }));
 }
 
 StoreStatus store_status(const SharedMembers& members,
@@ -174,8 +173,8 @@ StoreStatus store_status(const SharedMembers& members,
         const auto offered = lost.find(name);
         const bool is_lost = !member.is_on_ring() && offered != lost.end();
         for (const ServiceInstance& instance : is_lost ? offered->second : member.services) {
-            const auto id = std::find_if(instance.tags.begin(), instance.tags.end(),
-                                         [](const auto& tag) { return tag.first == "id"; });
+            const auto id = std::ranges::find_if(instance.tags,
+                                                 [](const auto& tag) { return tag.first == "id"; });
             if (instance.service == kStoreService && id != instance.tags.end()) {
                 stores[id->second].machines[name] = health_of(member, instance);
             }

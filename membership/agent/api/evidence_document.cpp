@@ -211,10 +211,10 @@ std::string evidence_text(const SourcedEvidence& evidence, std::string_view agen
 }
 
 Document to_document(WhyAnswer answer, Instant now, WallTime wall) {
-    std::stable_sort(answer.evidence.begin(), answer.evidence.end(),
-                     [](const SourcedEvidence& a, const SourcedEvidence& b) {
-                         return std::tie(a.entry.at, a.source) < std::tie(b.entry.at, b.source);
-                     });
+    std::ranges::stable_sort(
+        answer.evidence, [](const SourcedEvidence& a, const SourcedEvidence& b) {
+            return std::tie(a.entry.at, a.source) < std::tie(b.entry.at, b.source);
+        });
     answer.evidence = without_lone_cut_offs(answer.evidence, answer.agent);
     const Cause cause = latest_cause(answer);
     const bool has_left = answer.state == MemberState::Left;  // A leave supersedes all evidence.

@@ -62,7 +62,7 @@ Document with_fields(Document base, const Document& changed) {
 
 // The instance's index among `known`, or else its fields that differ from the defaults.
 Document packed_instance(const Document& member, const Document& known, const Document& instance) {
-    const auto found = std::find(known.begin(), known.end(), instance);
+    const auto found = std::ranges::find(known, instance);
     return found == known.end() ? changed_fields(usual_instance(member, instance), instance)
                                 : Document(found - known.begin());
 }
@@ -167,9 +167,8 @@ std::optional<Document> ChurnLines::unpack(const Document& line) {
     }
     std::optional<Document> event;
     if (line.contains("as")) {
-        const auto previous = std::find_if(recent_.begin(), recent_.end(), [&](const Recent& one) {
-            return one.event["seq"] == line["as"];
-        });
+        const auto previous = std::ranges::find_if(
+            recent_, [&](const Recent& one) { return one.event["seq"] == line["as"]; });
         event = previous == recent_.end() ? std::nullopt : unpacked_event(previous->event, line);
     } else if (line.contains("member")) {
         event = unpacked_event(usual_event(at(line, "time")), line);
@@ -183,8 +182,7 @@ std::optional<Document> ChurnLines::unpack(const Document& line) {
 }
 
 std::deque<ChurnLines::Recent>::iterator ChurnLines::find(const std::string& name) {
-    return std::find_if(recent_.begin(), recent_.end(),
-                        [&name](const Recent& one) { return one.name == name; });
+    return std::ranges::find_if(recent_, [&name](const Recent& one) { return one.name == name; });
 }
 
 void ChurnLines::remember(Document event) {

@@ -82,7 +82,7 @@ std::vector<PackedEvent> PastEvents::find(WallTime since, std::size_t last) cons
             found.push_back(event->packed);
         }
     }
-    std::reverse(found.begin(), found.end());
+    std::ranges::reverse(found);
     return found;
 }
 

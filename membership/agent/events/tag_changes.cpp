@@ -22,9 +22,9 @@ struct AnnouncedInstances {
         if (earlier != nullptr || member == nullptr) {
             return earlier;
         }
-        const auto found =
-            std::find_if(member->services.begin(), member->services.end(),
-                         [&](const ServiceInstance& one) { return one.is_same_place(instance); });
+        const auto found = std::ranges::find_if(member->services, [&](const ServiceInstance& one) {
+            return one.is_same_place(instance);
+        });
         return found == member->services.end() ? nullptr : &*found;
     }
 };

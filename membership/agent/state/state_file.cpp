@@ -161,7 +161,7 @@ std::optional<KnownCordon> decode_cordon(std::string_view line) {
                           read_number(take_until(' ', line), cordon.ends) &&
                           read_saved_flag(take_until(' ', line), cordon.is_over) &&
                           read_saved_flag(take_until(' ', line), known.is_announced_here) &&
-                          std::count(line.begin(), line.end(), '\t') == 3;
+                          std::ranges::count(line, '\t') == 3;
     cordon.member = take_until('\t', line);
     cordon.service = take_until('\t', line);
     cordon.by = take_until('\t', line);
@@ -232,9 +232,8 @@ bool decode_silence(std::string_view line, SavedState& state) {
 void load_silence_file(SavedFiles& files, const SavedFile& file, SavedState& state) {
     files.load_lines(file, [&state](std::string_view text) {
         const std::vector<TextLine> lines = text_lines(text);
-        return std::all_of(lines.begin(), lines.end(), [&state](const TextLine& line) {
-            return decode_silence(line.text, state);
-        });
+        return std::ranges::all_of(
+            lines, [&state](const TextLine& line) { return decode_silence(line.text, state); });
     });
 }
 

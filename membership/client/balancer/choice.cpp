@@ -52,8 +52,8 @@ InstanceSlots find_ready(const InstanceSet& instances,
         }
     }
     // Of instances whose ejections end together, names decide, as in leave_out_ineligible().
-    std::stable_sort(ejected.begin(), ejected.end(),
-                     [](const Ejection& a, const Ejection& b) { return a.first > b.first; });
+    std::ranges::stable_sort(
+        ejected, [](const Ejection& a, const Ejection& b) { return a.first > b.first; });
     ejected.resize(std::min(ejected.size(), ready.size() / 2));
     for (const Ejection& ejection : ejected) {
         ready[ejection.second] = kNoRecord;
@@ -79,9 +79,9 @@ std::optional<InstanceSlots> find_near(const InstanceSet& instances,
     if (weights.size() < 2 || !can_serve_itself(weights, zone)) {
         return std::nullopt;
     }
-    const auto here = std::lower_bound(zones.begin(), zones.end(), zone) - zones.begin();
+    const auto here = std::ranges::lower_bound(zones, zone) - zones.begin();
     InstanceSlots near;
-    std::copy_if(ready.begin(), ready.end(), std::back_inserter(near), [&](std::uint32_t slot) {
+    std::ranges::copy_if(ready, std::back_inserter(near), [&](std::uint32_t slot) {
         return std::cmp_equal(instances.traits(slot).zone, here);
     });
     return near;
@@ -116,11 +116,10 @@ Ring InstanceChoice::from_whole_ring() const {
 
 bool InstanceChoice::is_same(const InstanceChoice& other) const {
     return this == &other ||
-           std::equal(slots_.begin(), slots_.end(), other.slots_.begin(), other.slots_.end(),
-                      [&](std::uint32_t ours, std::uint32_t theirs) {
-                          return instances_->records().index_of(ours) ==
-                                 other.instances_->records().index_of(theirs);
-                      });
+           std::ranges::equal(slots_, other.slots_, [&](std::uint32_t ours, std::uint32_t theirs) {
+               return instances_->records().index_of(ours) ==
+                      other.instances_->records().index_of(theirs);
+           });
 }
 
 }  // namespace memberd

@@ -38,7 +38,7 @@ void leave_out_ineligible(std::vector<T>& ready, const Function& reach) {
     // fault than they are. The same holds for instances behind broken links.
     for (const Eligibility worst : {Eligibility::Suspect, Eligibility::Broken}) {
         const auto is_worst = [&](const T& each) { return reach(each) == worst; };
-        if (!std::all_of(ready.begin(), ready.end(), is_worst)) {
+        if (!std::ranges::all_of(ready, is_worst)) {
             std::erase_if(ready, is_worst);
         }
     }

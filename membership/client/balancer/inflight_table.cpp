@@ -196,7 +196,7 @@ MachineRequests::Counts MachineRequests::others() {
         }
     }
     std::erase(numbers, 0);
-    std::sort(numbers.begin(), numbers.end());
+    std::ranges::sort(numbers);
     Counts counts;
     for (const std::uint64_t number : numbers) {
         const std::uint64_t id = number >> kCountBits;

@@ -111,8 +111,8 @@ std::uint64_t InstanceLoad::take_others(
     const std::vector<std::pair<std::uint64_t, std::uint64_t>>& counts) {
     std::uint64_t count = 0;
     if (told_ != nullptr && !counts.empty()) {
-        const auto found = std::lower_bound(counts.begin(), counts.end(),
-                                            std::pair(told_->id(), std::uint64_t{0}));
+        const auto found =
+            std::ranges::lower_bound(counts, std::pair(told_->id(), std::uint64_t{0}));
         count = found != counts.end() && found->first == told_->id() ? found->second : 0;
     }
     of_others_.store(count, std::memory_order_relaxed);

@@ -48,8 +48,7 @@ void InstanceSet::update_traits(const std::vector<InstanceRecords::Change>& chan
         outlier_count_ -= before != nullptr && before->rests ? 1U : 0U;
         outlier_count_ += after != nullptr && after->rests ? 1U : 0U;
         traits_[slot] = after == nullptr ? PickTraits() : traits_of(*after);
-        has_new_zone |=
-            after != nullptr && !std::binary_search(zones_.begin(), zones_.end(), after->zone);
+        has_new_zone |= after != nullptr && !std::ranges::binary_search(zones_, after->zone);
     }
     // A new zone is rare. Numbering all zones anew then also drops those that are no longer used.
     if (has_new_zone) {
@@ -65,7 +64,7 @@ void InstanceSet::update_traits(const std::vector<InstanceRecords::Change>& chan
 }
 
 PickTraits InstanceSet::traits_of(const InstanceRecord& record) const {
-    const auto zone = std::lower_bound(zones_.begin(), zones_.end(), record.zone);
+    const auto zone = std::ranges::lower_bound(zones_, record.zone);
     return {.load = record.load.get(),
             .weight_milli = record.weight_milli,
             .zone = static_cast<std::uint32_t>(zone - zones_.begin()),

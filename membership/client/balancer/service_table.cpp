@@ -39,7 +39,7 @@ std::vector<std::uint32_t> unshared_indices(const InstanceRecords& ours,
     for (std::uint32_t& each : indices) {
         each = ours.index_of(each);
     }
-    std::sort(indices.begin(), indices.end());
+    std::ranges::sort(indices);
     return indices;
 }
 
@@ -52,9 +52,9 @@ struct ServiceTable::Changes {
 
     // Removes those of the compared members' instances that are not present. Takes their slots.
     void remove_absent(const InstanceRecords& known, std::span<const std::uint32_t> slots) {
-        std::sort(present.begin(), present.end());
+        std::ranges::sort(present);
         for (const std::uint32_t slot : slots) {
-            if (!std::binary_search(present.begin(), present.end(), slot)) {
+            if (!std::ranges::binary_search(present, slot)) {
                 remove.push_back(known.in_slot(slot)->name);
             }
         }
@@ -237,7 +237,7 @@ ServiceTable::Entry ServiceTable::pick_by_weight(std::uint64_t random) const {
     if (sums.empty()) {
         return nullptr;
     }
-    const auto found = std::upper_bound(sums.begin(), sums.end(), scaled(random, sums.back()));
+    const auto found = std::ranges::upper_bound(sums, scaled(random, sums.back()));
     return instances_->records().in_slot(
         choice_->slots()[static_cast<std::size_t>(found - sums.begin())]);
 }

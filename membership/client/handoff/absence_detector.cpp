@@ -76,8 +76,7 @@ bool AbsenceDetector::await_rejoin(Time now, const ServiceView& view, const Sess
     returned_at_ = returned_at_.value_or(now);
     const auto known = session.ring->table().ring().members();
     const auto is_shown = [&](const RingMember& one) { return view.states.contains(one.name); };
-    return std::all_of(known.begin(), known.end(), is_shown) ||
-           now >= *returned_at_ + kRejoinTimeout;
+    return std::ranges::all_of(known, is_shown) || now >= *returned_at_ + kRejoinTimeout;
 }
 
 void AbsenceDetector::accept_link(const AgentLink& link) {

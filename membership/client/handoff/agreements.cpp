@@ -54,9 +54,9 @@ bool Agreements::join_history(Time now, SessionState& session, const std::string
     if (agreed_ != 0 || !has_one_history(session)) {
         return has_one_history(session);
     }
-    const auto elder =
-        std::find_if(session.peers.begin(), session.peers.end(),
-                     [](const auto& one) { return !one.second.is_late && one.second.agreed != 0; });
+    const auto elder = std::ranges::find_if(session.peers, [](const auto& one) {
+        return !one.second.is_late && one.second.agreed != 0;
+    });
     if (elder == session.peers.end()) {
         // The founders name their history by the earliest proposal of an owner, which all have
         // seen.
@@ -77,7 +77,7 @@ bool Agreements::join_history(Time now, SessionState& session, const std::string
     agreed_ = elder->second.agreed;
     support_ = elder->second.support;
     founded_ms_ = elder->second.founded_ms;
-    if (std::count(flushed_versions_.begin(), flushed_versions_.end(), agreed_) == 0) {
+    if (std::ranges::count(flushed_versions_, agreed_) == 0) {
         flushed_versions_.push_front(agreed_);
     }
     bool had_keys = false;
@@ -141,13 +141,12 @@ bool Agreements::agree_on_round(Time now, SessionState& session, const std::stri
 
 void Agreements::adopt_agreement(Time now, SessionState& session, const State& peer) {
     const auto& own = flushed_versions_;
-    const auto theirs = std::find(own.begin(), own.end(), peer.agreed);
+    const auto theirs = std::ranges::find(own, peer.agreed);
     // A new session adopts no ring that other peers have left, or it would discard its state again.
     const auto is_ahead = [&](const auto& other) {
         return other.second.agreed != peer.agreed && other.second.support > peer.support;
     };
-    if (theirs == own.end() ||
-        (agreed_ == 0 && std::any_of(session.peers.begin(), session.peers.end(), is_ahead))) {
+    if (theirs == own.end() || (agreed_ == 0 && std::ranges::any_of(session.peers, is_ahead))) {
         return;
     }
     // A history that an unguarded instance shares counts as the oldest, as that instance does.
@@ -203,7 +202,7 @@ bool Agreements::lost_peer_while_absent(const SessionState& session) const {
 bool Agreements::has_diverged(const State& peer) const {
     const auto& own = flushed_versions_;
     return agreed_ != 0 && peer.agreed != 0 && peer.agreed != agreed_ &&
-           std::find(own.begin(), own.end(), peer.agreed) == own.end();
+           std::ranges::find(own, peer.agreed) == own.end();
 }
 
 void Agreements::record_agreement(Time now,
@@ -265,9 +264,8 @@ bool Agreements::is_superseded_by(const SessionState& session,
     const bool is_news = known == session.absence->known.end() ||
                          known->second != std::pair(peer.session, peer.agreed);
     const auto survivors = session.surviving_peers();
-    const bool has_companion = std::any_of(survivors.begin(), survivors.end(), [this](auto* one) {
-        return one->agreed != 0 && !has_diverged(*one);
-    });
+    const bool has_companion = std::ranges::any_of(
+        survivors, [this](auto* one) { return one->agreed != 0 && !has_diverged(*one); });
     return is_news && has_served(peer) && (config_.copies == 1 || !has_companion);
 }
 

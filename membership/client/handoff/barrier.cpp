@@ -31,9 +31,9 @@ bool await_peer(
         return false;
     }
     // Don't report the timeout of an old owner that may only be waiting for a late peer's fetch.
-    const bool may_await_fetch = peer.version == session.version && peer.step == Step::Fetched &&
-                                 std::any_of(session.peers.begin(), session.peers.end(),
-                                             [](auto& one) { return one.second.is_late; });
+    const bool may_await_fetch =
+        peer.version == session.version && peer.step == Step::Fetched &&
+        std::ranges::any_of(session.peers, [](auto& one) { return one.second.is_late; });
     peer.is_late = true;
     if (session.has_moving_keys() && !may_await_fetch) {
         notices.push_back({Notice::Kind::PeerTimedOut, name});

@@ -135,7 +135,7 @@ bool Handoff::follow_view(Time now, const ServiceView& view) {
         const auto peer = s_.peers.find(before.first);
         return peer == s_.peers.end() || peer->second.session != before.second.session;
     };
-    const bool has_lost_peer = std::any_of(known.begin(), known.end(), is_gone_now);
+    const bool has_lost_peer = std::ranges::any_of(known, is_gone_now);
     if (has_lost_peer && is_guarding()) {
         // The peer may have crashed before a fetch, and a new process on its port answered with
         // nothing. The other sources don't make up for that if they were silent.
@@ -235,10 +235,9 @@ bool Handoff::yield_to_older_history(const ServiceView& view) {
     if (!config_.is_guarded) {
         return false;
     }
-    const auto older =
-        std::find_if(view.states.begin(), view.states.end(), [this](const auto& one) {
-            return one.first != name_ && agreements_.is_younger_than(decode(one.second));
-        });
+    const auto older = std::ranges::find_if(view.states, [this](const auto& one) {
+        return one.first != name_ && agreements_.is_younger_than(decode(one.second));
+    });
     if (older != view.states.end()) {
         wait_ = {Wait::Kind::OlderHistory, older->first};
     } else if (is_yielding() &&
@@ -257,7 +256,7 @@ bool Handoff::has_history_without_keys() const {
     const auto& ranges = s_.moving.ranges;
     return config_.is_guarded && agreements_.latest() != 0 &&
            !(s_.has_weight(name_) && s_.has_had_keys) &&
-           std::none_of(ranges.begin(), ranges.end(), [](const auto& range) { return range.has; });
+           std::ranges::none_of(ranges, [](const auto& range) { return range.has; });
 }
 
 // A new session may have fetched while an old replica was silent, and only a peer knew of that.
@@ -378,7 +377,7 @@ std::optional<ReplicaSet> Handoff::admit(Time now,
         return std::nullopt;
     }
     const auto names = replica_names(latest, key_hash, config_.copies);
-    const auto self = std::find(names.begin(), names.end(), name_);
+    const auto self = std::ranges::find(names, name_);
     ReplicaSet replicas = s_.ring->with_sessions(names);
     if (self == names.end() ||
         (token == 0 ? self != names.begin() : !is_token_of(replicas, token))) {
@@ -394,8 +393,7 @@ bool Handoff::has(std::uint64_t key_hash) const {
         return range->has;
     }
     const ReplicaSet replicas = s_.ring->replicas(key_hash);
-    return std::count(replicas.begin(), replicas.end(), std::pair(name_, s_.published_session)) !=
-           0;
+    return std::ranges::count(replicas, std::pair(name_, s_.published_session)) != 0;
 }
 
 bool Handoff::has_only_copy() const {
@@ -404,7 +402,7 @@ bool Handoff::has_only_copy() const {
 
 bool Handoff::can_order_writes(const ReplicaSet& replicas) const {
     return replicas.size() > 1 && is_session_shown() &&
-           std::all_of(replicas.begin(), replicas.end(), [this](const auto& replica) {
+           std::ranges::all_of(replicas, [this](const auto& replica) {
                return replica.first == name_ || s_.peers.contains(replica.first);
            });
 }
@@ -454,8 +452,8 @@ bool Handoff::has_handed_off() const {
     };
     return s_.ring->table().ring().find(name_) != nullptr && !s_.has_weight(name_) &&
            s_.step == Step::Evicted && s_.own_pins.empty() &&
-           std::none_of(s_.peers.begin(), s_.peers.end(), misses_agreement) &&
-           std::none_of(s_.moving.ranges.begin(), s_.moving.ranges.end(), must_stay);
+           std::ranges::none_of(s_.peers, misses_agreement) &&
+           std::ranges::none_of(s_.moving.ranges, must_stay);
 }
 
 bool Handoff::awaits_new_replicas() const {
@@ -464,7 +462,7 @@ bool Handoff::awaits_new_replicas() const {
 
 bool Handoff::is_settled() const {
     return s_.step == Step::Evicted && !has_moving_keys() && !is_yielding() &&
-           std::all_of(s_.peers.begin(), s_.peers.end(), [this](const auto& peer) {
+           std::ranges::all_of(s_.peers, [this](const auto& peer) {
                return peer.second.version == s_.version && peer.second.is_idle();
            });
 }
@@ -556,7 +554,7 @@ void Handoff::on_work_overdue(Time now,
     // the callback may block the new owners' fetches, as by holding the lock of the program's map.
     const auto& ranges = s_.moving.ranges;
     if (s_.ring->has_owners() && now >= s_.ring_changed_at + own_limit() &&
-        std::any_of(ranges.begin(), ranges.end(), [](const auto& range) { return range.has; })) {
+        std::ranges::any_of(ranges, [](const auto& range) { return range.has; })) {
         give_up();
     }
 }

@@ -10,8 +10,8 @@ namespace memberd {
 namespace {
 
 bool contains(const std::vector<const RingMember*>& list, std::string_view name) {
-    return std::any_of(list.begin(), list.end(),
-                       [&](const RingMember* member) { return member->name == name; });
+    return std::ranges::any_of(list,
+                               [&](const RingMember* member) { return member->name == name; });
 }
 
 // As Ring::preference(), without the cost of Ring::members().
@@ -46,7 +46,7 @@ std::set<std::uint64_t> kept_ranges(const Ring& ring,
     const RingTable& table = table_of(ring);
     const auto is_kept = [&](std::uint64_t end) {
         const auto list = table.preference(end, copies);
-        return std::any_of(list.begin(), list.end(), [&](std::uint32_t slot) {
+        return std::ranges::any_of(list, [&](std::uint32_t slot) {
             return mine.contains(table.members.in_slot(slot)->name);
         });
     };
@@ -70,9 +70,8 @@ bool Move::contains(std::string_view key) const {
 }
 
 const RingMember* MoveTracker::mine_in(const Keepers& list) const {
-    const auto found = std::find_if(list.begin(), list.end(), [this](const RingMember* member) {
-        return mine_.contains(member->name);
-    });
+    const auto found = std::ranges::find_if(
+        list, [this](const RingMember* member) { return mine_.contains(member->name); });
     return found == list.end() ? nullptr : *found;
 }
 
@@ -110,9 +109,8 @@ Move MoveTracker::move_between(const Keepers& had,
     Move move;
     move.is_mine = to != nullptr;
     if (to == nullptr) {  // The keys go to the instance that has entered the preference list.
-        const auto entered = std::find_if(have.begin(), have.end(), [&](const auto* member) {
-            return !contains(had, member->name);
-        });
+        const auto entered = std::ranges::find_if(
+            have, [&](const auto* member) { return !contains(had, member->name); });
         to = entered == have.end() ? nullptr : *entered;
     }
     move.to = Instance(to == nullptr ? nullptr : after.find(to->name));
@@ -147,8 +145,7 @@ std::vector<Move> MoveTracker::copy_moves(const Ring& before, const ServiceTable
     const std::set<std::uint64_t> kept = kept_ranges(before, after.ring(), mine_, copies_);
     const std::set<std::uint64_t> keeps = kept_ranges(after.ring(), before, mine_, copies_);
     std::vector<std::uint64_t> ends;
-    std::set_symmetric_difference(kept.begin(), kept.end(), keeps.begin(), keeps.end(),
-                                  std::back_inserter(ends));
+    std::ranges::set_symmetric_difference(kept, keeps, std::back_inserter(ends));
     std::vector<Move> moves;
     for (const std::uint64_t end : ends) {
         const std::uint64_t start = previous_point(end, before, after.ring());

@@ -9,8 +9,8 @@ namespace {
 
 template <typename Ranges>
 const typename Ranges::value_type* range_at(const Ranges& ranges, std::uint64_t hash) {
-    const auto found = std::lower_bound(ranges.begin(), ranges.end(), hash,
-                                        [](const auto& range, auto h) { return range.last < h; });
+    const auto found =
+        std::ranges::lower_bound(ranges, hash, {}, [](const auto& range) { return range.last; });
     return found != ranges.end() && found->first <= hash ? &*found : nullptr;
 }
 
@@ -45,7 +45,7 @@ void MovingKeys::on_ring_changed(const RingEpoch& before,
     }
     const std::pair self(name, session);
     const auto includes_self = [&](const ReplicaSet& replicas) {
-        return std::find(replicas.begin(), replicas.end(), self) != replicas.end();
+        return std::ranges::find(replicas, self) != replicas.end();
     };
     std::vector<MovingRange> next;
     std::uint64_t first = 0;

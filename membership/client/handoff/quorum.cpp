@@ -64,9 +64,8 @@ std::string find_sole_replica(const RingEpoch& ring,
         }
         for (const std::uint64_t hash : ring_point_hashes(member)) {
             const ReplicaSet replicas = ring.replicas(hash);
-            const auto found = std::find_if(replicas.begin(), replicas.end(), is_wanted);
-            if (found != replicas.end() &&
-                std::none_of(replicas.begin(), replicas.end(), is_present)) {
+            const auto found = std::ranges::find_if(replicas, is_wanted);
+            if (found != replicas.end() && std::ranges::none_of(replicas, is_present)) {
                 return found->first;
             }
         }
@@ -81,7 +80,7 @@ Wait find_wait_to_found(const SessionState& session, const ServiceView& view) {
         const SessionState::Peer& peer = entry.second;
         return !peer.is_late && peer.agreed != 0 && (peer.knows_ring || !peer.is_guarded);
     };
-    if (std::any_of(session.peers.begin(), session.peers.end(), knows_rings)) {
+    if (std::ranges::any_of(session.peers, knows_rings)) {
         return {};
     }
     for (const auto& [name, peer] : session.peers) {
@@ -97,8 +96,8 @@ Wait find_wait_to_found(const SessionState& session, const ServiceView& view) {
 
 void add_ring(std::vector<std::shared_ptr<const RingEpoch>>& rings,
               const std::shared_ptr<const RingEpoch>& ring) {
-    if (std::none_of(rings.begin(), rings.end(),
-                     [&](const auto& known) { return known->text() == ring->text(); })) {
+    if (std::ranges::none_of(rings,
+                             [&](const auto& known) { return known->text() == ring->text(); })) {
         rings.push_back(ring);
     }
 }
@@ -110,8 +109,8 @@ void Quorum::on_flushed(const SessionState& session) {
         later_.push_back({session.version, session.ring});
     }
     later_.back().are_all_guarded = later_.back().are_all_guarded && session.are_peers_guarded();
-    const auto oldest = std::find_if(later_.begin(), later_.end(),
-                                     [](const Round& round) { return !round.is_confirmed; });
+    const auto oldest =
+        std::ranges::find_if(later_, [](const Round& round) { return !round.is_confirmed; });
     if (later_.size() > kRoundsRemembered && oldest < later_.end() - 1) {
         later_.erase(oldest);
     }
@@ -126,8 +125,8 @@ void Quorum::on_agreed(Time now,
                        std::uint32_t version,
                        SessionState& session,
                        const std::string& self) {
-    const auto found = std::find_if(later_.begin(), later_.end(),
-                                    [&](const Round& round) { return round.version == version; });
+    const auto found =
+        std::ranges::find_if(later_, [&](const Round& round) { return round.version == version; });
     if (found == later_.end() || !found->ring->has_owners()) {
         return;
     }
@@ -146,8 +145,8 @@ void Quorum::on_agreed(Time now,
     for (MovingRange& range : session.moving.ranges) {
         const ReplicaSet replicas = round.ring->replicas(range.last);
         if (round.are_all_guarded && !range.is_pinned &&
-            std::none_of(replicas.begin(), replicas.end(),
-                         [&](const auto& replica) { return replica.first == self; })) {
+            std::ranges::none_of(replicas,
+                                 [&](const auto& replica) { return replica.first == self; })) {
             must_fetch = (std::exchange(range.has, false) && !range.is_outgoing) || must_fetch;
         }
     }
@@ -174,10 +173,9 @@ void Quorum::review(const SessionState& session, const ServiceView& view) {
     bool has_quorum_of_all = true;
     for (const auto& ring : rings()) {
         Attendance owners = attendance_of(*ring, session, view);
-        has_present_owner |=
-            !owners.present.empty() && std::count(agreed_.begin(), agreed_.end(), ring) != 0;
-        was_out_of_contact_ |= !has_quorum(owners) &&
-                               std::any_of(owners.silent.begin(), owners.silent.end(), is_missing);
+        has_present_owner |= !owners.present.empty() && std::ranges::count(agreed_, ring) != 0;
+        was_out_of_contact_ |=
+            !has_quorum(owners) && std::ranges::any_of(owners.silent, is_missing);
         owners.silent.merge(owners.ended);
         has_quorum_of_all = has_quorum_of_all && has_quorum(owners);
     }
@@ -221,7 +219,7 @@ bool Quorum::has_lost_keys(const SessionState& session, const ServiceView& view)
     Rings earlier = rings();
     std::erase_if(earlier, [&](const auto& ring) { return ring->text() == session.ring->text(); });
     return !agreed_.empty() && !earlier.empty() &&
-           std::all_of(earlier.begin(), earlier.end(), [&](const auto& ring) {
+           std::ranges::all_of(earlier, [&](const auto& ring) {
                const Attendance owners = attendance_of(*ring, session, view);
                return !find_sole_replica(*ring, owners, owners.ended).empty();
            });

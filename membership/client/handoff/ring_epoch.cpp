@@ -109,7 +109,7 @@ void RingEpoch::add_bounds(const std::string& name,
     }
     const auto keeps = [&](std::uint64_t hash) {
         const auto names = replica_names(ring, hash, copies_);
-        return std::find(names.begin(), names.end(), name) != names.end();
+        return std::ranges::find(names, name) != names.end();
     };
     std::set<const CirclePoint*> seen;
     for (const std::uint64_t own : ring_point_hashes(*table_of(ring).members.in_slot(slot))) {

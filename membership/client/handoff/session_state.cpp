@@ -16,8 +16,7 @@ void SessionState::change_ring(Time now,
         const auto is_source = [&](const auto& owner) {
             return next->session_of(owner.first) == range.source;
         };
-        if (range.is_fetched && range.source != 0 &&
-            std::none_of(owners.begin(), owners.end(), is_source)) {
+        if (range.is_fetched && range.source != 0 && std::ranges::none_of(owners, is_source)) {
             range.must_refetch = true;
         }
     }
@@ -111,9 +110,9 @@ bool SessionState::do_all_keys_await_fetch() const {
         return peer != peers.end() && peer->second.version == version &&
                peer->second.step < Step::Fetched;
     };
-    return std::all_of(moving.ranges.begin(), moving.ranges.end(), [&](const auto& range) {
+    return std::ranges::all_of(moving.ranges, [&](const auto& range) {
         const ReplicaSet replicas = ring->replicas(range.last);
-        return range.is_pinned || std::any_of(replicas.begin(), replicas.end(), is_fetching);
+        return range.is_pinned || std::ranges::any_of(replicas, is_fetching);
     });
 }
 
@@ -130,8 +129,7 @@ std::vector<const State*> SessionState::surviving_peers() const {
 }
 
 bool SessionState::are_peers_guarded() const {
-    return std::all_of(peers.begin(), peers.end(),
-                       [](const auto& peer) { return peer.second.is_guarded; });
+    return std::ranges::all_of(peers, [](const auto& peer) { return peer.second.is_guarded; });
 }
 
 std::uint32_t SessionState::support_of_ring() const {

@@ -27,8 +27,8 @@ bool is_due(Work::Kind kind, const MovingRange& range) {
 }  // namespace
 
 bool is_any_due(const SessionState& session, Work::Kind kind) {
-    return std::any_of(session.moving.ranges.begin(), session.moving.ranges.end(),
-                       [&](const MovingRange& range) { return is_due(kind, range); });
+    return std::ranges::any_of(session.moving.ranges,
+                               [&](const MovingRange& range) { return is_due(kind, range); });
 }
 
 std::optional<Work> WorkPlanner::begin_work(SessionState& session,
@@ -96,8 +96,8 @@ Keys::Sources WorkPlanner::choose_sources(SessionState& session) {
         return std::tuple(!entry->is_reachable || entry->has_broken_link || entry->rests,
                           !session.has_weight(entry->name));
     };
-    std::stable_sort(candidates.begin(), candidates.end(),
-                     [&](const auto& a, const auto& b) { return doubts(a) < doubts(b); });
+    std::ranges::stable_sort(candidates,
+                             [&](const auto& a, const auto& b) { return doubts(a) < doubts(b); });
     std::vector<std::vector<Keys::Range>> asked(candidates.size());
     for (const std::size_t i : work_ranges_) {
         MovingRange& range = session.moving.ranges[i];
@@ -108,13 +108,11 @@ Keys::Sources WorkPlanner::choose_sources(SessionState& session) {
         const ReplicaSet old_set =
             knows_holders ? session.settled_ring->replicas(range.last) : ReplicaSet();
         const ReplicaSet new_set = session.ring->replicas(range.last);
-        const auto sole =
-            std::find_if(candidates.begin(), candidates.end(), [&](const auto& entry) {
-                const std::pair replica(entry->name, session.peers.at(entry->name).session);
-                return std::count(old_set.begin(), old_set.end(), replica) != 0 &&
-                       (config_.copies == 1 ||
-                        std::count(new_set.begin(), new_set.end(), replica) != 0);
-            });
+        const auto sole = std::ranges::find_if(candidates, [&](const auto& entry) {
+            const std::pair replica(entry->name, session.peers.at(entry->name).session);
+            return std::ranges::count(old_set, replica) != 0 &&
+                   (config_.copies == 1 || std::ranges::count(new_set, replica) != 0);
+        });
         const bool has_sole = sole != candidates.end();
         range.source = has_sole && config_.copies > 1 ? session.peers.at((*sole)->name).session : 0;
         for (std::size_t at = 0; at < candidates.size(); ++at) {

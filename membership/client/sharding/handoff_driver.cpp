@@ -504,8 +504,8 @@ void HandoffDriver::begin_stop() {
 // waits a moment: a hold that ends meanwhile wasn't this thread's.
 bool HandoffDriver::detect_hold(std::thread::id thread, std::unique_lock<std::mutex>& lock) {
     return !changed_.wait_for(lock, std::min(kMovedHoldTimeout, options_.limit / 2), [&] {
-        return has_ended_ || std::none_of(holds_.begin(), holds_.end(),
-                                          [&](const auto& each) { return each.second == thread; });
+        return has_ended_ || std::ranges::none_of(
+                                 holds_, [&](const auto& each) { return each.second == thread; });
     });
 }
 

@@ -76,7 +76,7 @@ void HostingWarnings::report_closed_port(const KeepOptions& options, const Ring&
     const bool is_only_source =
         registered_.port != 0 && options.take && !options.give && options.copies == 1;
     const auto& members = ring.members();
-    const bool has_heirs = std::any_of(members.begin(), members.end(), [&](const auto& member) {
+    const bool has_heirs = std::ranges::any_of(members, [&](const auto& member) {
         return member.weight_milli > 0 && member.name != name();
     });
     if (is_only_source && has_heirs && options.listens.empty() && !core_.source->is_driven() &&

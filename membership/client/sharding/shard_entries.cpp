@@ -435,7 +435,7 @@ std::vector<ShardEntries::EntryPointer> ShardEntries::dirty_among(const Keys& ke
     }
     // Entries whose last save failed are saved last, so that their timeouts don't use up the
     // handoff's limit before the other entries are saved.
-    std::stable_sort(found.begin(), found.end(), [](const auto& left, const auto& right) {
+    std::ranges::stable_sort(found, [](const auto& left, const auto& right) {
         return left->retry_at < right->retry_at;
     });
     return found;

@@ -36,10 +36,9 @@ void EventBacklog::add(const Batch& news) {
         waiting_.events.clear();
     }
     // Events about handoff state are hidden from applications.
-    std::copy_if(news.events.begin(), news.events.end(), std::back_inserter(waiting_.events),
-                 [](const Event& event) {
-                     return event.type != EventType::Keys && event.type != EventType::Silence;
-                 });
+    std::ranges::copy_if(news.events, std::back_inserter(waiting_.events), [](const Event& event) {
+        return event.type != EventType::Keys && event.type != EventType::Silence;
+    });
 }
 
 void EventBacklog::add_problem(const Problem& present, std::uint64_t seq) {

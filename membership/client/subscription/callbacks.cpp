@@ -166,7 +166,7 @@ bool ClusterCallbacks::can_await_moves() const {
 }
 
 bool ClusterCallbacks::have_handled(std::uint64_t changes) const {
-    return std::all_of(listed_.begin(), listed_.end(), [changes](const auto& each) {
+    return std::ranges::all_of(listed_, [changes](const auto& each) {
         return each.second->handled_changes.value_or(changes) >= changes;
     });
 }

@@ -441,8 +441,8 @@ const ServiceInstance* ClusterCore::shown(const RegisteredInstance& registered) 
         if (member == nullptr) {
             return nullptr;
         }
-        const auto found = std::find_if(
-            member->services.begin(), member->services.end(), [&](const ServiceInstance& instance) {
+        const auto found =
+            std::ranges::find_if(member->services, [&](const ServiceInstance& instance) {
                 return instance.service == registered.service && instance.number == id.number &&
                        instance.state != ServiceState::Ended;
             });

@@ -39,7 +39,7 @@ bool FollowedService::update(const View& view,
 void FollowedService::offer_each(Ownership ownership, const std::vector<Event>& events) {
     const auto is_behind = [](const auto& backlog) { return backlog->is_behind(); };
     for (const Event& event : events) {
-        if (!event.member || std::all_of(backlogs.begin(), backlogs.end(), is_behind)) {
+        if (!event.member || std::ranges::all_of(backlogs, is_behind)) {
             continue;
         }
         View of_member;
@@ -65,7 +65,7 @@ void release_unused(std::chrono::steady_clock::time_point now, FollowedServices&
             empty.emplace_back(service->asked_at, name);
         }
     }
-    std::sort(empty.begin(), empty.end());
+    std::ranges::sort(empty);
     for (std::size_t i = 0; i + kEmptyServicesMax < empty.size(); ++i) {
         services.erase(empty[i].second);
     }

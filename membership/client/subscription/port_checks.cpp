@@ -58,7 +58,7 @@ std::vector<const ServiceInstance*> port_rivals(const MemberInfo& member,
 const ServiceInstance* listening_port_rival(const MemberInfo& member,
                                             const ServiceInstance& instance) {
     const auto rivals = port_rivals(member, instance);
-    const auto found = std::find_if_not(rivals.begin(), rivals.end(), is_yet_to_listen);
+    const auto found = std::ranges::find_if_not(rivals, is_yet_to_listen);
     return found == rivals.end() || is_yet_to_listen(&instance) ? nullptr : *found;
 }
 

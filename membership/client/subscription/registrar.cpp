@@ -48,7 +48,7 @@ bool is_address(const std::string& text) {
 }
 
 Status check_listens(const std::vector<std::string>& listens) {
-    const auto wrong = std::find_if_not(listens.begin(), listens.end(), is_address);
+    const auto wrong = std::ranges::find_if_not(listens, is_address);
     return wrong == listens.end()
                ? Status()
                : Error{ErrorCode::Conflict,
@@ -75,9 +75,9 @@ std::string warning_about(const decltype(Offer::tags)& tags) {
 // Refuses what each agent refuses, so that the caller learns of it also while the agent is away.
 Status check_tag_limits(const decltype(Offer::tags)& tags) {
     const auto fits = [](const std::string& text, std::size_t bytes_max) {
-        return text.size() <= bytes_max &&
-               std::none_of(text.begin(), text.end(),
-                            [](unsigned char byte) { return byte < 0x20 || byte == 0x7f; });
+        return text.size() <= bytes_max && std::ranges::none_of(text, [](unsigned char byte) {
+                   return byte < 0x20 || byte == 0x7f;
+               });
     };
     bool do_all_fit = tags.size() <= kTagCountMax;
     std::size_t bytes = 0;

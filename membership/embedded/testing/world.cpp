@@ -155,16 +155,15 @@ struct World::Network {
 };
 
 World::Network::Node* World::Network::find(const std::string& name) const {
-    const auto found = std::find_if(nodes.begin(), nodes.end(), [&](const auto& node) {
+    const auto found = std::ranges::find_if(nodes, [&](const auto& node) {
         return node != nullptr && node->member->core.config.name == name;
     });
     return found == nodes.end() ? nullptr : found->get();
 }
 
 World::Network::Node* World::Network::find(const Endpoint& address) const {
-    const auto found = std::find_if(nodes.begin(), nodes.end(), [&](const auto& node) {
-        return node != nullptr && node->address == address;
-    });
+    const auto found = std::ranges::find_if(
+        nodes, [&](const auto& node) { return node != nullptr && node->address == address; });
     return found == nodes.end() ? nullptr : found->get();
 }
 

@@ -65,8 +65,8 @@ std::optional<Endpoint> AdvertiseAddress::guess() const {
         return towards(others);
     }
     std::vector<Endpoint> addresses;
-    std::transform(present_.begin(), present_.end(), std::back_inserter(addresses),
-                   [](const OwnAddress& each) { return each.address; });
+    std::ranges::transform(present_, std::back_inserter(addresses),
+                           [](const OwnAddress& each) { return each.address; });
     return global_address(addresses, core_.config.bind);
 }
 
@@ -189,8 +189,8 @@ bool AdvertiseAddress::is_on_machine(const Endpoint& address) const {
 
 std::optional<Endpoint> AdvertiseAddress::towards(std::span<const Endpoint> others) const {
     std::vector<Endpoint> elsewhere;
-    std::copy_if(others.begin(), others.end(), std::back_inserter(elsewhere),
-                 [this](const Endpoint& each) { return !is_on_machine(each); });
+    std::ranges::copy_if(others, std::back_inserter(elsewhere),
+                         [this](const Endpoint& each) { return !is_on_machine(each); });
     const auto way = address_for(elsewhere, present_);
     return way ? std::optional(way->address) : std::nullopt;
 }
@@ -228,7 +228,7 @@ void AdvertiseAddress::remember() {
     }
     // After a return, the addresses that have stood in for this one are forgotten.
     const auto is_own = [&own](const Endpoint& each) { return each.ip == own.ip; };
-    saved.erase(std::find_if(saved.begin(), saved.end(), is_own), saved.end());
+    saved.erase(std::ranges::find_if(saved, is_own), saved.end());
     saved.push_back(own);
     if (saved.size() > kSavedAddressesMax) {
         saved.erase(saved.begin());

@@ -22,10 +22,10 @@ void JoinAttempt::note_refusal(const Seeds& seeds,
 }
 
 bool JoinAttempt::is_refused(const Seeds& seeds) const {
-    return std::all_of(asked_.begin(), asked_.end(), [&](const HostPort& name) {
+    return std::ranges::all_of(asked_, [&](const HostPort& name) {
         const std::vector<Endpoint> known = seeds.addresses_of(name);
         const bool has_answer = !known.empty() || seeds.error_of(name);
-        return has_answer && std::all_of(known.begin(), known.end(), [this](const Endpoint& e) {
+        return has_answer && std::ranges::all_of(known, [this](const Endpoint& e) {
                    return contains(refused_by_, e);
                });
     });

@@ -43,7 +43,7 @@ std::vector<Endpoint> KnownPeers::missing() const {
             member.claim.generation <= static_cast<std::uint64_t>(core_.saved.saved_at_s)) {
             return {};
         }
-        const bool is_new = std::find(before_.begin(), before_.end(), address) == before_.end();
+        const bool is_new = std::ranges::find(before_, address) == before_.end();
         new_addresses += is_new ? 1 : 0;
     }
     std::vector<Endpoint> missing = unseen();
@@ -64,7 +64,7 @@ std::vector<Endpoint> KnownPeers::unseen() const {
 std::vector<Endpoint> KnownPeers::other_side() const {
     std::vector<Endpoint> addresses = core_.saved.peers;
     std::erase_if(addresses, [this](const Endpoint& address) {
-        return std::find(awaited_.begin(), awaited_.end(), address) == awaited_.end();
+        return std::ranges::find(awaited_, address) == awaited_.end();
     });
     const std::size_t live = core_.recorder.view().members().on_ring_count();
     return core_.config.keys && may_be_other_side(addresses.size(), live) ? addresses

@@ -24,8 +24,8 @@ bool Refusals::detect_final_refusal(Instant now,
     }
     // If the name is taken, every seed will refuse.
     return refusal.refusal == RefuseCode::NameTaken ||
-           std::all_of(seeds.begin(), seeds.end(), [&](const std::vector<Endpoint>& addresses) {
-               return std::any_of(addresses.begin(), addresses.end(), [&](const Endpoint& address) {
+           std::ranges::all_of(seeds, [&](const std::vector<Endpoint>& addresses) {
+               return std::ranges::any_of(addresses, [&](const Endpoint& address) {
                    return address == self || contains(refused_by_, address);
                });
            });

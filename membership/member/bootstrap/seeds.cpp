@@ -30,8 +30,8 @@ Seeds::Seeds(Instant now, std::span<const HostPort> configured, std::vector<Endp
 
 void Seeds::add(Instant now, std::span<const HostPort> more) {
     for (const HostPort& entry : more) {
-        const bool known = std::any_of(seeds_.begin(), seeds_.end(),
-                                       [&](const Seed& seed) { return seed.configured == entry; });
+        const bool known =
+            std::ranges::any_of(seeds_, [&](const Seed& seed) { return seed.configured == entry; });
         if (!known) {
             seeds_.push_back(make_seed(entry));
             next_ = seeds_.back().is_name ? now : next_;
@@ -41,7 +41,7 @@ void Seeds::add(Instant now, std::span<const HostPort> more) {
 
 void Seeds::replace(Instant now, std::span<const HostPort> configured) {
     std::erase_if(seeds_, [&](const Seed& seed) {
-        return std::find(configured.begin(), configured.end(), seed.configured) == configured.end();
+        return std::ranges::find(configured, seed.configured) == configured.end();
     });
     add(now, configured);
 }
@@ -86,32 +86,32 @@ bool Seeds::resolved(const HostPort& name, const Result<std::vector<Endpoint>>& 
 }
 
 bool Seeds::is_known_peer(const Endpoint& address) const {
-    return std::find(known_peers_.begin(), known_peers_.end(), address) != known_peers_.end();
+    return std::ranges::find(known_peers_, address) != known_peers_.end();
 }
 
 std::vector<Endpoint> Seeds::addresses() const {
     std::vector<Endpoint> all;
     const auto add_once = [&all](const Endpoint& endpoint) {
-        if (std::find(all.begin(), all.end(), endpoint) == all.end()) {
+        if (std::ranges::find(all, endpoint) == all.end()) {
             all.push_back(endpoint);
         }
     };
     for (const Seed& seed : seeds_) {
-        std::for_each(seed.addresses.begin(), seed.addresses.end(), add_once);
+        std::ranges::for_each(seed.addresses, add_once);
     }
-    std::for_each(known_peers_.begin(), known_peers_.end(), add_once);
+    std::ranges::for_each(known_peers_, add_once);
     return all;
 }
 
 std::vector<Endpoint> Seeds::addresses_of(const HostPort& name) const {
-    const auto found = std::find_if(seeds_.begin(), seeds_.end(),
-                                    [&](const Seed& seed) { return seed.configured == name; });
+    const auto found =
+        std::ranges::find_if(seeds_, [&](const Seed& seed) { return seed.configured == name; });
     return found == seeds_.end() ? std::vector<Endpoint>{} : found->addresses;
 }
 
 std::optional<std::string> Seeds::error_of(const HostPort& name) const {
-    const auto found = std::find_if(seeds_.begin(), seeds_.end(),
-                                    [&](const Seed& seed) { return seed.configured == name; });
+    const auto found =
+        std::ranges::find_if(seeds_, [&](const Seed& seed) { return seed.configured == name; });
     return found == seeds_.end() ? std::nullopt : found->error;
 }
 

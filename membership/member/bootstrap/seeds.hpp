@@ -73,7 +73,7 @@ class Seeds {
 
 template <typename Value>
 bool contains(const std::vector<Value>& values, const Value& value) {
-    return std::find(values.begin(), values.end(), value) != values.end();
+    return std::ranges::find(values, value) != values.end();
 }
 
 }  // namespace memberd

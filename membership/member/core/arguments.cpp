@@ -41,7 +41,7 @@ std::vector<std::string> Arguments::texts(const char* key, Need need) {
         return texts;
     }
     const bool valid =
-        value->is_array() && std::all_of(value->begin(), value->end(), [](const Document& entry) {
+        value->is_array() && std::ranges::all_of(*value, [](const Document& entry) {
             return entry.is_string() && entry.get_ref<const std::string&>().size() <= kTextBytesMax;
         });
     if (!valid) {
@@ -61,9 +61,9 @@ std::map<std::string, std::string> Arguments::text_map(const char* key) {
     if (value == nullptr) {
         return texts;
     }
-    const bool valid =
-        value->is_object() && std::all_of(value->begin(), value->end(),
-                                          [](const Document& entry) { return entry.is_string(); });
+    const bool valid = value->is_object() && std::ranges::all_of(*value, [](const Document& entry) {
+                           return entry.is_string();
+                       });
     if (!valid) {
         fail(fmt::format("the argument \"{}\" must be a map of strings", key));
         return texts;

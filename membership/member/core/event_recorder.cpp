@@ -239,7 +239,7 @@ void EventRecorder::record_services(MemberInfo member,
     std::vector<Event> reports;
     bool has_hold_expired = false;
     for (const ServiceInstance& instance : changed) {
-        const auto place = std::lower_bound(services.begin(), services.end(), instance, precedes);
+        const auto place = std::ranges::lower_bound(services, instance, precedes);
         const bool is_known = place != services.end() && place->is_same_place(instance);
         const bool has_ended = instance.state == ServiceState::Ended;
         const bool had_ended = is_known && place->state == ServiceState::Ended;
@@ -320,7 +320,7 @@ void EventRecorder::note_ring(const Event& event, WallTime wall, std::vector<Eve
 }
 
 bool RingUpdate::only_evens_shares() const {
-    return removed.empty() && std::all_of(put.begin(), put.end(), [this](const RingMember& member) {
+    return removed.empty() && std::ranges::all_of(put, [this](const RingMember& member) {
                const RingMember* const known = table_of(before).members.find(member.name);
                return known != nullptr && known->weight_milli > 0 && member.weight_milli > 0 &&
                       known->fair_weight() == member.fair_weight();
@@ -364,8 +364,8 @@ std::optional<RingUpdate> EventRecorder::take_ring_update() {
             update.put.push_back(std::move(member));
         }
     }
-    std::copy_if(
-        ring_removed_.begin(), ring_removed_.end(), std::back_inserter(update.removed),
+    std::ranges::copy_if(
+        ring_removed_, std::back_inserter(update.removed),
         [&](const std::string& name) { return table_of(ring_).members.find(name) != nullptr; });
     ring_put_.clear();
     ring_removed_.clear();

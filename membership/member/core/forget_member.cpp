@@ -15,8 +15,8 @@ bool forget_member(AgentCore& core, const MemberInfo& member) {
     };
     std::vector<Endpoint>& peers = core.saved.peers;
     const auto address = parse_endpoint(member.address);
-    if (address && std::count(peers.begin(), peers.end(), *address) > 0 &&
-        std::none_of(members.begin(), members.end(), reuses_address)) {
+    if (address && std::ranges::count(peers, *address) > 0 &&
+        std::ranges::none_of(members, reuses_address)) {
         std::erase(peers, *address);
         core.must_save = true;
     }

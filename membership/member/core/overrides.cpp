@@ -11,8 +11,8 @@ void set_tag(Overrides& overrides, const std::string& key, const std::string& va
 }
 
 void unset_tag(Overrides& overrides, const std::string& key, const TagList& configured) {
-    const bool is_configured = std::any_of(configured.begin(), configured.end(),
-                                           [&key](const auto& tag) { return tag.first == key; });
+    const bool is_configured =
+        std::ranges::any_of(configured, [&key](const auto& tag) { return tag.first == key; });
     if (is_configured) {
         overrides.tags.insert_or_assign(key, std::nullopt);
     } else {
@@ -44,7 +44,7 @@ std::vector<HostPort> combined_seeds(std::span<const HostPort> configured,
                                      const Overrides& overrides) {
     std::vector<HostPort> seeds(configured.begin(), configured.end());
     for (const HostPort& seed : overrides.seeds) {
-        if (std::find(seeds.begin(), seeds.end(), seed) == seeds.end()) {
+        if (std::ranges::find(seeds, seed) == seeds.end()) {
             seeds.push_back(seed);
         }
     }

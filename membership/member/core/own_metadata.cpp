@@ -28,8 +28,7 @@ constexpr int kPeriodsAway = 16;
 static_assert(kTroubleStatusOmitted.size() <= kTroubleBytesMax);
 
 bool has_key(const TagList& tags, std::string_view key) {
-    return std::any_of(tags.begin(), tags.end(),
-                       [key](const auto& tag) { return tag.first == key; });
+    return std::ranges::any_of(tags, [key](const auto& tag) { return tag.first == key; });
 }
 
 auto key_attributes(auto& attributes) {
@@ -128,8 +127,8 @@ void OwnMetadata::follow_stopped_program() {
 }
 
 bool OwnMetadata::set_own_tags(std::string_view prefix, TagList tags) {
-    std::copy_if(own_tags_.begin(), own_tags_.end(), std::back_inserter(tags),
-                 [prefix](const auto& tag) { return !tag.first.starts_with(prefix); });
+    std::ranges::copy_if(own_tags_, std::back_inserter(tags),
+                         [prefix](const auto& tag) { return !tag.first.starts_with(prefix); });
     Attributes attributes = attributes_;
     std::erase_if(attributes.tags,
                   [this](const auto& tag) { return has_key(own_tags_, tag.first); });
@@ -149,8 +148,8 @@ void OwnMetadata::set_status_omitted(bool is_omitted) {
 
 bool OwnMetadata::has_own_tags(std::string_view prefix, const TagList& tags) const {
     TagList present;
-    std::copy_if(own_tags_.begin(), own_tags_.end(), std::back_inserter(present),
-                 [prefix](const auto& tag) { return tag.first.starts_with(prefix); });
+    std::ranges::copy_if(own_tags_, std::back_inserter(present),
+                         [prefix](const auto& tag) { return tag.first.starts_with(prefix); });
     return present == tags;
 }
 
@@ -296,7 +295,7 @@ void OwnMetadata::serve_tags(const Requester& requester, const local::Request& r
     } else {
         const auto keys = arguments.texts("keys", Arguments::Need::Optional);
         std::erase_if(overrides.tags, [&keys](const auto& tag) {
-            return keys.empty() || std::find(keys.begin(), keys.end(), tag.first) != keys.end();
+            return keys.empty() || std::ranges::find(keys, tag.first) != keys.end();
         });
     }
     if (!core_.replies.accept(requester, arguments)) {

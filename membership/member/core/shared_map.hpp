@@ -231,7 +231,7 @@ class SharedMap {
             leaves_->begin(), leaves_->end() - 1,
             [&is_before](const Branch& each) { return is_before(each.leaf->back()); });
         const Leaf& leaf = *branch->leaf;
-        const auto entry = std::partition_point(leaf.begin(), leaf.end(), is_before);
+        const auto entry = std::ranges::partition_point(leaf, is_before);
         return {static_cast<std::size_t>(branch - leaves_->begin()),
                 static_cast<std::size_t>(entry - leaf.begin()),
                 entry != leaf.end() && (*entry)->first == name};

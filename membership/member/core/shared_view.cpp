@@ -94,7 +94,7 @@ View SharedView::copy_of_service(std::string_view service) const {
     const auto is_its = [service](const ServiceInstance& each) { return each.service == service; };
     View view = rest_;
     for (const auto& [name, member] : members_) {
-        if (std::any_of(member.services.begin(), member.services.end(), is_its)) {
+        if (std::ranges::any_of(member.services, is_its)) {
             MemberInfo& copy = view.mutable_members()[name] = member;
             std::erase_if(copy.services, [&is_its](const auto& each) { return !is_its(each); });
         }
@@ -111,8 +111,8 @@ Ring service_ring(const SharedView& view, std::string_view service, const Ring& 
             }
         }
     }
-    std::sort(places.begin(), places.end(),
-              [](const RingMember& a, const RingMember& b) { return a.name < b.name; });
+    std::ranges::sort(places,
+                      [](const RingMember& a, const RingMember& b) { return a.name < b.name; });
     return with_members(before, places);
 }
 

@@ -47,7 +47,7 @@ void AbsentMembers::read_changes() {
         }
         if (before != nullptr && (after == nullptr || after->address != before->address)) {
             const Endpoint address = parse_endpoint(before->address).value_or(Endpoint());
-            if (std::find(last_peers_.begin(), last_peers_.end(), address) != last_peers_.end() ||
+            if (std::ranges::find(last_peers_, address) != last_peers_.end() ||
                 members.size() == 1) {  // KnownPeers never saves an empty list.
                 dropped.insert(before->address);
             }

@@ -113,7 +113,7 @@ Problem find_problem(const Situation& situation, const SharedMembers& members) {
     const bool is_single = status.alive + status.suspect <= 1;
     // A member whose peers have all left, or were forgotten or terminated, misses no answer.
     const auto has_peer = [&](auto is_wanted) {
-        return std::any_of(members.begin(), members.end(), [&](const auto& entry) {
+        return std::ranges::any_of(members, [&](const auto& entry) {
             return entry.first != name && is_wanted(entry.second) &&
                    counts_as_member(entry.second, situation.now);
         });

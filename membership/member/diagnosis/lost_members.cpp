@@ -44,12 +44,12 @@ std::vector<LostMember> crowded_deaths(const SharedView& view,
         causes.push_back(earliest_cause(view, death));
     }
     std::vector<WallTime> sorted = causes;
-    std::sort(sorted.begin(), sorted.end());
+    std::ranges::sort(sorted);
     std::vector<LostMember> crowded;
     WallTime crowded_at = WallTime::min();  // the latest death so far that began such a crowd
     for (std::size_t i = 0; i < dead.size(); ++i) {
         // The members that were live at this death, and died within a minute of it.
-        const auto end = std::upper_bound(sorted.begin(), sorted.end(), dead[i].since);
+        const auto end = std::ranges::upper_bound(sorted, dead[i].since);
         if (static_cast<std::size_t>(end - sorted.begin()) - i >= least) {
             crowded_at = dead[i].since;
         }
@@ -78,8 +78,7 @@ std::vector<LostMember> lost_members(const SharedView& view,
                             wall_time_in(member.since)});
         }
     }
-    std::stable_sort(dead.begin(), dead.end(),
-                     [](const auto& a, const auto& b) { return a.since < b.since; });
+    std::ranges::stable_sort(dead, [](const auto& a, const auto& b) { return a.since < b.since; });
     if (view.problem().kind == ProblemKind::Minority) {
         return dead;
     }
@@ -96,7 +95,7 @@ std::size_t count_long_lost(const SharedView& view,
     }
     // `saved` alone would overcount: it keeps members for an hour after they are outnumbered.
     const std::vector<LostMember> lost = lost_members(view, now, saved);
-    return static_cast<std::size_t>(std::count_if(lost.begin(), lost.end(), [&](const auto& each) {
+    return static_cast<std::size_t>(std::ranges::count_if(lost, [&](const auto& each) {
         const MemberInfo* const member = view.find(each.name);
         return time_between(each.since, now) >= kAnnouncedAfter &&
                (member == nullptr || !ephemeral_time(*member));

@@ -61,7 +61,7 @@ std::optional<LossWatch::Loss> LossWatch::loss(WallTime now, const SharedMembers
     std::uint64_t forgotten = forgotten_;
     members.for_each_change(seen_,
                             [&](const std::string& name, const auto* before, const auto* after) {
-                                if (std::binary_search(lost_.begin(), lost_.end(), name)) {
+                                if (std::ranges::binary_search(lost_, name)) {
                                     forgotten += is_forgotten(after, now) ? 1U : 0U;
                                     forgotten -= is_forgotten(before, seen_at_) ? 1U : 0U;
                                 }
@@ -74,9 +74,10 @@ std::optional<LossWatch::Loss> LossWatch::loss(WallTime now, const SharedMembers
 }
 
 void LossWatch::count_forgotten() {
-    forgotten_ = static_cast<std::uint64_t>(std::count_if(
-        lost_.begin(), lost_.end(),
-        [this](const std::string& name) { return is_forgotten(seen_.get(name), seen_at_); }));
+    forgotten_ =
+        static_cast<std::uint64_t>(std::ranges::count_if(lost_, [this](const std::string& name) {
+            return is_forgotten(seen_.get(name), seen_at_);
+        }));
 }
 
 void LossWatch::note(const Moment& now, const SharedMembers& members) {
@@ -103,8 +104,8 @@ void LossWatch::note(const Moment& now, const SharedMembers& members) {
         if (2 * fewer < before.live || fewer <= (loss_ ? loss_->lost : 0)) {
             continue;  // The usual case, which saves counting the silent members.
         }
-        const std::uint64_t lost = std::min(fewer, static_cast<std::uint64_t>(std::count_if(
-                                                       silent_.begin(), silent_.end(), has_died)));
+        const std::uint64_t lost =
+            std::min(fewer, static_cast<std::uint64_t>(std::ranges::count_if(silent_, has_died)));
         if (lost > (loss_ ? loss_->lost : 0) && 2 * lost >= before.live) {
             loss_ = Loss{lost, before.live};
             lost_.clear();

@@ -48,7 +48,7 @@ bool runs_work_items(const std::string& service,
         return instance.service == service && has_handoff_state(instance) &&
                has_work_items(instance);
     };
-    const auto live = std::count_if(members.begin(), members.end(), [&](const auto& entry) {
+    const auto live = std::ranges::count_if(members, [&](const auto& entry) {
         return entry.second.is_on_ring() && std::ranges::any_of(entry.second.services, shares);
     });
     const auto silent = std::ranges::count_if(peers, [&service](const auto& entry) {
@@ -232,8 +232,7 @@ void SilenceWatch::read_member(const MemberInfo* before, const MemberInfo& membe
     if (known != core_.saved.stateful_peers.end() && known->second.is_silent) {
         const std::set<std::string>& had = known->second.services;
         const Instant since = returned_at_.try_emplace(member.name, core_.now).first->second;
-        if (core_.now < since + kListAwaited &&
-            !std::includes(peer.services.begin(), peer.services.end(), had.begin(), had.end())) {
+        if (core_.now < since + kListAwaited && !std::ranges::includes(peer.services, had)) {
             peer.services.insert(had.begin(), had.end());
             peer.is_silent = true;
         }
@@ -333,7 +332,7 @@ void SilenceWatch::release_witnessed() {
     };
     const bool is_recent = std::chrono::seconds(unix_seconds(core_.wall) - stopped_s) <
                            core_.timing.membership.dead_window;
-    const bool has_witness = is_recent && std::any_of(members.begin(), members.end(), is_witness);
+    const bool has_witness = is_recent && std::ranges::any_of(members, is_witness);
     for (const std::string& name : std::exchange(unheard_, {})) {
         if (has_witness && !members.contains(name)) {
             set_peer(name, {});

@@ -29,13 +29,13 @@ void SilentSeeds::tick(AgentCore& core, const Bootstrap& bootstrap) {
     for (const Document& seed : bootstrap.seeds_document()) {
         for (const Document& text : seed.at("resolved")) {
             const auto address = parse_endpoint(text.get<std::string>());
-            if (!address || std::none_of(connections.begin(), connections.end(),
-                                         [&](const auto& each) { return each.peer == *address; })) {
+            if (!address || std::ranges::none_of(connections, [&](const auto& each) {
+                    return each.peer == *address;
+                })) {
                 continue;
             }
             connected_.push_back(*address);
-            if (std::find(before.begin(), before.end(), *address) != before.end() &&
-                seed.at("error").is_null()) {
+            if (std::ranges::find(before, *address) != before.end() && seed.at("error").is_null()) {
                 silent = to_string(*address);
             }
         }

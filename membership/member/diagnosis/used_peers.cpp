@@ -55,8 +55,7 @@ void UsedPeers::tick() {
         used_at_.empty() ? SharedMembers() : core_.recorder.view().members();
     const auto note = [&](const std::string& name, const MemberInfo* known,
                           const MemberInfo* member) {
-        const bool offers = member != nullptr &&
-                            std::any_of(member->services.begin(), member->services.end(), is_used);
+        const bool offers = member != nullptr && std::ranges::any_of(member->services, is_used);
         const bool is_news = offers ? names_.insert(name).second : names_.erase(name) > 0;
         live_ += (is_live(member) ? 1 : 0) - (is_live(known) ? 1 : 0);
         // The engine itself drops a member that is gone, and must be told of it again.

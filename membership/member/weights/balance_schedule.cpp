@@ -20,7 +20,7 @@ constexpr int kBalanceRounds = 3;
 
 // True if a name in `a` is missing in `b`, or has a smaller weight there.
 bool outweighs(const RingWeights& a, const RingWeights& b) {
-    return std::any_of(a.begin(), a.end(), [&b](const auto& entry) {
+    return std::ranges::any_of(a, [&b](const auto& entry) {
         const auto other = b.find(entry.first);
         return other == b.end() || other->second < entry.second;
     });

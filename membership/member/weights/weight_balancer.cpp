@@ -40,9 +40,8 @@ bool WeightBalancer::advance() {
         return forget_all();
     }
     const SharedView& view = core_.recorder.view();
-    const bool is_waiting = std::any_of(schedule_.begin(), schedule_.end(), [](const auto& entry) {
-        return entry.second.is_waiting();
-    });
+    const bool is_waiting =
+        std::ranges::any_of(schedule_, [](const auto& entry) { return entry.second.is_waiting(); });
     const SharedMembers earlier = std::exchange(seen_, view.members());
     if (earlier.is_same(seen_) && !is_waiting) {
         return false;
@@ -69,9 +68,9 @@ bool WeightBalancer::advance() {
     }
     if (is_corrected && core_.saved.corrections.size() > kCorrectionsMax) {
         std::erase_if(core_.saved.corrections, [&own](const auto& entry) {
-            return std::none_of(own.begin(), own.end(), [&entry](const auto& service) {
+            return std::ranges::none_of(own, [&entry](const auto& service) {
                 const auto& names = service.second;
-                return std::find(names.begin(), names.end(), entry.first) != names.end();
+                return std::ranges::find(names, entry.first) != names.end();
             });
         });
     }

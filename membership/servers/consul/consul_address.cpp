@@ -25,9 +25,8 @@ Status settle_address(Document& registration, const std::string& node_address) {
                      fmt::format("the Address \"{}\" of a service has no IP address", name)};
     }
     // Keep the current address if the name still has it: resolvers vary the order.
-    const auto known = std::find_if(found->begin(), found->end(), [&](const Endpoint& one) {
-        return registration["Address"] == ip_text(one);
-    });
+    const auto known = std::ranges::find_if(
+        *found, [&](const Endpoint& one) { return registration["Address"] == ip_text(one); });
     const Endpoint& address = known == found->end() ? found->front() : *known;
     const bool is_here = address.is_loopback() || is_own_address(address);
     registration["Written"] = written;

@@ -56,12 +56,10 @@ void add_external(const MemberInfo& member, const Shown& shown, Subjects& subjec
 }
 
 bool has_same_catalog(const MemberInfo& before, const MemberInfo& after) {
-    return std::equal(before.services.begin(), before.services.end(), after.services.begin(),
-                      after.services.end(), [](const auto& a, const auto& b) {
-                          return a.service == b.service && a.tags == b.tags &&
-                                 (a.state == ServiceState::Ended) ==
-                                     (b.state == ServiceState::Ended);
-                      });
+    return std::ranges::equal(before.services, after.services, [](const auto& a, const auto& b) {
+        return a.service == b.service && a.tags == b.tags &&
+               (a.state == ServiceState::Ended) == (b.state == ServiceState::Ended);
+    });
 }
 
 // Adds what a change of a live member's instances concerns. Returns false if the change may concern
@@ -218,9 +216,8 @@ void Answers::follow_members(const Snapshot& snapshot) {
 // Evicts the cached answers that are unused for kUnusedMax, or all if there is none such. A
 // blocking query on an evicted one gets its answer again, with a new index.
 void Answers::forget_unused(Instant now) {
-    const bool are_all_used =
-        std::none_of(entries_.begin(), entries_.end(),
-                     [now](const auto& one) { return now - one.second.used_at > kUnusedMax; });
+    const bool are_all_used = std::ranges::none_of(
+        entries_, [now](const auto& one) { return now - one.second.used_at > kUnusedMax; });
     for (auto entry = entries_.begin(); entry != entries_.end();) {
         const bool is_over = are_all_used || now - entry->second.used_at > kUnusedMax;
         if (is_over) {

@@ -20,7 +20,7 @@ bool has_meta(const Node& node, const Scope& scope) {
                           : node.has_agent   ? Document(node.member->tags)
                           : node.record      ? meta_of(*node.record)
                                              : Document::object();
-    return std::all_of(scope.meta.begin(), scope.meta.end(), [&meta](const auto& wanted) {
+    return std::ranges::all_of(scope.meta, [&meta](const auto& wanted) {
         return meta.value(wanted.first, Document()) == wanted.second;
     });
 }
@@ -31,9 +31,10 @@ bool is_well(const Node& node) {
     const Document checks =
         node.record == nullptr ? Document() : more_of(*node.record).value("Checks", Document());
     return node.member->is_on_ring() &&
-           std::all_of(node.checks.begin(), node.checks.end(),
-                       [](const auto* check) { return check->state == ServiceState::Ready; }) &&
-           std::none_of(checks.begin(), checks.end(), [](const Document& check) {
+           std::ranges::all_of(
+               node.checks,
+               [](const auto* check) { return check->state == ServiceState::Ready; }) &&
+           std::ranges::none_of(checks, [](const Document& check) {
                return check.is_object() && check.value("Status", Document()) == "critical";
            });
 }
@@ -52,8 +53,9 @@ void add_external(const MemberInfo& keeper,
         nodes.try_emplace(lower_case(name), Node{std::string(name), &keeper, false}).first->second;
     if (instance.service == kNodesService) {
         node.record = node.record == nullptr ? &instance : node.record;
-    } else if (std::none_of(node.services.begin(), node.services.end(),
-                            [&](const auto* known) { return id_of(*known) == id_of(instance); })) {
+    } else if (std::ranges::none_of(node.services, [&](const auto* known) {
+                   return id_of(*known) == id_of(instance);
+               })) {
         node.services.push_back(&instance);
     }
 }
@@ -73,8 +75,8 @@ std::vector<const MemberInfo*> members_to_read(const Snapshot& snapshot,
 
 bool has_tags(const ServiceInstance& instance, const std::vector<std::string>& wanted) {
     const Document tags = wanted.empty() ? Document() : tag_list(instance);
-    return std::all_of(wanted.begin(), wanted.end(), [&tags](const std::string& tag) {
-        return std::any_of(tags.begin(), tags.end(), [&tag](const Document& own) {
+    return std::ranges::all_of(wanted, [&tags](const std::string& tag) {
+        return std::ranges::any_of(tags, [&tag](const Document& own) {
             return is_same_name(own.get_ref<const std::string&>(), tag);
         });
     });
@@ -83,9 +85,8 @@ bool has_tags(const ServiceInstance& instance, const std::vector<std::string>& w
 }  // namespace
 
 bool is_same_name(std::string_view a, std::string_view b) {
-    return std::equal(a.begin(), a.end(), b.begin(), b.end(), [](unsigned char x, unsigned char y) {
-        return std::tolower(x) == std::tolower(y);
-    });
+    return std::ranges::equal(
+        a, b, [](unsigned char x, unsigned char y) { return std::tolower(x) == std::tolower(y); });
 }
 
 bool is_listed(const MemberInfo& member, const Scope& scope) {
@@ -148,8 +149,7 @@ std::vector<Node> nodes_in(const Snapshot& snapshot, const Scope& scope, std::st
         nodes.push_back(std::move(node));
     }
     std::erase_if(nodes, [&scope](const Node& node) { return !has_meta(node, scope); });
-    std::sort(nodes.begin(), nodes.end(),
-              [](const Node& a, const Node& b) { return a.name < b.name; });
+    std::ranges::sort(nodes, [](const Node& a, const Node& b) { return a.name < b.name; });
     return nodes;
 }
 
@@ -176,10 +176,9 @@ std::vector<ShownInstance> chosen(const std::vector<Node>& nodes,
         });
     }
     if (const MemberInfo* from = snapshot.view->find(choice.near)) {
-        std::stable_sort(found.begin(), found.end(),
-                         [from](const ShownInstance& a, const ShownInstance& b) {
-                             return distance(*a.node, *from) < distance(*b.node, *from);
-                         });
+        std::ranges::stable_sort(found, [from](const ShownInstance& a, const ShownInstance& b) {
+            return distance(*a.node, *from) < distance(*b.node, *from);
+        });
     }
     return found;
 }

@@ -79,7 +79,7 @@ std::string text_at(const Document& map, std::string_view key) {
 }
 
 std::string first_used(const Document& map, std::initializer_list<const char*> keys) {
-    const auto* const found = std::find_if(keys.begin(), keys.end(), [&map](const char* key) {
+    const auto* const found = std::ranges::find_if(keys, [&map](const char* key) {
         const Document* const value = value_at(map, key);
         const bool is_empty_text =
             value != nullptr && value->is_string() && text_at(map, key).empty();
@@ -125,9 +125,8 @@ bool is_status(std::string_view text) {
 }
 
 std::string type_of(const Document& check) {
-    const auto* const found = std::find_if(
-        kTargets.begin(), kTargets.end(),
-        [&check](const auto& target) { return !text_at(check, target.first).empty(); });
+    const auto* const found = std::ranges::find_if(
+        kTargets, [&check](const auto& target) { return !text_at(check, target.first).empty(); });
     return found != kTargets.end() ? found->second : text_at(check, "TTL").empty() ? "" : "ttl";
 }
 

@@ -26,12 +26,12 @@ constexpr Duration kLookAgain = std::chrono::milliseconds(10);
 
 std::vector<std::string> sorted_texts(const Document& list) {
     auto texts = list.get<std::vector<std::string>>();
-    std::sort(texts.begin(), texts.end());
+    std::ranges::sort(texts);
     return texts;
 }
 
 bool all_pass(const Document& checks, const std::string& service) {
-    return std::all_of(checks.begin(), checks.end(), [&service](const Document& check) {
+    return std::ranges::all_of(checks, [&service](const Document& check) {
         return text_at(check, "ServiceID") != service || text_at(check, "Status") == "passing" ||
                text_at(check, "Type") == "maintenance";
     });

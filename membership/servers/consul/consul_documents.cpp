@@ -198,10 +198,9 @@ Document service_entry(const ShownInstance& shown, const Scope& scope) {
 void add_service(const std::string& name, const Document& tags, Document& names) {
     Document& known = names[name];
     known = known.is_null() ? Document::array() : std::move(known);
-    std::copy_if(tags.begin(), tags.end(), std::back_inserter(known),
-                 [&known](const Document& tag) {
-                     return std::find(known.begin(), known.end(), tag) == known.end();
-                 });
+    std::ranges::copy_if(tags, std::back_inserter(known), [&known](const Document& tag) {
+        return std::ranges::find(known, tag) == known.end();
+    });
 }
 
 // An entry of /v1/agent/members.
@@ -255,7 +254,7 @@ Document whole_list(List list, const Snapshot& snapshot, const Scope& scope, con
 void nodes(const Snapshot& snapshot, const Scope& scope, const Choice& choice, const AddPart& add) {
     std::vector<Node> found = nodes_in(snapshot, scope);
     if (const MemberInfo* from = snapshot.view->find(choice.near)) {
-        std::stable_sort(found.begin(), found.end(), [from](const Node& a, const Node& b) {
+        std::ranges::stable_sort(found, [from](const Node& a, const Node& b) {
             return distance(a, *from) < distance(b, *from);
         });
     }
@@ -266,9 +265,8 @@ void nodes(const Snapshot& snapshot, const Scope& scope, const Choice& choice, c
 
 Document node(const Snapshot& snapshot, const Scope& scope, const Choice& choice) {
     const std::vector<Node> all = nodes_in(snapshot, scope);
-    const auto found = std::find_if(all.begin(), all.end(), [&choice](const Node& one) {
-        return is_same_name(one.name, choice.name);
-    });
+    const auto found = std::ranges::find_if(
+        all, [&choice](const Node& one) { return is_same_name(one.name, choice.name); });
     if (found == all.end()) {
         return {};
     }
@@ -357,7 +355,7 @@ void checks_in_state(const Snapshot& snapshot,
 
 Document keeper(const Snapshot& snapshot, const Scope& scope, const Choice& choice) {
     const std::vector<Node> all = nodes_in(snapshot, scope);
-    const auto found = std::find_if(all.begin(), all.end(), [&choice](const Node& one) {
+    const auto found = std::ranges::find_if(all, [&choice](const Node& one) {
         return is_same_name(one.name, choice.name) && one.member->is_on_ring();
     });
     return found == all.end() ? "" : found->member->name;

@@ -142,7 +142,7 @@ bool is_external_shown(const RegisteredByFile& registered,
         without_check += registration["Checks"].empty() ? 1 : 0;
         checks_wanted += registration["Checks"].size();
         for (const Document& told : description_of(registration)) {
-            if (std::none_of(checks.begin(), checks.end(), [&told](const Document& shown) {
+            if (std::ranges::none_of(checks, [&told](const Document& shown) {
                     return shown["CheckID"] == told["CheckID"] &&
                            (!told.contains("Status") || shown["Status"] == told["Status"]);
                 })) {

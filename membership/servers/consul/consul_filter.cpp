@@ -25,8 +25,8 @@ std::string plain_value(const Document& value) {
 
 bool contains(const Document& value, const std::string& wanted) {
     if (value.is_array()) {
-        return std::any_of(value.begin(), value.end(),
-                           [&wanted](const Document& one) { return plain_value(one) == wanted; });
+        return std::ranges::any_of(
+            value, [&wanted](const Document& one) { return plain_value(one) == wanted; });
     }
     return value.is_object() ? value.contains(wanted) : plain_value(value).contains(wanted);
 }
@@ -39,7 +39,7 @@ bool has_right(const Document& value, Field field, bool if_missing, const IsRigh
         return is_right(value);
     }
     if (value.is_array()) {
-        return std::any_of(value.begin(), value.end(), [&](const Document& one) {
+        return std::ranges::any_of(value, [&](const Document& one) {
             return has_right(one, field, if_missing, is_right);
         });
     }
@@ -190,7 +190,7 @@ class FilterReader {
             return result;
         }
         do {
-            const auto end = std::find_if_not(rest_.begin(), rest_.end(), is_in_name);
+            const auto end = std::ranges::find_if_not(rest_, is_in_name);
             const auto size = static_cast<std::size_t>(end - rest_.begin());
             result.field.emplace_back(rest_.substr(0, size));
             rest_.remove_prefix(size);
@@ -283,9 +283,9 @@ bool Filter::accepts(const Document& entry) const {
     const auto accepts_entry = [&entry](const Filter& part) { return part.accepts(entry); };
     switch (kind_) {
         case Kind::All:
-            return std::all_of(parts_.begin(), parts_.end(), accepts_entry) != is_negated_;
+            return std::ranges::all_of(parts_, accepts_entry) != is_negated_;
         case Kind::Any:
-            return std::any_of(parts_.begin(), parts_.end(), accepts_entry) != is_negated_;
+            return std::ranges::any_of(parts_, accepts_entry) != is_negated_;
         case Kind::Equal:
         case Kind::Has:
         case Kind::Empty:

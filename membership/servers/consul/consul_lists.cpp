@@ -28,8 +28,7 @@ AnswerText::AnswerText(const std::function<void(const AddPart&)>& list,
         const Node& node = *about.node;
         // A node without an agent has no revision, because it combines the data of several members.
         const PartKey key{node.has_agent ? revisions.at(node.name) : 0,
-                          std::find(node.services.begin(), node.services.end(), about.instance) -
-                              node.services.begin()};
+                          std::ranges::find(node.services, about.instance) - node.services.begin()};
         const Part* const known = node.has_agent ? earlier.find(key) : nullptr;
         const std::string made = known == nullptr ? elements_text(make()) : "";
         const std::string_view part =
@@ -41,8 +40,7 @@ AnswerText::AnswerText(const std::function<void(const AddPart&)>& list,
         text += part;
     });
     body_ = shared_text(std::move(text) + "]\n");
-    std::sort(parts_.begin(), parts_.end(),
-              [](const Part& a, const Part& b) { return a.key < b.key; });
+    std::ranges::sort(parts_, [](const Part& a, const Part& b) { return a.key < b.key; });
 }
 
 std::size_t AnswerText::memory_bytes() const {
@@ -50,8 +48,8 @@ std::size_t AnswerText::memory_bytes() const {
 }
 
 const AnswerText::Part* AnswerText::find(const PartKey& key) const {
-    const auto found = std::partition_point(parts_.begin(), parts_.end(),
-                                            [&key](const Part& part) { return part.key < key; });
+    const auto found =
+        std::ranges::partition_point(parts_, [&key](const Part& part) { return part.key < key; });
     return found != parts_.end() && found->key == key ? &*found : nullptr;
 }
 

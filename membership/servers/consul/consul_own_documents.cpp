@@ -12,9 +12,8 @@
 namespace memberd::consul {
 
 Document results_of(const Document& results, const std::string& file) {
-    const auto found = std::find_if(results.begin(), results.end(), [&file](const auto& result) {
-        return text_at(result, "source") == file;
-    });
+    const auto found = std::ranges::find_if(
+        results, [&file](const auto& result) { return text_at(result, "source") == file; });
     return found == results.end() ? Document() : array_at(*found, "checks");
 }
 

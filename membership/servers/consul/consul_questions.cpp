@@ -26,7 +26,7 @@ constexpr std::array<std::string_view, 12> kIgnored{
 std::string unsupported_parameter(const HttpRequest& request, std::string_view supported) {
     for (const auto& [key, value] : request.query) {
         const bool is_known =
-            std::find(kIgnored.begin(), kIgnored.end(), key) != kIgnored.end() ||
+            std::ranges::find(kIgnored, key) != kIgnored.end() ||
             (" " + std::string(supported) + " ").find(" " + key + " ") != std::string::npos;
         if (!is_known && !value.empty()) {
             return key;
@@ -79,12 +79,10 @@ constexpr std::array kRoutes{
 };
 
 const Route* route_of(const std::string& path) {
-    const auto* const found =
-        std::find_if(kRoutes.begin(), kRoutes.end(), [&path](const auto& one) {
-            return one.path.ends_with('/')
-                       ? path.starts_with(one.path) && path.size() > one.path.size()
-                       : path == one.path;
-        });
+    const auto* const found = std::ranges::find_if(kRoutes, [&path](const auto& one) {
+        return one.path.ends_with('/') ? path.starts_with(one.path) && path.size() > one.path.size()
+                                       : path == one.path;
+    });
     return found == kRoutes.end() ? nullptr : found;
 }
 

@@ -41,8 +41,8 @@ Result<Document> parsed(std::string_view json) {
 
 const Document* check_in(const Document& registration, const std::string& id) {
     const Document& checks = registration["Checks"];
-    const auto found = std::find_if(checks.begin(), checks.end(),
-                                    [&id](const Document& one) { return one["CheckID"] == id; });
+    const auto found =
+        std::ranges::find_if(checks, [&id](const Document& one) { return one["CheckID"] == id; });
     return found == checks.end() ? nullptr : &*found;
 }
 
@@ -145,10 +145,9 @@ Status Registrations::settle(const std::vector<std::string>& files, bool is_show
     Status result;
     for (const std::string& file : files) {
         const auto replaced = replaced_.extract(file);
-        const auto refusal = std::find_if(
-            answer.document.begin(), answer.document.end(), [&file](const Document& report) {
-                return text_at(report, "source") == file && !text_at(report, "problem").empty();
-            });
+        const auto refusal = std::ranges::find_if(answer.document, [&file](const Document& report) {
+            return text_at(report, "source") == file && !text_at(report, "problem").empty();
+        });
         if (replaced.empty() || refusal == answer.document.end()) {
             continue;
         }
@@ -180,10 +179,9 @@ Registrations::Changed Registrations::remove(const std::string& file) {
 
 // The service file that has this check, or "". Requires that changing_ or mutex_ is held.
 std::string Registrations::file_of_check(const std::string& id) const {
-    const auto found =
-        std::find_if(registrations_.begin(), registrations_.end(), [&id](const auto& one) {
-            return !one.second.contains("Node") && check_in(one.second, id) != nullptr;
-        });
+    const auto found = std::ranges::find_if(registrations_, [&id](const auto& one) {
+        return !one.second.contains("Node") && check_in(one.second, id) != nullptr;
+    });
     return found == registrations_.end() ? "" : found->first;
 }
 
@@ -367,14 +365,13 @@ Document Registrations::expected(const std::string& id) {
     }
     const Document& checks = found->second["Checks"];
     Document expected{{"Port", found->second["Port"]}, {"Tags", found->second["Tags"]}};
-    if (!checks.empty() && std::all_of(checks.begin(), checks.end(), [](const Document& check) {
+    if (!checks.empty() && std::ranges::all_of(checks, [](const Document& check) {
             return !text_at(check, "TTL").empty();
         })) {
-        const bool passes =
-            std::all_of(checks.begin(), checks.end(), [this](const Document& check) {
-                const auto report = reports_.report_of(check);
-                return report && report->problem().empty();
-            });
+        const bool passes = std::ranges::all_of(checks, [this](const Document& check) {
+            const auto report = reports_.report_of(check);
+            return report && report->problem().empty();
+        });
         expected["Status"] = passes ? "passing" : "critical";
     }
     return expected;

@@ -27,12 +27,12 @@ constexpr std::string_view kHead = CheckHelper::kRegistered;
 
 bool is_list_of_texts(const Document& list) {
     return list.is_array() &&
-           std::all_of(list.begin(), list.end(), [](const auto& one) { return one.is_string(); });
+           std::ranges::all_of(list, [](const auto& one) { return one.is_string(); });
 }
 
 bool is_service_name(std::string_view name) {
     return !name.empty() && name.size() <= kServiceBytesMax &&
-           std::none_of(name.begin(), name.end(), [](char letter) {
+           std::ranges::none_of(name, [](char letter) {
                const auto c = static_cast<unsigned char>(letter);
                return c <= ' ' || c == '/' || c == 127;
            });
@@ -57,8 +57,7 @@ Document more_in(const Document& body) {
 }
 
 std::string service_name_for(std::string check) {
-    std::replace_if(
-        check.begin(), check.end(), [](char c) { return !is_service_name({&c, 1}); }, '-');
+    std::ranges::replace_if(check, [](char c) { return !is_service_name({&c, 1}); }, '-');
     return check.substr(0, kServiceBytesMax);
 }
 
@@ -69,7 +68,7 @@ std::string in_one_line(std::string text) {
     while (!text.empty() && is_control(text.back())) {
         text.pop_back();
     }
-    std::replace_if(text.begin(), text.end(), is_control, ' ');
+    std::ranges::replace_if(text, is_control, ' ');
     return text;
 }
 
@@ -105,9 +104,9 @@ Result<Document> service_registration(const Document& body) {
     const Document* const tags = value_at(body, "Tags");
     const Document* const meta = value_at(body, "Meta");
     if ((tags != nullptr && !is_list_of_texts(*tags)) ||
-        (meta != nullptr && (!meta->is_object() ||
-                             std::any_of(meta->begin(), meta->end(),
-                                         [](const auto& value) { return !value.is_string(); })))) {
+        (meta != nullptr &&
+         (!meta->is_object() ||
+          std::ranges::any_of(*meta, [](const auto& value) { return !value.is_string(); })))) {
         return bad_input(
             "the Tags of a service must be a list of strings, and its Meta a map of them");
     }
@@ -153,9 +152,8 @@ Result<Document> check_registration(const Document& body) {
 void put_checks(Document& registration, const Document& checks) {
     Document& own = registration["Checks"];
     for (const Document& check : checks) {
-        const auto known = std::find_if(own.begin(), own.end(), [&check](const auto& other) {
-            return other["CheckID"] == check["CheckID"];
-        });
+        const auto known = std::ranges::find_if(
+            own, [&check](const auto& other) { return other["CheckID"] == check["CheckID"]; });
         known == own.end() ? own.push_back(check) : void(*known = check);
     }
 }

@@ -43,8 +43,7 @@ std::vector<const MemberInfo*> ServiceIndex::members_for(std::string_view servic
     for (const std::string& key : {std::string(), lower_case(service)}) {
         if (const auto found = members_.find(key); found != members_.end()) {
             const std::vector<const MemberInfo*> some = std::exchange(all, {});
-            std::set_union(some.begin(), some.end(), found->second.begin(), found->second.end(),
-                           std::back_inserter(all), ByName());
+            std::ranges::set_union(some, found->second, std::back_inserter(all), ByName());
         }
     }
     return all;

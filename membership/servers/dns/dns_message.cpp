@@ -102,7 +102,7 @@ std::optional<DnsName> dns_name(std::string_view text) {
             name.back() += lower(static_cast<std::uint8_t>(c));
         }
     }
-    const bool is_valid = std::all_of(name.begin(), name.end(), [](const std::string& label) {
+    const bool is_valid = std::ranges::all_of(name, [](const std::string& label) {
         return !label.empty() && label.size() <= kLabelBytesMax;
     });
     return is_valid && text.size() + 2 <= kDnsNameBytesMax ? std::optional(name) : std::nullopt;
@@ -262,7 +262,7 @@ DnsBytes DnsAnswer::finish() {
           std::size_t{authorities_}, std::size_t{additional_}}) {
         put16(number);
     }
-    std::copy(bytes_.begin(), bytes_.end(), header.begin());
+    std::ranges::copy(bytes_, header.begin());
     return header;
 }
 

@@ -242,8 +242,7 @@ void DnsServer::end(bufferevent* client) {
 
 void DnsServer::make_room() {
     const auto is_earlier = [](const auto& a, const auto& b) { return a.second < b.second; };
-    const auto [client, idle_since] =
-        *std::min_element(clients_.begin(), clients_.end(), is_earlier);
+    const auto [client, idle_since] = *std::ranges::min_element(clients_, is_earlier);
     pollfd waiting{evconnlistener_get_fd(tcp_), POLLIN, 0};
     if (os_now() >= idle_since + kTcpIdleMin && ::poll(&waiting, 1, 0) == 1) {
         end(client);

@@ -51,8 +51,8 @@ DnsName dns_name_of_member(const std::string& name) {
 template <typename Map>
 bool is_end_of_a_name(const Map& names, const std::string& name) {
     const std::string end = '.' + name;
-    return std::any_of(names.begin(), names.end(),
-                       [&end](const auto& entry) { return entry.first.ends_with(end); });
+    return std::ranges::any_of(names,
+                               [&end](const auto& entry) { return entry.first.ends_with(end); });
 }
 
 bool wants_address(const DnsQuery& query, const Endpoint& address) {
@@ -106,7 +106,7 @@ std::vector<DnsPlace> by_endpoint(const std::vector<const DnsInstance*>& instanc
 template <typename Use>
 void in_random_order(const std::vector<DnsPlace>& places, Random& random, const Use& use) {
     std::vector<std::size_t> order(places.size());
-    std::iota(order.begin(), order.end(), std::size_t{0});
+    std::ranges::iota(order, std::size_t{0});
     for (std::size_t i = 0; i < order.size(); ++i) {
         std::swap(order[i], order[i + random.below(order.size() - i)]);
         if (!use(places[order[i]])) {
@@ -138,7 +138,7 @@ void answer_instances(const std::vector<DnsPlace>& places,
     // HAProxy uses each additional address for one SRV record only, and looks up the rest a second
     // later. So a short answer repeats the address for each port of a machine.
     if (targets.size() > kRepeatedMax) {
-        std::sort(targets.begin(), targets.end());
+        std::ranges::sort(targets);
         targets.erase(std::unique(targets.begin(), targets.end()), targets.end());
     }
     for (const auto& [target, address] : targets) {
@@ -378,8 +378,8 @@ DnsBytes DnsZone::answer(std::span<const std::uint8_t> bytes,
         return answer.finish();
     }
     const DnsName& name = query->name;
-    const auto found_zone = std::find_if(
-        zones_.begin(), zones_.end(), [&name](const auto& one) { return is_in_zone(name, one); });
+    const auto found_zone =
+        std::ranges::find_if(zones_, [&name](const auto& one) { return is_in_zone(name, one); });
     if (found_zone == zones_.end()) {
         answer_reverse(*query, answer);
         return answer.finish();
@@ -392,7 +392,7 @@ DnsBytes DnsZone::answer(std::span<const std::uint8_t> bytes,
     }
     const auto is_below = [&name](const DnsName& other) { return is_in_zone(other, name); };
     const bool is_known = answer_in_zone(*query, rest, zone, client, answer, random) ||
-                          is_about_zone || std::any_of(zones_.begin(), zones_.end(), is_below);
+                          is_about_zone || std::ranges::any_of(zones_, is_below);
     if (!is_known) {
         answer.set_code(knows_cluster_ ? DnsCode::NameUnknown : DnsCode::ServerFailure);
     }
@@ -458,8 +458,8 @@ bool DnsZone::has_services_below(std::span<const std::string> labels) const {
     const std::string tag = is_protocol(labels.back()) ? "" : '/' + labels.back().substr(1);
     const std::string end =
         labels.size() == 1 ? tag : '.' + joined(labels.first(labels.size() - 1)) + tag;
-    return std::any_of(services_.begin(), services_.end(),
-                       [&end](const auto& entry) { return entry.first.ends_with(end); });
+    return std::ranges::any_of(services_,
+                               [&end](const auto& entry) { return entry.first.ends_with(end); });
 }
 
 void DnsZone::answer_about_zone(const DnsQuery& query,

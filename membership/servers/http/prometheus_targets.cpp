@@ -19,8 +19,8 @@ Document target(std::string address, Document labels) {
 }
 
 void add_target(const MemberInfo& member, ServiceInstance instance, Document& targets) {
-    const auto tag = std::find_if(instance.tags.begin(), instance.tags.end(),
-                                  [](const auto& one) { return one.first == "metrics"; });
+    const auto tag =
+        std::ranges::find_if(instance.tags, [](const auto& one) { return one.first == "metrics"; });
     if (tag == instance.tags.end()) {
         return;
     }

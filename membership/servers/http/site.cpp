@@ -270,9 +270,8 @@ HttpReply Site::answer_document(const HttpRequest& request,
     if (request.path == "/v1/owners") {
         return HttpWork([snapshot, request] { return answer_key_owners(*snapshot, request); });
     }
-    const auto* const page =
-        std::find_if(kPages.begin(), kPages.end(),
-                     [&request](const Page& one) { return one.path == request.path; });
+    const auto* const page = std::ranges::find_if(
+        kPages, [&request](const Page& one) { return one.path == request.path; });
     if (page != kPages.end()) {
         const std::uint64_t detail = number_in(request, "detail").value_or(kUsualDetail);
         return HttpWork([snapshot, make = page->make, detail] { return make(*snapshot, detail); });

@@ -39,9 +39,7 @@ class AgentInput : public ::testing::Test {
 
     std::string path(const std::string& name) { return directory_.path() + "/" + name; }
 
-    [[nodiscard]] long error_lines() const {
-        return std::count(errors_.begin(), errors_.end(), '\n');
-    }
+    [[nodiscard]] long error_lines() const { return std::ranges::count(errors_, '\n'); }
 
     TemporaryDirectory directory_;
     std::string errors_;

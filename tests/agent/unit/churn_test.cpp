@@ -310,8 +310,8 @@ TEST_F(ChurnTest, AnOutageOutlastsDeploysAlsoIfAnotherInstanceChangesWithIt) {
     restart();
 
     const Document events = kept();
-    EXPECT_EQ(std::count(events.begin(), events.end(), outage), 1);
-    EXPECT_EQ(std::count(events.begin(), events.end(), recovery), 1);
+    EXPECT_EQ(std::ranges::count(events, outage), 1);
+    EXPECT_EQ(std::ranges::count(events, recovery), 1);
 }
 
 TEST_F(ChurnTest, TheRestartOfAnOnlyInstanceIsAnOutageUnlessItIsDrainedAndBackInAMinute) {
@@ -366,7 +366,7 @@ TEST_F(ChurnTest, ACrashIsAnOutageAlsoIfTheInstanceHadArrivedWithTheEndOfItsPred
     deploy();
 
     const Document events = kept();
-    EXPECT_EQ(std::count(events.begin(), events.end(), crash), 1);
+    EXPECT_EQ(std::ranges::count(events, crash), 1);
 }
 
 TEST_F(ChurnTest, AProgramThatEndsWithoutAReportIsPartOfADeployButOneThatFailsIsNot) {
@@ -448,8 +448,8 @@ TEST_F(ChurnTest, NoMemberListIsRebuiltFromAStretchThatLacksItsChurn) {
     arrive(member_named("next", {"a", "b", "c"}));
     const auto members_at_death = [this] {
         const Document events = kept();
-        const auto death = std::find_if(events.begin(), events.end(),
-                                        [](const auto& event) { return event["type"] == "dead"; });
+        const auto death =
+            std::ranges::find_if(events, [](const auto& event) { return event["type"] == "dead"; });
         const auto past = ctl::members_around(ctl::read_events(events),
                                               static_cast<std::size_t>(death - events.begin()),
                                               view.copy().members());
@@ -510,7 +510,7 @@ TEST_F(ChurnTest, FrequentRingEventsOfChurnAreSummedAndThatOfADeathIsNot) {
 
     const Document events = kept();
     const auto is_ring = [](const Document& event) { return event["type"] == "ring"; };
-    EXPECT_LT(std::count_if(events.begin(), events.end(), is_ring), kCount - 20);
+    EXPECT_LT(std::ranges::count_if(events, is_ring), kCount - 20);
     EXPECT_EQ(events.back()["transfers"],
               Document::parse(R"([{"from": "e1", "to": "self", "share": 0.0009765625}])"));
 }

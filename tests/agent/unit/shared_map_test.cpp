@@ -94,9 +94,7 @@ TEST(SharedMap, NoWayOfCopyingLetsOneMapEditAnother) {
             plain[one][name] = step;
         }
         for (std::size_t i = 0; i < kMaps; ++i) {
-            ASSERT_TRUE(
-                std::equal(maps[i].begin(), maps[i].end(), plain[i].begin(), plain[i].end()))
-                << step;
+            ASSERT_TRUE(std::ranges::equal(maps[i], plain[i])) << step;
         }
     }
 }
@@ -116,8 +114,8 @@ TEST(SharedMap, ThreadsCopyAndReadOneVersionWhileItsSourceChanges) {
         const auto read = [&] {
             SharedMap<int> copy = version;
             fill(copy, -1);
-            EXPECT_EQ(std::count_if(version.begin(), version.end(),
-                                    [round](const auto& record) { return record.second == round; }),
+            EXPECT_EQ(std::ranges::count_if(
+                          version, [round](const auto& record) { return record.second == round; }),
                       300);
         };
         std::thread first(read);

@@ -147,8 +147,8 @@ TEST_F(RingUnderChurn, GivesADeathAnEventOfItsOwn) {
 
     const std::vector<MovedRange> moved = rig.core.events.back().moved;
     EXPECT_EQ(event_types(), "alive ring dead ring");
-    EXPECT_TRUE(std::all_of(moved.begin(), moved.end(),
-                            [](const MovedRange& range) { return range.from == "permanent"; }));
+    EXPECT_TRUE(std::ranges::all_of(
+        moved, [](const MovedRange& range) { return range.from == "permanent"; }));
 }
 
 TEST_F(RingUnderChurn, DoesNotWaitWithMoreChurnThanARequestCouldApply) {

@@ -89,7 +89,7 @@ TEST(TrueHealthOf, TheWellMembersAreThoseThatATrialOfAllGroupsFinds) {
         }
         unsigned well = 0;
         for (unsigned group = 0; group < 1U << count; ++group) {
-            const bool is_linked = std::none_of(bad.begin(), bad.end(), [group](const auto& link) {
+            const bool is_linked = std::ranges::none_of(bad, [group](const auto& link) {
                 return (group >> link.first & group >> link.second & 1U) != 0;
             });
             well |=

@@ -107,7 +107,7 @@ TEST(Datagrams, AreDuplicatedReorderedAndCorruptedWithTheGivenProbabilities) {
     EXPECT_NEAR(static_cast<double>(counters.duplicated), 1000.0, 120.0);
     EXPECT_NEAR(static_cast<double>(counters.corrupted), 500.0, 90.0);
     const std::vector<std::uint32_t> numbers = rig.numbers(1);
-    EXPECT_FALSE(std::is_sorted(numbers.begin(), numbers.end()));
+    EXPECT_FALSE(std::ranges::is_sorted(numbers));
 }
 
 TEST(Datagrams, AreLostInBurstsWithTheGivenMeans) {

@@ -17,8 +17,9 @@ bool never() {
 }
 
 bool has(const Plan& plan, OperationKind kind, Member member) {
-    return std::any_of(plan.operations.begin(), plan.operations.end(),
-                       [&](const Operation& of) { return of.kind == kind && of.member == member; });
+    return std::ranges::any_of(plan.operations, [&](const Operation& of) {
+        return of.kind == kind && of.member == member;
+    });
 }
 
 // The failure needs a kill of one member and a restart of another.
@@ -57,10 +58,10 @@ TEST(Shrink, RenumbersTheMembersIfThePlanStillFails) {
     const Plan small = shrink(
         two_needed_among_many(),
         [](const Plan& plan) {
-            const bool kills_somebody = std::any_of(
-                plan.operations.begin(), plan.operations.end(), [&](const Operation& of) {
+            const bool kills_somebody =
+                std::ranges::any_of(plan.operations, [&](const Operation& of) {
                     return of.kind == OperationKind::Kill &&
-                           !std::binary_search(plan.without.begin(), plan.without.end(), of.member);
+                           !std::ranges::binary_search(plan.without, of.member);
                 });
             return kills_somebody && plan.n - plan.without.size() >= 3;
         },

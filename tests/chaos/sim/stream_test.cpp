@@ -55,7 +55,7 @@ TEST(Streams, KeepTheOrderAndLoseNothingDespiteLoss) {
     connect(rig);
     set_loss(rig, 0.05);
     std::vector<std::uint32_t> expected(1000);
-    std::iota(expected.begin(), expected.end(), 0);
+    std::ranges::iota(expected, 0);
     for (const std::uint32_t number : expected) {
         rig.send(0, 1, number);
         rig.run_for(50ms);
@@ -259,7 +259,7 @@ TEST(Streams, ReportThatAProcessWasKilledEvenIfMostIsLost) {
         rig.network.end(rig.now, 1, false);
         rig.run_for(60s);
         const auto links = rig.links(0);
-        closed += std::count(links.begin(), links.end(), LinkState::Closed) == 1 ? 1U : 0U;
+        closed += std::ranges::count(links, LinkState::Closed) == 1 ? 1U : 0U;
     }
 
     EXPECT_GE(closed, 48U) << "nine attempts of 40 %";

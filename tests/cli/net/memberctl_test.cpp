@@ -64,7 +64,7 @@ TEST_F(Memberctl, AnswersEveryCommandAsATableAndAsJson) {
         EXPECT_NE(table.out.find(command.table), std::string::npos) << table.out;
         EXPECT_EQ(table.out.find('\x1b'), std::string::npos) << command.op;
         const auto requests = agent_.requests();
-        EXPECT_TRUE(std::any_of(requests.begin(), requests.end(), [&](const auto& request) {
+        EXPECT_TRUE(std::ranges::any_of(requests, [&](const auto& request) {
             return request.op == command.op;
         })) << command.op;
 

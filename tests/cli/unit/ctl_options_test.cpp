@@ -217,7 +217,7 @@ TEST(CtlOptions, NamesWhatWasWrongAndWhereToReadOn) {
 
 TEST(CtlOptions, WithoutACommandTheFirstStepsFitOnTheScreen) {
     const std::string text = first_steps();
-    EXPECT_LE(std::count(text.begin(), text.end(), '\n'), 20);
+    EXPECT_LE(std::ranges::count(text, '\n'), 20);
     // What it names exists.
     std::istringstream lines(text);
     for (std::string line; std::getline(lines, line);) {

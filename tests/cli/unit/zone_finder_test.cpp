@@ -64,7 +64,7 @@ TEST(Places, MembersOfThreeZonesAreFoundByTheirRoundTrips) {
         const auto real = spread(30, 3);
         const auto found = find_places(positions_of(real, apart(3, ms), 0.3));
         EXPECT_TRUE(are_same(found, real)) << ms;
-        EXPECT_EQ(*std::max_element(found.begin(), found.end()), 2U) << "numbers have no gaps";
+        EXPECT_EQ(*std::ranges::max_element(found), 2U) << "numbers have no gaps";
     }
 }
 

@@ -55,8 +55,7 @@ void be_child(memberd::Cluster& cluster, memberd::Registration& parents, int num
     require_soon(
         [&] {
             const auto workers = cluster.service("worker").instances();
-            return std::any_of(workers.begin(), workers.end(),
-                               [&](const auto& one) { return one == mine; });
+            return std::ranges::any_of(workers, [&](const auto& one) { return one == mine; });
         },
         "it follows the cluster itself");
     parents.stop();

@@ -175,8 +175,8 @@ TEST_F(FollowMembers, ALookupTakesNoLock) {
 void expect_one_answer_for_each_key(const MemberChange& change) {
     const std::vector<MemberMove> moves = change.moves();
     for (const char* const key : {"a", "b", "c", "d", "e", "f", "g", "h"}) {
-        const auto listed = std::find_if(moves.begin(), moves.end(),
-                                         [&](const MemberMove& one) { return one.contains(key); });
+        const auto listed =
+            std::ranges::find_if(moves, [&](const MemberMove& one) { return one.contains(key); });
         const auto move = change.move_of(key);
         ASSERT_EQ(move.has_value(), listed != moves.end());
         if (move) {
@@ -213,9 +213,9 @@ TEST(MemberMoves, AddUpToTheOwnersUnderRandomChanges) {
             const Ring built = rig.cluster.view().build_ring();
             const auto expected = built.preference(ring_key_hash("key"), 4);
             const auto owners = rig.cluster.owners("key", 4);
-            ASSERT_TRUE(
-                std::equal(owners.begin(), owners.end(), expected.begin(), expected.end(),
-                           [](const auto& a, const auto* b) { return a.name() == b->name; }));
+            ASSERT_TRUE(std::ranges::equal(owners, expected, [](const auto& a, const auto* b) {
+                return a.name() == b->name;
+            }));
         }
     }
 }

@@ -18,7 +18,7 @@ namespace {
 TEST(Abi, HasTheNameOfThisVersion) {
     const std::string version = kProgramVersion;
     std::string name = "memberd_" + version.substr(0, version.rfind('.', version.find('+')));
-    std::replace(name.begin(), name.end(), '.', '_');
+    std::ranges::replace(name, '.', '_');
     EXPECT_THAT(MEMBERD_EXPANDED_TEXT_OF(MEMBERD_ABI), testing::HasSubstr('"' + name + '"'));
 }
 

@@ -67,7 +67,7 @@ TEST(Released, DroppedChurnIsMarkedAs0110Does) {
 
     const Document events = history_in(file_of("0.11.0", "churn"), "churn.jsonl", count - 1);
 
-    const auto mark = std::find_if(events.begin(), events.end(), [](const Document& event) {
+    const auto mark = std::ranges::find_if(events, [](const Document& event) {
         return event.at("type") == "pruned" && event.contains("seq") && event.contains("time");
     });
     ASSERT_NE(mark, events.end());

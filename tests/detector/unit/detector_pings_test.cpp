@@ -86,9 +86,9 @@ TEST_F(DetectorPings, GoToAllSubjectsAtEachSignOfAFailureButOnlyOnceInFiveSecond
     ASSERT_EQ(times(Kind::SuspicionOpened, 3), Times{12'000});
     const Times pings = times(Kind::Ping, 1);
     for (const int time : {1000, 6000, 12'000}) {
-        EXPECT_EQ(std::count(pings.begin(), pings.end(), time), 1) << time;
+        EXPECT_EQ(std::ranges::count(pings, time), 1) << time;
     }
-    EXPECT_EQ(std::count(pings.begin(), pings.end(), 5999), 0);
+    EXPECT_EQ(std::ranges::count(pings, 5999), 0);
     EXPECT_EQ(times(Kind::Ping, 2), Times{0}) << "it is no subject";
 }
 

@@ -19,7 +19,7 @@ class LinkMonitorTest : public ::testing::Test {
     // Programs use so many peers, which all answer at once. Returns the probes of each in a minute.
     std::map<MemberId, int> probes_in_a_minute(MemberId used_count, std::uint32_t member_count) {
         std::vector<MemberId> used(used_count);
-        std::iota(used.begin(), used.end(), 0);
+        std::ranges::iota(used, 0);
         Random random(1);
         monitor.set_used(kStart, used, member_count, random);
         std::map<MemberId, int> probes;

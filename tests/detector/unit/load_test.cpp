@@ -155,7 +155,7 @@ class StallingObserver : public testing::Test {
             detector.on_accusation(now, 7, 1, now - kStart);
             detector.advance(now);
             const auto& actions = detector.actions();
-            if (std::any_of(actions.begin(), actions.end(), [](const auto& action) {
+            if (std::ranges::any_of(actions, [](const auto& action) {
                     return action.kind == FailureDetector::ActionKind::DeclareDead;
                 })) {
                 dead_at = now;

@@ -109,7 +109,7 @@ TEST_F(ScarcityTest, WithoutAFreeDescriptorAMemberStays) {
     EXPECT_EQ(program.problem().text, "");
     EXPECT_THROW(static_cast<void>(join({.name = "second", .listen = "127.0.0.1:1"})),
                  ClusterError);
-    std::for_each(files.begin(), files.end(), ::close);
+    std::ranges::for_each(files, ::close);
     const Registration mine = program.serve("cache", 7000, {.listens = {"127.0.0.1:7000"}});
     EXPECT_EQ(mine.problem(), "");
 }
@@ -131,7 +131,7 @@ TEST_F(ScarcityTest, WithoutAFreeDescriptorAMemberOutlivesAPeer) {
     std::this_thread::sleep_for(2s);
     allow(1024);
     EXPECT_TRUE(eventually(30s, [&] { return is_dead() && is_alive(); }));
-    std::for_each(files.begin(), files.end(), ::close);
+    std::ranges::for_each(files, ::close);
 }
 
 TEST_F(ScarcityTest, WithFewFreeDescriptorsJoinThrowsOrWorks) {
@@ -150,7 +150,7 @@ TEST_F(ScarcityTest, WithFewFreeDescriptorsJoinThrowsOrWorks) {
         }
     }
 
-    std::for_each(files.begin(), files.end(), ::close);
+    std::ranges::for_each(files, ::close);
     EXPECT_TRUE(has_joined);
 }
 
@@ -210,7 +210,7 @@ TEST_F(ScarcityTest, TheProgramsOwnZeroMqSocketAcceptsOnlyThatShareToo) {
     }
 
     EXPECT_LT(open_files() - files - kStrangers, 1024 / 3);
-    std::for_each(strangers.begin(), strangers.end(), ::close);
+    std::ranges::for_each(strangers, ::close);
 }
 
 // zyre: with 50 members on two machines, some leave and return all the time (zeromq/zyre#677).
@@ -226,9 +226,9 @@ TEST_F(ScarcityTest, FiftyMembersInOneProcess) {
                                 .listen = "127.0.0.1:" + std::to_string(free_port())}));
     }
     const auto all_see_all = [&] {
-        return std::all_of(members.begin(), members.end(), [&](const Cluster& each) {
+        return std::ranges::all_of(members, [&](const Cluster& each) {
             const auto seen = each.view().members();
-            return std::count_if(seen.begin(), seen.end(), [](const auto& entry) {
+            return std::ranges::count_if(seen, [](const auto& entry) {
                        return entry.second.state == MemberState::Alive;
                    }) == count + 2;
         });

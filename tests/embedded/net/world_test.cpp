@@ -34,12 +34,11 @@ class WorldTest : public ::testing::Test {
 
     // True if all see so many members alive.
     bool all_see(std::size_t count) {
-        return std::all_of(clusters.begin(), clusters.end(), [&](const auto& each) {
+        return std::ranges::all_of(clusters, [&](const auto& each) {
             const auto members = each.second.view().members();
-            return static_cast<std::size_t>(
-                       std::count_if(members.begin(), members.end(), [](const auto& entry) {
-                           return entry.second.state == MemberState::Alive;
-                       })) == count;
+            return static_cast<std::size_t>(std::ranges::count_if(members, [](const auto& entry) {
+                       return entry.second.state == MemberState::Alive;
+                   })) == count;
         });
     }
 
@@ -86,7 +85,7 @@ TEST_F(WorldTest, FiftyMembersAgreeOnOwners) {
     }
     ASSERT_TRUE(world.run_until([&] { return all_see(50); }, 5s));
     const auto all_know = [&] {
-        return std::all_of(clusters.begin(), clusters.end(), [](auto& each) {
+        return std::ranges::all_of(clusters, [](auto& each) {
             return each.second.service("cache").instances().size() == 50;
         });
     };

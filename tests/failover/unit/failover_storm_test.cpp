@@ -97,9 +97,8 @@ class Storm {
     static bool has_failed() { return testing::Test::HasFailure(); }
 
     [[nodiscard]] int serving() const {
-        return static_cast<int>(
-            std::count_if(machines_.begin(), machines_.end(),
-                          [](const FakeMachine* machine) { return machine->serves(); }));
+        return static_cast<int>(std::ranges::count_if(
+            machines_, [](const FakeMachine* machine) { return machine->serves(); }));
     }
 
     void pass() {

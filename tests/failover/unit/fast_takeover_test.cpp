@@ -34,9 +34,8 @@ class FastTakeover : public testing::Test {
     }
 
     [[nodiscard]] FakeMachine* active() const {
-        const auto found = std::find_if(machines.begin(), machines.end(), [](auto* machine) {
-            return machine->serves() && !machine->is_paused;
-        });
+        const auto found = std::ranges::find_if(
+            machines, [](auto* machine) { return machine->serves() && !machine->is_paused; });
         return found == machines.end() ? nullptr : *found;
     }
 

@@ -71,9 +71,8 @@ class Turmoil {
                     step(machine);
                 }
             }
-            const auto running =
-                std::count_if(machines_.begin(), machines_.end(),
-                              [this](const Machine& machine) { return runs(machine); });
+            const auto running = std::ranges::count_if(
+                machines_, [this](const Machine& machine) { return runs(machine); });
             served += running > 0 ? kTurmoilStep : Duration::zero();
             ASSERT_LE(running, count_)
                 << "at " << memberd::seconds(now_.time_since_epoch()) << " s";
@@ -279,10 +278,9 @@ class Turmoil {
             send(machine, *std::move(transaction));
         }
         for (Question& question : lease.questions(now)) {
-            const auto asked =
-                std::find_if(machines_.begin(), machines_.end(), [&](const auto& each) {
-                    return each.name == (question.member.empty() ? machine.name : question.member);
-                });
+            const auto asked = std::ranges::find_if(machines_, [&](const auto& each) {
+                return each.name == (question.member.empty() ? machine.name : question.member);
+            });
             questions_.push_back({now_ + delay(), index_of(machine), index_of(*asked), question});
         }
     }

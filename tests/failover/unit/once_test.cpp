@@ -135,8 +135,8 @@ TEST(Once, WhoeverWaitedForAJobIsDoneWithItHoweverLongItTook) {
         machines.push_back(&cluster.add(name, job));
     }
     cluster.pass(seconds(1));
-    const auto first = std::find_if(machines.begin(), machines.end(),
-                                    [](FakeMachine* machine) { return machine->serves(); });
+    const auto first =
+        std::ranges::find_if(machines, [](FakeMachine* machine) { return machine->serves(); });
     ASSERT_NE(first, machines.end());
     cluster.pass(seconds(4));
     machines.push_back(&cluster.add("due-again", job));

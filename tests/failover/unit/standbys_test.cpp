@@ -370,7 +370,7 @@ TEST(Standbys, TheFirstApplicantOfANewServiceIsAwaitedAndNamed) {
     cluster.pass(seconds(20));
     EXPECT_FALSE(ash.serves());
     EXPECT_TRUE(ash.said.back().starts_with("oak has applied first")) << ash.said.back();
-    EXPECT_EQ(std::count(ash.said.begin(), ash.said.end(), ash.said.back()), 1);
+    EXPECT_EQ(std::ranges::count(ash.said, ash.said.back()), 1);
 
     oak.has_interface = true;
     cluster.pass(seconds(2));
@@ -500,8 +500,8 @@ int count_fresh_takeovers(std::uint64_t seed, const StoreProperties& store) {
     const FakeMachine* last = nullptr;
     int takeovers = 0;
     for (int second = 0; second < 300 && !testing::Test::HasFailure(); ++second) {
-        const auto found = std::find_if(machines.begin(), machines.end(),
-                                        [](const auto* machine) { return machine->serves(); });
+        const auto found =
+            std::ranges::find_if(machines, [](const auto* machine) { return machine->serves(); });
         const FakeMachine* const holder = found == machines.end() ? nullptr : *found;
         if (holder != nullptr && std::exchange(last, holder) != holder) {
             EXPECT_FALSE(is_stale[holder]) << holder->name << " leads in second " << second;

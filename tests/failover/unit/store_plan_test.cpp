@@ -26,22 +26,19 @@ struct FakeStore {
     Kind set_up(const std::string& name, bool has_data = false, int limit = 100) {
         for (; limit > 0; --limit) {
             const Step step = next_step({etcd_members, lost, machine(name), has_data});
-            const auto member =
-                std::find_if(etcd_members.begin(), etcd_members.end(),
-                             [&](const EtcdMember& each) { return each.id == step.member.id; });
+            const auto member = std::ranges::find_if(
+                etcd_members, [&](const EtcdMember& each) { return each.id == step.member.id; });
             switch (step.kind) {
                 case Kind::Done:
                 case Kind::Full:
                     return step.kind;
                 case Kind::Add:
-                    EXPECT_TRUE(
-                        std::none_of(etcd_members.begin(), etcd_members.end(),
-                                     [](const EtcdMember& each) { return each.is_learner; }))
-                        << "etcd allows one copy";
-                    EXPECT_TRUE(std::none_of(
-                        etcd_members.begin(), etcd_members.end(),
-                        [this](const EtcdMember& each) { return lost.contains(each.id); }))
-                        << "etcd refuses a new member while a voter is down";
+                    EXPECT_TRUE(std::ranges::none_of(etcd_members, [](const EtcdMember& each) {
+                        return each.is_learner;
+                    })) << "etcd allows one copy";
+                    EXPECT_TRUE(std::ranges::none_of(etcd_members, [this](const EtcdMember& each) {
+                        return lost.contains(each.id);
+                    })) << "etcd refuses a new member while a voter is down";
                     etcd_members.push_back({"id-" + name, "", machine(name).peer_url(), "", true});
                     break;
                 case Kind::Start:

@@ -462,7 +462,7 @@ TEST(Supervisor, KeepsTheLeaseAndTriesAgainWhileAProcessCantBeKilled) {
     EXPECT_FALSE(ash.outcome());
     EXPECT_GT(ash.forced_count, before);
     EXPECT_LT(ash.forced_count, before + 300) << "in 10 s";
-    EXPECT_EQ(std::count(ash.said.begin(), ash.said.end(), "db can't be killed"), 1);
+    EXPECT_EQ(std::ranges::count(ash.said, "db can't be killed"), 1);
     ash.can_be_killed = true;
     cluster.pass(seconds(1));
     EXPECT_TRUE(ash.outcome());

@@ -23,7 +23,7 @@ std::string lost_owner(const Cluster& cluster) {
         for (Member member = 0; member < cluster.size(); ++member) {
             const MemberInfo* const shown = view.find(cluster.name(member));
             if (shown == nullptr || !shown->is_on_ring() || shown->weight_milli == 0 ||
-                std::none_of(shown->services.begin(), shown->services.end(), is_ready)) {
+                std::ranges::none_of(shown->services, is_ready)) {
                 return cluster.name(observer) + " has lost " + cluster.name(member);
             }
         }

@@ -21,13 +21,13 @@ std::vector<std::string> corpus() {
          std::filesystem::directory_iterator(tests::source_path("chaos/corpus"))) {
         files.push_back(entry.path().string());
     }
-    std::sort(files.begin(), files.end());
+    std::ranges::sort(files);
     return files;
 }
 
 std::string name_of(const ::testing::TestParamInfo<std::string>& info) {
     std::string name = std::filesystem::path(info.param).stem().string();
-    std::replace(name.begin(), name.end(), '-', '_');
+    std::ranges::replace(name, '-', '_');
     return name;
 }
 

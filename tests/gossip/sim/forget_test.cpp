@@ -20,7 +20,7 @@ class ForgottenSide {
           cut_count_(cut_count) {
         cluster.run_for(15s);
         std::vector<Member> cut(cut_count);
-        std::iota(cut.begin(), cut.end(), 0);
+        std::ranges::iota(cut, 0);
         cluster.partition({cut});
         for (Member member = cut_count; member < cluster.size(); ++member) {
             EXPECT_TRUE(cluster.run_until([&] { return cluster.forget(0, member); }, 90s, 1s));

@@ -61,7 +61,7 @@ TEST_P(Joining, BringsTheServicesOfANewcomerAtOnce) {
     EXPECT_TRUE(cluster.run_until(
         [&] {
             const auto all = cluster.up();
-            return std::all_of(all.begin(), all.end(), is_known);
+            return std::ranges::all_of(all, is_known);
         },
         500ms))
         << cluster.explain();

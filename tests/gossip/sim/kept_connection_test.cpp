@@ -121,7 +121,7 @@ bool all_show_tags_of(Cluster& cluster, Member member) {
     };
     const auto tags = tags_in(cluster.engine(member).self());
     const std::vector<Member> up = cluster.up();
-    return std::all_of(up.begin(), up.end(), [&](Member viewer) {
+    return std::ranges::all_of(up, [&](Member viewer) {
         const auto view = cluster.engine(viewer).find(cluster.name(member));
         return view && view->claim.state == MemberState::Alive && tags_in(*view) == tags;
     });
@@ -172,7 +172,7 @@ TEST_P(KeptConnections, LetChangesReachAllMembersAfterAPartition) {
         CheckedCluster cluster(wan_options_of(GetParam()));
         open_gossip_connections(cluster);
         std::vector<Member> half(GetParam() / 2);
-        std::iota(half.begin(), half.end(), Member{0});
+        std::ranges::iota(half, Member{0});
         const auto last = static_cast<Member>(GetParam() - 1);
 
         cluster.partition({half});

@@ -33,9 +33,8 @@ const MemberInfo& shown_at(const Cluster& cluster, Member observer, Member membe
 template <typename Condition>
 std::size_t count_showing(const Cluster& cluster, Member member, const Condition& condition) {
     const std::vector<Member> all = cluster.up();
-    return static_cast<std::size_t>(std::count_if(all.begin(), all.end(), [&](Member observer) {
-        return condition(shown_at(cluster, observer, member));
-    }));
+    return static_cast<std::size_t>(std::ranges::count_if(
+        all, [&](Member observer) { return condition(shown_at(cluster, observer, member)); }));
 }
 
 bool owns_no_keys(const MemberInfo& member) {
@@ -87,7 +86,7 @@ TEST(Links, BothEndsLearnOfItThoughNeitherObservesTheOther) {
     CheckedCluster cluster(serving_options(20));
     const auto observes = [&](Member observer, Member member) {
         const auto subjects = cluster.engine(observer).subjects();
-        return std::find(subjects.begin(), subjects.end(), cluster.name(member)) != subjects.end();
+        return std::ranges::find(subjects, cluster.name(member)) != subjects.end();
     };
     Member other = 1;
     while (observes(0, other) || observes(other, 0)) {
@@ -222,9 +221,8 @@ TEST(Links, NoMemberGivesUpItsKeysIfMostAreAsHardToReach) {
     cluster.run_for(15s);
     const auto has_any_given_up = [&] {
         const std::vector<Member> all = cluster.up();
-        return std::any_of(all.begin(), all.end(), [&](Member member) {
-            return owns_no_keys(shown_at(cluster, member, member));
-        });
+        return std::ranges::any_of(
+            all, [&](Member member) { return owns_no_keys(shown_at(cluster, member, member)); });
     };
 
     for (Member a = 0; a < 6; ++a) {

@@ -24,9 +24,8 @@ std::string text_of(const std::vector<Violation>& violations) {
 }
 
 bool has(const std::vector<Violation>& violations, std::string_view invariant) {
-    return std::any_of(violations.begin(), violations.end(), [&](const Violation& violation) {
-        return violation.invariant == invariant;
-    });
+    return std::ranges::any_of(
+        violations, [&](const Violation& violation) { return violation.invariant == invariant; });
 }
 
 class Liveness : public Sizes {

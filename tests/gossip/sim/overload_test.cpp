@@ -119,7 +119,7 @@ TEST(Overload, AMemberTakesNoCensusWhileTheDeathsOfItsObserversAreStillToCome) {
     const std::vector<std::string_view> observers = cluster.engine(0).observers();
     std::vector<Member> lost = cluster.up();
     std::erase_if(lost, [&](Member member) {
-        return std::count(observers.begin(), observers.end(), cluster.name(member)) == 0;
+        return std::ranges::count(observers, cluster.name(member)) == 0;
     });
 
     for (const Member member : lost) {

@@ -189,10 +189,7 @@ TEST_P(Restart, AsACloneAtAKnownAddressNeverDisplacesTheOriginal) {
             return cluster.world().pool()[view->metadata].endpoint != cluster.endpoint(1);
         };
         EXPECT_FALSE(cluster.run_until(
-            [&] {
-                return !cluster.is_up(1) ||
-                       std::any_of(members.begin(), members.end(), is_displaced_at);
-            },
+            [&] { return !cluster.is_up(1) || std::ranges::any_of(members, is_displaced_at); },
             15s))
             << cluster.explain();
         EXPECT_GT(generation_of(cluster, 1, 1), copy.generation) << "no member met the clone";

@@ -98,7 +98,7 @@ TEST_P(QuickScenario, Passes) {
 TEST(Scenarios, AreAllInTheListOfQuickRuns) {
     const auto runs = quick_runs();
     for (const Scenario& scenario : scenarios()) {
-        EXPECT_TRUE(std::any_of(runs.begin(), runs.end(), [&](const Quick& quick) {
+        EXPECT_TRUE(std::ranges::any_of(runs, [&](const Quick& quick) {
             return quick.name == scenario.name;
         })) << scenario.name;
     }

@@ -27,7 +27,7 @@ std::vector<SmallCase> small_cases() {
     std::vector<SmallCase> cases;
     for (std::size_t n = 2; n <= 8; ++n) {
         std::vector<std::size_t> counts = {1, 2, n / 2};
-        std::sort(counts.begin(), counts.end());
+        std::ranges::sort(counts);
         counts.erase(std::unique(counts.begin(), counts.end()), counts.end());
         for (const std::size_t failed : counts) {
             if (failed < n) {
@@ -76,7 +76,7 @@ TEST_P(SmallCluster, FindsAllFailedMembersAndNoOthers) {
 
     EXPECT_TRUE(cluster.run_until(
         [&] {
-            return std::all_of(failed.begin(), failed.end(), [&](Member member) {
+            return std::ranges::all_of(failed, [&](Member member) {
                 return cluster.everywhere(member, MemberState::Dead);
             });
         },

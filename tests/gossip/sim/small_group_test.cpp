@@ -95,7 +95,7 @@ TEST_F(SmallGroup, KeepsAMemberThatAnswersOnlyAnotherOfTheGroup) {
     cluster.run_for(2 * kWait);
 
     expect_only_the_rack_alive();
-    EXPECT_TRUE(std::none_of(cluster.deaths().begin(), cluster.deaths().end(), [](const Death& d) {
+    EXPECT_TRUE(std::ranges::none_of(cluster.deaths(), [](const Death& d) {
         return d.observer == 1 && d.victim == 2;
     })) << cluster.explain();
 }

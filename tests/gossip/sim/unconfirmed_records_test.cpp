@@ -22,7 +22,7 @@ ClusterOptions short_memory(std::size_t n) {
 
 std::vector<Member> members_between(Member first, Member end) {
     std::vector<Member> members(end - first);
-    std::iota(members.begin(), members.end(), first);
+    std::ranges::iota(members, first);
     return members;
 }
 

@@ -57,9 +57,8 @@ TEST_F(Deaths, ReportedWithTooFewLivingAccusersOnlyCauseAPing) {
         EXPECT_EQ(rig.count<Ping>(&x()), 1U);
     }
     const auto evidence = rig.engine.flight_recorder().about("p01");
-    EXPECT_TRUE(std::any_of(evidence.begin(), evidence.end(), [](const EvidenceEntry& e) {
-        return e.kind == EvidenceKind::DeathNotBelieved;
-    }));
+    EXPECT_TRUE(std::ranges::any_of(
+        evidence, [](const EvidenceEntry& e) { return e.kind == EvidenceKind::DeathNotBelieved; }));
 }
 
 // Right after a cut, reports of deaths may come from its other side, and must wait. But an
@@ -71,7 +70,7 @@ TEST(ReportedDeaths, WaitAfterASuspectHasAnsweredButNotAfterItsAccusationHasExpi
         rig.run_until_connected(rig.peer("p00"), 30s);
         const auto subjects = rig.engine.subjects();
         int number = 10;
-        while (std::count(subjects.begin(), subjects.end(), "p" + std::to_string(number)) > 0) {
+        while (std::ranges::count(subjects, "p" + std::to_string(number)) > 0) {
             ++number;
         }
         Peer& accused = rig.peer("p" + std::to_string(number));
@@ -198,7 +197,7 @@ TEST(ReportedDeaths, WaitIfTheSenderHasOnlyJustConnected) {
         std::vector<std::string> others;
         for (int number = 10; others.size() < 2; ++number) {
             const std::string name = "p" + std::to_string(number);
-            if (std::count(subjects.begin(), subjects.end(), name) == 0) {
+            if (std::ranges::count(subjects, name) == 0) {
                 others.push_back(name);
             }
         }

@@ -301,8 +301,8 @@ TEST_F(Detection, TheTimesInItsAcksSpreadItsObserversEvenly) {
     std::vector<Instant> pings;
     const Instant end = rig->now + 80s;
     while (rig->now < end) {
-        const auto first = std::min_element(next.begin(), next.end(),
-                                            [](auto& a, auto& b) { return a.second < b.second; });
+        const auto first =
+            std::ranges::min_element(next, [](auto& a, auto& b) { return a.second < b.second; });
         rig->run_for(first->second - rig->now);
         rig->hear_ping(p(first->first), 1, 700);
         pings.push_back(rig->now);

@@ -158,10 +158,10 @@ TEST_F(EvidenceCase, IsRequestedFromAccusersTheSubjectTheReporterAndTheObservers
     EXPECT_LE(asked.size(), kEvidenceAskedMax);
     EXPECT_EQ(std::vector<std::string>(asked.begin(), asked.begin() + 3),
               (std::vector<std::string>{"p02", "p03", "p00"}));
-    EXPECT_NE(std::find(asked.begin(), asked.end(), "p01"), asked.end());
+    EXPECT_NE(std::ranges::find(asked, "p01"), asked.end());
     EXPECT_EQ(std::set<std::string>(asked.begin(), asked.end()).size(), asked.size());
     for (const std::string& observer : first) {
-        EXPECT_NE(std::find(asked.begin(), asked.end(), observer), asked.end()) << observer;
+        EXPECT_NE(std::ranges::find(asked, observer), asked.end()) << observer;
     }
     const auto requests = rig.all_sent<EvidenceRequest>();
     ASSERT_EQ(requests.size(), asked.size());
@@ -175,7 +175,7 @@ TEST_F(EvidenceCase, IsRequestedFromAccusersTheSubjectTheReporterAndTheObservers
 
 TEST_F(EvidenceCase, IsNotRequestedFromDeadMembersExceptTheSubject) {
     const auto has = [](const std::vector<std::string>& names, std::string_view name) {
-        return std::find(names.begin(), names.end(), name) != names.end();
+        return std::ranges::find(names, name) != names.end();
     };
     rig.hear_gossip(rig.peer("p01"), {dead(rig.peer("p00"), {"p02", "p03"})});
     ASSERT_TRUE(has(ask("p00", 1), "p03"));

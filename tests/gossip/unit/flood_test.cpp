@@ -193,8 +193,7 @@ TEST_F(Flood, OfNewsIsNarrowFromTheThirdOn) {
         std::set<std::string> receivers;
         for (const Sent* each : rig.all_sent<Gossip>()) {
             const std::vector<Said> said = each->updates();
-            if (std::any_of(said.begin(), said.end(),
-                            [&](const Said& one) { return one.name == name; })) {
+            if (std::ranges::any_of(said, [&](const Said& one) { return one.name == name; })) {
                 receivers.insert(rig.peer_at(each->to).metadata.name);
             }
         }

@@ -122,7 +122,7 @@ TEST_F(AfterAPartition, AMemberOfALargeClusterContactsTheDeadInRandomOrder) {
             contacted.push_back(peer.metadata.name);
         }
     }
-    EXPECT_FALSE(std::is_sorted(contacted.begin(), contacted.end()));
+    EXPECT_FALSE(std::ranges::is_sorted(contacted));
 }
 
 }  // namespace

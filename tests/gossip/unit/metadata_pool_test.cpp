@@ -297,8 +297,8 @@ TEST(MetadataPool, AgreesWithAMapUnderRandomUse) {
             pool.release(ids.back());
             ids.pop_back();
         }
-        const auto used = std::count_if(held.begin(), held.end(),
-                                        [](const auto& entry) { return !entry.second.empty(); });
+        const auto used =
+            std::ranges::count_if(held, [](const auto& entry) { return !entry.second.empty(); });
         ASSERT_EQ(pool.size(), static_cast<std::size_t>(used));
     }
 }

@@ -59,15 +59,15 @@ TEST_F(Observers, AreTheMembersWhoseSubjectOneIs) {
             continue;
         }
         const auto subjects = subjects_of(a);
-        EXPECT_TRUE(std::is_sorted(subjects.begin(), subjects.end()));
+        EXPECT_TRUE(std::ranges::is_sorted(subjects));
         for (Row b = 0; b < 60; ++b) {
             if (!table.is_live(b)) {
-                EXPECT_FALSE(std::binary_search(subjects.begin(), subjects.end(), b));
+                EXPECT_FALSE(std::ranges::binary_search(subjects, b));
                 continue;
             }
             const auto observers = observers_of(b);
-            EXPECT_EQ(std::binary_search(subjects.begin(), subjects.end(), b),
-                      std::binary_search(observers.begin(), observers.end(), a))
+            EXPECT_EQ(std::ranges::binary_search(subjects, b),
+                      std::ranges::binary_search(observers, a))
                 << a << " " << b;
         }
     }
@@ -78,7 +78,7 @@ TEST_F(Observers, AreEverybodyElseUpToKOthersAndAtMostKBeyond) {
         fill(1, n);
         for (Row row = 0; row < table.row_count(); ++row) {
             const auto subjects = subjects_of(row);
-            EXPECT_FALSE(std::binary_search(subjects.begin(), subjects.end(), row));
+            EXPECT_FALSE(std::ranges::binary_search(subjects, row));
             if (n - 1 <= kRings) {
                 EXPECT_EQ(subjects.size(), static_cast<std::size_t>(n - 1));
                 EXPECT_EQ(observers_of(row), subjects);
@@ -129,7 +129,7 @@ TEST_F(Observers, StandOnKRingsAsTheDocumentSays) {
                 ring.emplace_back(
                     mix64(table.metadata(other).key ^ ((k + 1) * 0xd6e8feb86659fd93ULL)), other);
             }
-            std::sort(ring.begin(), ring.end());
+            std::ranges::sort(ring);
             for (std::size_t i = 0; i < ring.size(); ++i) {
                 if (ring[i].second == row) {
                     expected.insert(ring[(i + 1) % ring.size()].second);

@@ -17,7 +17,7 @@ class InAPair : public ::testing::Test {
 
     static std::ptrdiff_t returns_soon(EngineRig& rig) {
         rig.run_for(6s);
-        return std::count_if(rig.changes.begin(), rig.changes.end(), [](const SeenChange& change) {
+        return std::ranges::count_if(rig.changes, [](const SeenChange& change) {
             return change.kind == ChangeKind::Returned;
         });
     }

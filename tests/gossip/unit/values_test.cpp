@@ -73,7 +73,7 @@ std::string text(std::size_t bytes) {
 
 void put(TagList& tags, const std::string& key, const std::string& value) {
     std::erase_if(tags, [&](const auto& tag) { return tag.first == key; });
-    tags.emplace(std::lower_bound(tags.begin(), tags.end(), std::pair(key, value)), key, value);
+    tags.emplace(std::ranges::lower_bound(tags, std::pair(key, value)), key, value);
 }
 
 void put_many(TagList& tags, std::size_t count) {
@@ -306,7 +306,7 @@ class Journey {
             }
             return one == offered;
         };
-        return std::equal(shown.begin(), shown.end(), offered_.begin(), offered_.end(), is_same);
+        return std::ranges::equal(shown, offered_, is_same);
     }
 
     bool shows_values(std::size_t member) {

@@ -94,9 +94,9 @@ TEST(Moves, CopiesMoveWhenThePreferenceListChanges) {
         EXPECT_FALSE(move.is_mine);
         EXPECT_EQ(move.to.name(), "cedar/web/1");
         const auto owners = three.owners(move.end, 2);
-        EXPECT_EQ(std::count_if(owners.begin(), owners.end(),
-                                [](const auto& owner) { return owner->name == kMine; }),
-                  0);
+        EXPECT_EQ(
+            std::ranges::count_if(owners, [](const auto& owner) { return owner->name == kMine; }),
+            0);
     }
     EXPECT_NEAR(share(left), 1.0 / 3, 0.1);
     EXPECT_NEAR(share(tracker.update(service_on({"ash", "cedar"}), {kMine})), share(left), 1e-9);
@@ -114,8 +114,8 @@ TEST(Moves, TheMovesOfCopiesCoverExactlyTheKeysThatThisProcessGainsOrLoses) {
     };
     const auto keeps = [](const ServiceTable& table, std::uint64_t hash) {
         const auto owners = table.owners(hash, 3);
-        return std::any_of(owners.begin(), owners.end(),
-                           [](const auto& owner) { return owner->name == "a/web/1"; });
+        return std::ranges::any_of(owners,
+                                   [](const auto& owner) { return owner->name == "a/web/1"; });
     };
     MoveTracker tracker(3);
     ServiceTable before;
@@ -124,7 +124,7 @@ TEST(Moves, TheMovesOfCopiesCoverExactlyTheKeysThatThisProcessGainsOrLoses) {
         const auto moves = tracker.update(after, {"a/web/1"});
         for (const Ring& ring : {before.ring(), after.ring()}) {
             for (const RingPoint& point : ring.points()) {
-                const auto count = std::count_if(moves.begin(), moves.end(), [&](const Move& move) {
+                const auto count = std::ranges::count_if(moves, [&](const Move& move) {
                     return point.hash - move.start - 1 <= move.end - move.start - 1;
                 });
                 ASSERT_EQ(count, keeps(before, point.hash) != keeps(after, point.hash) ? 1 : 0)
@@ -166,7 +166,7 @@ TEST(Moves, TheBestToFetchFromAnswersAndKeepsTheKeys) {
         ASSERT_EQ(move.holders.size(), 2U);
         EXPECT_EQ(move.from, move.holders[0]);
         const auto keepers = well.owners(move.end, 2);
-        EXPECT_TRUE(std::any_of(keepers.begin(), keepers.end(), [&](const auto& keeper) {
+        EXPECT_TRUE(std::ranges::any_of(keepers, [&](const auto& keeper) {
             return Instance(keeper) == move.from;
         })) << "the other one may erase them, since ash has come";
     }

@@ -81,7 +81,7 @@ TEST(Ring, IsTheSameForTheSameMembersInAnyOrder) {
     for (int round = 0; round < 50; ++round) {
         auto members = random_members(random, 30);
         const Ring built = Ring::build(members);
-        std::reverse(members.begin(), members.end());
+        std::ranges::reverse(members);
         Ring grown;
         for (const auto& member : members) {
             grown = grown.with(member);

@@ -85,7 +85,7 @@ std::vector<RingPoint> specified_points(const std::vector<RingMember>& members) 
             points.push_back({hash, i});
         }
     }
-    std::sort(points.begin(), points.end(), [](const RingPoint& a, const RingPoint& b) {
+    std::ranges::sort(points, [](const RingPoint& a, const RingPoint& b) {
         return std::tie(a.hash, a.member) < std::tie(b.hash, b.member);
     });
     return points;

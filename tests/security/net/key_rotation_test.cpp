@@ -49,7 +49,7 @@ class KeyRotationTest : public ::testing::Test {
     }
 
     bool all_use(const std::set<int>& agents, const std::string& id) {
-        return std::all_of(agents.begin(), agents.end(), [&](int i) {
+        return std::ranges::all_of(agents, [&](int i) {
             const Document answer = cluster_[i].ask("keys");
             return answer.is_object() && answer["in_use"] == id;
         });
@@ -84,7 +84,7 @@ class KeyRotationTest : public ::testing::Test {
 
     bool have_saved_rosters(const std::set<int>& agents) {
         return eventually(20s, [&] {
-            return std::all_of(agents.begin(), agents.end(), [this](int i) {
+            return std::ranges::all_of(agents, [this](int i) {
                 const auto roster = read_roster(folder(i));
                 return roster && roster->value_or(Roster()).size() == 4;
             });

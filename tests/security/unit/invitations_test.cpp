@@ -164,7 +164,7 @@ TEST_F(InvitationsTest, ThoseThatAreOverMakeRoom) {
 
 TEST_F(InvitationsTest, AllHearWhoHasUsedItEvenIfThereIsLittleRoom) {
     std::vector<PublicKey> keys(Invitations::kCountMax);
-    std::generate(keys.begin(), keys.end(), [this] { return invite(); });
+    std::ranges::generate(keys, [this] { return invite(); });
     // The tags of people and of open invitations take nearly all that a member may tell.
     for (int i = 0; i < 9; ++i) {
         rig_.core.config.attributes.tags.emplace_back("t" + std::to_string(i),

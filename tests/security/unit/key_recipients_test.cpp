@@ -67,10 +67,8 @@ TEST(KeyRecipients, ANewKeyReaches2000MembersBeforeARotationAfterALeakEnds) {
             spread.step(now);
         }
 
-        EXPECT_EQ(std::count(spread.got_at.begin(), spread.got_at.end(), KeySpread::kNotYet), 0)
-            << "seed " << seed;
-        EXPECT_LT(*std::max_element(spread.copies.begin(), spread.copies.end()), 50)
-            << "seed " << seed;
+        EXPECT_EQ(std::ranges::count(spread.got_at, KeySpread::kNotYet), 0) << "seed " << seed;
+        EXPECT_LT(*std::ranges::max_element(spread.copies), 50) << "seed " << seed;
     }
 }
 

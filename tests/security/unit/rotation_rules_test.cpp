@@ -120,7 +120,7 @@ bool may_rotate_after_leak(const Side& own, const Side& other, int forgotten) {
     const std::vector<KeyHolder> askers = listed;
     add(other.permanent, MemberState::Dead, false);
     add(other.ephemeral - forgotten, MemberState::Dead, true);
-    return std::any_of(askers.begin(), askers.end(), [&listed](const KeyHolder& asker) {
+    return std::ranges::any_of(askers, [&listed](const KeyHolder& asker) {
         std::vector<KeyHolder> peers = listed;
         std::erase_if(peers, [&asker](const KeyHolder& each) { return each.name == asker.name; });
         RotationRules rules(asker.name, Roster());

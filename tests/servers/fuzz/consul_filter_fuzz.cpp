@@ -76,8 +76,7 @@ void apply_filter(const std::string& text) {
         return;
     }
     const Result<Filter> inverse = Filter::parse("not (" + text + ")");
-    expect(inverse || std::count(text.begin(), text.end(), '(') >= kParenthesesMax,
-           "a filter can be negated");
+    expect(inverse || std::ranges::count(text, '(') >= kParenthesesMax, "a filter can be negated");
     for (const auto& answer : answers.items()) {
         const bool fits = !filter->problem_with(answer.value().front());
         Document chosen = Document::array();

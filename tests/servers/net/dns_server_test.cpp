@@ -110,7 +110,7 @@ TEST_F(DnsServerTest, AllConnectionsStayWhileNoClientWaits) {
         client = connected(SOCK_STREAM);
     }
     std::this_thread::sleep_for(800ms);
-    EXPECT_TRUE(std::all_of(clients.begin(), clients.end(), is_answered_over_tcp));
+    EXPECT_TRUE(std::ranges::all_of(clients, is_answered_over_tcp));
 }
 
 TEST_F(DnsServerTest, EachClientOfABurstGetsItsAnswer) {

@@ -466,8 +466,8 @@ std::string first_after_sorting(std::vector<std::string> addresses, int own) {
                       : std::bit_width(
                             static_cast<unsigned>(std::stoi(address.substr(dot + 1)) ^ own));
     };
-    std::stable_sort(addresses.begin(), addresses.end(),
-                     [&](const auto& a, const auto& b) { return place(a) < place(b); });
+    std::ranges::stable_sort(addresses,
+                             [&](const auto& a, const auto& b) { return place(a) < place(b); });
     return addresses.front();
 }
 

@@ -133,10 +133,10 @@ std::size_t crowd(std::vector<CheckSchedule>& checks) {
     }
     std::size_t most = 0;
     for (const Instant begin : due) {
-        most = std::max(most, static_cast<std::size_t>(
-                                  std::count_if(due.begin(), due.end(), [begin](Instant other) {
-                                      return other >= begin && other < begin + 500ms;
-                                  })));
+        most = std::max(most,
+                        static_cast<std::size_t>(std::ranges::count_if(due, [begin](Instant other) {
+                            return other >= begin && other < begin + 500ms;
+                        })));
     }
     return most;
 }

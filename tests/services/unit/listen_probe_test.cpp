@@ -335,7 +335,7 @@ TEST_F(ListenProbeTest, SocketsOfAnotherUserChangeNothing) {
 
 TEST_F(ListenProbeTest, BehindAnAddressOfAnotherMachineAnyOwnAddressMayBeRight) {
     const std::vector<OwnAddress> own = own_addresses();
-    const auto found = std::find_if(own.begin(), own.end(), [](const OwnAddress& each) {
+    const auto found = std::ranges::find_if(own, [](const OwnAddress& each) {
         return each.address.is_ipv4() && can_be_reached(each.address);
     });
     if (found == own.end()) {

@@ -131,7 +131,7 @@ Trial try_out(std::uint64_t seed,
         const Instant now(std::chrono::seconds(1000 + second));
         changes.clear();
         failing.advance(now, changes);
-        if (second <= told_until || std::count(rests.begin(), rests.end(), true) > 0) {
+        if (second <= told_until || std::ranges::count(rests, true) > 0) {
             failing.count(now, "web", answers, changes);
         }
         for (const auto& [kind, instance, ejection] : changes) {
@@ -161,7 +161,7 @@ Trials try_often(std::uint64_t requests_a_second, const std::function<double(std
         all.unfair += trial.is_unfair ? 1 : 0;
         all.bad_share += trial.bad_share / kTrials;
     }
-    std::sort(found.begin(), found.end());
+    std::ranges::sort(found);
     all.median_found = found[kTrials / 2];
     return all;
 }

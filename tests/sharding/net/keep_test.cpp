@@ -106,8 +106,7 @@ class Stores {
             if (!held) {
                 continue;
             }
-            if (const auto& replicas = held.copies();
-                std::all_of(replicas.begin(), replicas.end(), accepts)) {
+            if (const auto& replicas = held.copies(); std::ranges::all_of(replicas, accepts)) {
                 const int value = ++store.data[key];
                 for (const Instance& copy : replicas) {
                     stores.at(copy.member()).data[key] = value;
@@ -168,7 +167,7 @@ class Stores {
     }
 
     bool are_settled() {
-        return std::all_of(stores.begin(), stores.end(), [this](auto& each) {
+        return std::ranges::all_of(stores, [this](auto& each) {
             return each.second.me->is_settled() &&
                    each.second.cluster->service("kv").instances().size() == stores.size();
         });
@@ -176,7 +175,7 @@ class Stores {
 
     // How many stores have the key with this value, or a later one.
     int copies(const std::string& key, int value) {
-        return static_cast<int>(std::count_if(stores.begin(), stores.end(), [&](const auto& each) {
+        return static_cast<int>(std::ranges::count_if(stores, [&](const auto& each) {
             const auto found = each.second.data.find(key);
             return found != each.second.data.end() && found->second >= value;
         }));
@@ -385,7 +384,7 @@ void run_partitions_and_restarts(unsigned seed) {
             steps += " restart " + name;
         } else {
             std::string letters(size, 'a');
-            std::generate(letters.begin(), letters.end(), [&] { return "aab"[chance() % 3]; });
+            std::ranges::generate(letters, [&] { return "aab"[chance() % 3]; });
             cluster.split(letters);
             steps += ' ' + letters;
         }

@@ -38,8 +38,8 @@ class ShardTest : public ::testing::Test {
         world.run_for(2s);
         EXPECT_TRUE(world.run_until(
             [&] {
-                return std::all_of(shards.begin(), shards.end(),
-                                   [](const auto& shard) { return shard.is_settled(); });
+                return std::ranges::all_of(shards,
+                                           [](const auto& shard) { return shard.is_settled(); });
             },
             120s));
     }

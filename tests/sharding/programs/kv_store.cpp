@@ -129,8 +129,7 @@ class Store {
                 return false;
             }
         };
-        if (!held.copies().empty() &&
-            std::none_of(held.copies().begin(), held.copies().end(), agrees)) {
+        if (!held.copies().empty() && std::ranges::none_of(held.copies(), agrees)) {
             throw std::runtime_error("the other owners don't answer");
         }
         const std::lock_guard lock(mutex_);

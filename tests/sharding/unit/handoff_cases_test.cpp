@@ -90,8 +90,8 @@ class HandoffCases : public testing::Test {
 
     bool has_noticed(char machine, Notice::Kind kind) {
         const auto notices = on(machine).take_notices();
-        return std::any_of(notices.begin(), notices.end(),
-                           [&](const Notice& notice) { return notice.kind == kind; });
+        return std::ranges::any_of(notices,
+                                   [&](const Notice& notice) { return notice.kind == kind; });
     }
 
     Time now_{1h};
@@ -197,8 +197,8 @@ TEST_F(HandoffCases, PeersGoOnWithoutAStuckInstanceWhoseKeysTheyCannotFetch) {
             }
         }
         const auto sources = work ? work->keys.sources() : Keys::Sources();
-        return std::any_of(sources.begin(), sources.end(),
-                           [](const auto& source) { return source.first.member() == "a"; });
+        return std::ranges::any_of(sources,
+                                   [](const auto& source) { return source.first.member() == "a"; });
     };
     std::vector<int> asked_at;
     for (int second = 10; second < 60; ++second, now_ += 1s) {
@@ -388,7 +388,7 @@ TEST(HandoffState, PinsCoverAnyNumberOfKeysAndFitIntoATag) {
 
     EXPECT_LE(encode({.step = Step::Flushed, .pins = pins}).pins_tag.size(), 512U);
     for (const std::uint64_t hash : hashes) {
-        EXPECT_TRUE(std::any_of(pins.begin(), pins.end(), [&](const std::string& pin) {
+        EXPECT_TRUE(std::ranges::any_of(pins, [&](const std::string& pin) {
             return range_of_pin(pin).first <= hash && hash <= range_of_pin(pin).last;
         }));
     }

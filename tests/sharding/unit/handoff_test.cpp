@@ -154,8 +154,8 @@ class Node : public std::enable_shared_from_this<Node> {
 
     void begin() {
         const auto others = stage_.present();
-        has_joined = std::none_of(others.begin(), others.end(),
-                                  [](const auto& node) { return node->weight_milli > 0; });
+        has_joined =
+            std::ranges::none_of(others, [](const auto& node) { return node->weight_milli > 0; });
         weight_milli = has_joined ? 1000 : 0;
         for (const auto& node : others) {
             view_[node->member_] = *node->told_;
@@ -431,8 +431,7 @@ class Writer {
     Micro begin() {
         const auto present = stage_.present();
         if (stage_.now < stage_.whole_at ||
-            std::any_of(
-                present.begin(), present.end(), [](const auto& node) { return node->part; })) {
+            std::ranges::any_of(present, [](const auto& node) { return node->part; })) {
             return pause();  // Both parts might accept writes.
         }
         const auto names = stage_.choose(present)->names(key());

@@ -175,14 +175,12 @@ class StatusRig {
             wanted.insert(machine.files.begin(), machine.files.end());
             served.insert(runs.begin(), runs.end());
             differs = differs || machine.is_dead || isolated_ == member ||
-                      !std::includes(runs.begin(), runs.end(), machine.files.begin(),
-                                     machine.files.end());
+                      !std::ranges::includes(runs, machine.files);
         }
         if (!last_crashed_.empty()) {
             wanted.insert(kOwnService);
         }
-        const bool is_served =
-            std::includes(served.begin(), served.end(), wanted.begin(), wanted.end());
+        const bool is_served = std::ranges::includes(served, wanted);
         return !is_served ? 2 : differs ? 1 : 0;
     }
 
@@ -419,7 +417,7 @@ TEST(StatusProperty, AllConnectedMembersGiveTheRightExitCode) {
             ++seen.at(static_cast<std::size_t>(rig.right_exit_code()));
         }
     }
-    EXPECT_GT(*std::min_element(seen.begin(), seen.end()), 0) << "each exit code has occurred";
+    EXPECT_GT(*std::ranges::min_element(seen), 0) << "each exit code has occurred";
 }
 
 TEST(StatusProperty, AnAgentThatMissedAForgetDoesNotBringTheDeclarationBack) {

@@ -16,7 +16,7 @@ constexpr Member kVictim = 7;
 // Whether the member has evidence of its own, not only the report of the death.
 bool has_observed(const Cluster& cluster, Member member) {
     const auto evidence = cluster.engine(member).flight_recorder().about(cluster.name(kVictim));
-    return std::any_of(evidence.begin(), evidence.end(), [](const EvidenceEntry& entry) {
+    return std::ranges::any_of(evidence, [](const EvidenceEntry& entry) {
         return entry.kind != EvidenceKind::HeardDead && entry.kind != EvidenceKind::AccuserNamed;
     });
 }
@@ -56,7 +56,7 @@ TEST(SimulatedWhy, IsAnsweredByTheAccusersWhoeverIsAsked) {
     std::set<std::string> who_pinged;
     for (const EvidenceReply& reply : cluster.world().evidence_replies(asker)) {
         EXPECT_EQ(reply.cookie, 42U);
-        EXPECT_TRUE(std::find(asked.begin(), asked.end(), reply.source) != asked.end());
+        EXPECT_TRUE(std::ranges::find(asked, reply.source) != asked.end());
         EXPECT_TRUE(sources.insert(reply.source).second) << reply.source << " answered twice";
         for (const EvidenceEntry& entry : reply.entries) {
             EXPECT_LE(entry.at, cluster.now());
@@ -86,7 +86,7 @@ TEST(SimulatedWhy, IsAnsweredByTheAccusersWhoeverIsAsked) {
         }
     }
     EXPECT_GE(named.size(), 2U);
-    EXPECT_TRUE(std::includes(accusers.begin(), accusers.end(), named.begin(), named.end()));
+    EXPECT_TRUE(std::ranges::includes(accusers, named));
 }
 
 TEST(SimulatedWhy, AMemberThatWasCutOffKnowsThat) {
@@ -113,7 +113,7 @@ TEST(SimulatedWhy, IsAlsoAnsweredByTheMemberItself) {
     ASSERT_FALSE(cluster.ask_evidence(1, kVictim, 1).empty());
     cluster.run_for(1s);
     const auto& replies = cluster.world().evidence_replies(1);
-    EXPECT_TRUE(std::any_of(replies.begin(), replies.end(), [&](const EvidenceReply& reply) {
+    EXPECT_TRUE(std::ranges::any_of(replies, [&](const EvidenceReply& reply) {
         return reply.source == cluster.name(kVictim) && reply.entries.empty();
     }));
 }

@@ -250,7 +250,7 @@ TEST_F(CtlWhy, NamesTheObserversThatWereLeftAtALowerThreshold) {
     const auto says = [&](double own_threshold, const char* words) {
         about.overview["info"] = {{"profile", "lan"}, {"phi", {{"threshold", own_threshold}}}};
         std::string all = text(about);
-        std::replace(all.begin(), all.end(), '\n', ' ');
+        std::ranges::replace(all, '\n', ' ');
         const auto are_blanks = [](char a, char b) { return a == ' ' && b == ' '; };
         all.erase(std::unique(all.begin(), all.end(), are_blanks), all.end());
         return all.find(words) != std::string::npos;

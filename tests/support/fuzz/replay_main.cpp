@@ -29,7 +29,7 @@ std::vector<std::filesystem::path> inputs_below(const std::filesystem::path& pat
             found.push_back(entry.path());
         }
     }
-    std::sort(found.begin(), found.end());
+    std::ranges::sort(found);
     return found;
 }
 

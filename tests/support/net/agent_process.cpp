@@ -245,19 +245,18 @@ bool TestCluster::expect_everywhere(const std::vector<int>& observers,
                                     const std::string& state,
                                     std::chrono::seconds within) {
     return eventually(within, [&] {
-        return std::all_of(observers.begin(), observers.end(), [&](int observer) {
-            return (*this)[observer].state_of(member) == state;
-        });
+        return std::ranges::all_of(
+            observers, [&](int observer) { return (*this)[observer].state_of(member) == state; });
     });
 }
 
 bool TestCluster::expect_all_alive(std::chrono::seconds within) {
     return eventually(within, [this] {
-        return std::all_of(agents_.begin(), agents_.end(), [this](auto& agent) {
+        return std::ranges::all_of(agents_, [this](auto& agent) {
             const Document members = agent->ask("members");
             return members.size() == agents_.size() &&
-                   std::all_of(members.begin(), members.end(),
-                               [](const Document& member) { return member["state"] == "alive"; });
+                   std::ranges::all_of(
+                       members, [](const Document& member) { return member["state"] == "alive"; });
         });
     });
 }
@@ -265,9 +264,8 @@ bool TestCluster::expect_all_alive(std::chrono::seconds within) {
 bool TestCluster::expect_equal_rings(const std::vector<int>& agents, std::chrono::seconds within) {
     return eventually(within, [&] {
         const Document digest = (*this)[agents.front()].ask("ring")["digest"];
-        return std::all_of(agents.begin(), agents.end(), [&](int agent) {
-            return (*this)[agent].ask("ring")["digest"] == digest;
-        });
+        return std::ranges::all_of(
+            agents, [&](int agent) { return (*this)[agent].ask("ring")["digest"] == digest; });
     });
 }
 
@@ -290,13 +288,13 @@ void EventLog::collect() {
             return;
         }
         resync_count_ += batch.resynced ? 1 : 0;
-        std::move(batch.events.begin(), batch.events.end(), std::back_inserter(events_));
+        std::ranges::move(batch.events, std::back_inserter(events_));
     }
 }
 
 int EventLog::count(EventType type, const std::string& member) {
     collect();
-    return static_cast<int>(std::count_if(events_.begin(), events_.end(), [&](const Event& event) {
+    return static_cast<int>(std::ranges::count_if(events_, [&](const Event& event) {
         return event.type == type &&
                (member.empty() || (event.member && event.member->name == member));
     }));
@@ -304,7 +302,7 @@ int EventLog::count(EventType type, const std::string& member) {
 
 int EventLog::count_links(LinkCondition condition, const std::string& member) {
     collect();
-    return static_cast<int>(std::count_if(events_.begin(), events_.end(), [&](const Event& event) {
+    return static_cast<int>(std::ranges::count_if(events_, [&](const Event& event) {
         return event.type == EventType::Link && event.link == condition && event.member &&
                event.member->name == member;
     }));

@@ -128,7 +128,7 @@ class Memberctl : public testing::Test, public SampleMembers {
     using Words = std::vector<std::string>;
 
     static std::size_t lines_of(const std::string& text) {
-        return static_cast<std::size_t>(std::count(text.begin(), text.end(), '\n'));
+        return static_cast<std::size_t>(std::ranges::count(text, '\n'));
     }
 
     // Safe: no other thread runs yet.

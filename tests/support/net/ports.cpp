@@ -23,7 +23,7 @@ bool take_block(int block) {
     const std::string name = "memberd-test-ports-" + std::to_string(block);
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
-    std::copy(name.begin(), name.end(), address.sun_path + 1);
+    std::ranges::copy(name, address.sun_path + 1);
     const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + 1 + name.size());
     const int owner = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (bind(owner, reinterpret_cast<sockaddr*>(&address), size) == 0) {

@@ -93,13 +93,13 @@ void TransportNode::send(const Endpoint& to, std::string_view text, bool fresh) 
 }
 
 bool TransportNode::has_answer(std::string_view text) const {
-    return std::find(answers.begin(), answers.end(), text) != answers.end();
+    return std::ranges::find(answers, text) != answers.end();
 }
 
 std::size_t TransportNode::event_count(const Endpoint& peer, LinkState state) const {
-    return static_cast<std::size_t>(std::count_if(
-        events.begin(), events.end(),
-        [&](const LinkEvent& event) { return event.peer == peer && event.state == state; }));
+    return static_cast<std::size_t>(std::ranges::count_if(events, [&](const LinkEvent& event) {
+        return event.peer == peer && event.state == state;
+    }));
 }
 
 bool run_until(const std::vector<TransportNode*>& nodes,

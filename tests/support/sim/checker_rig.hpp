@@ -116,8 +116,8 @@ class CheckerRig {
     template <typename SomeChecker>
     void judge(SomeChecker& checker, std::uint64_t deaths_declared = 0) {
         const auto sent = read_sent(ghosts.running(0), now, out, violations);
-        const auto probes = static_cast<std::uint64_t>(
-            std::count_if(sent.begin(), sent.end(), [](const SentMessage& message) {
+        const auto probes =
+            static_cast<std::uint64_t>(std::ranges::count_if(sent, [](const SentMessage& message) {
                 return std::holds_alternative<Ping>(message.message.body);
             }));
         checker.judge(EngineCall{now, now, ghosts.running(0), ghosts, *engines[0], out,
@@ -137,9 +137,9 @@ class CheckerRig {
     }
 
     [[nodiscard]] bool has_reported(std::string_view invariant) const {
-        return std::any_of(
-            violations.list().begin(), violations.list().end(),
-            [&](const Violation& violation) { return violation.invariant == invariant; });
+        return std::ranges::any_of(violations.list(), [&](const Violation& violation) {
+            return violation.invariant == invariant;
+        });
     }
 
     [[nodiscard]] const Network& network() const { return network_; }

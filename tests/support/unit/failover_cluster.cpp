@@ -384,8 +384,8 @@ FakeMachine& FailoverCluster::add(const std::string& name, SupervisorOptions opt
 }
 
 FakeMachine* FailoverCluster::find(const std::string& name) const {
-    const auto found = std::find_if(machines_.begin(), machines_.end(),
-                                    [&name](const auto& machine) { return machine->name == name; });
+    const auto found = std::ranges::find_if(
+        machines_, [&name](const auto& machine) { return machine->name == name; });
     return found == machines_.end() ? nullptr : found->get();
 }
 
@@ -416,9 +416,8 @@ void FailoverCluster::pass(Duration time) {
         for (const auto& machine : machines_) {
             machine->step();
         }
-        const auto serving =
-            std::count_if(machines_.begin(), machines_.end(),
-                          [](const auto& machine) { return machine->serves_beside_others(); });
+        const auto serving = std::ranges::count_if(
+            machines_, [](const auto& machine) { return machine->serves_beside_others(); });
         ASSERT_LE(serving, count) << "too many at once";
     }
 }

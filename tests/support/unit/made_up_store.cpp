@@ -121,9 +121,7 @@ ClusterFacts MadeUpStore::facts() const {
 }
 
 bool MadeUpStore::works() const {
-    const auto count = [this](Condition wanted) {
-        return std::count(machines.begin(), machines.end(), wanted);
-    };
+    const auto count = [this](Condition wanted) { return std::ranges::count(machines, wanted); };
     const auto size = static_cast<std::ptrdiff_t>(machines.size());
     return 2 * count(Condition::Well) > size - count(Condition::Learner) - count(Condition::New);
 }

@@ -205,7 +205,7 @@ void add_others(std::vector<Sample>& samples) {
     samples.push_back(
         sample("complaint", [&](Encoder& e) { e.message(from, Complaint{"web", 2, 15'000}, 0); }));
     Buffer secret(kSecretBytes);
-    std::iota(secret.begin(), secret.end(), std::uint8_t{1});
+    std::ranges::iota(secret, std::uint8_t{1});
     Buffer missing;
     wire::Writer(missing).text("node-00001");
     Buffer trusted;

@@ -232,8 +232,7 @@ bool DiskWaits::detect_endless_wait(Instant now, const std::set<std::string>& wa
 }
 
 bool DiskWaits::have_lasted(Instant now) const {
-    return std::any_of(since_.begin(), since_.end(),
-                       [now](const auto& wait) { return wait.second < now; });
+    return std::ranges::any_of(since_, [now](const auto& wait) { return wait.second < now; });
 }
 
 bool have_ended(const std::string& ids) {

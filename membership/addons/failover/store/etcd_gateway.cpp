@@ -122,10 +122,9 @@ std::string error_in(int status, const std::string& text) {
 }
 
 const EtcdAnswer& row_for(int status, const std::string& error) {
-    const auto* const row =
-        std::find_if(kEtcdAnswers.begin(), kEtcdAnswers.end(), [&](const EtcdAnswer& each) {
-            return (each.status == 0 || each.status == status) && error.contains(each.error);
-        });
+    const auto* const row = std::ranges::find_if(kEtcdAnswers, [&](const EtcdAnswer& each) {
+        return (each.status == 0 || each.status == status) && error.contains(each.error);
+    });
     return row == kEtcdAnswers.end() ? kUnknownToTable : *row;
 }
 
@@ -247,8 +246,7 @@ void Endpoints::use_next() {
 void Endpoints::avoid() {
     avoided_.insert(present());
     asked_count_ = 0;
-    if (std::all_of(all_.begin(), all_.end(),
-                    [this](const auto& each) { return avoided_.contains(each); })) {
+    if (std::ranges::all_of(all_, [this](const auto& each) { return avoided_.contains(each); })) {
         answered();
     }
     use_next();
@@ -271,20 +269,19 @@ std::string Endpoints::answered(const std::string& store) {
 }
 
 bool Endpoints::has_unasked() const {
-    return std::any_of(all_.begin(), all_.end(), [this](const auto& each) {
-        return each != present() && !asked_.contains(each);
-    });
+    return std::ranges::any_of(
+        all_, [this](const auto& each) { return each != present() && !asked_.contains(each); });
 }
 
 void Endpoints::follow(std::vector<std::string> found) {
     if (found.empty() || found == all_) {
         return;
     }
-    const auto same = std::find(found.begin(), found.end(), present());
+    const auto same = std::ranges::find(found, present());
     present_ = same == found.end() ? 0 : static_cast<std::size_t>(same - found.begin());
     all_ = std::move(found);
     std::erase_if(store_, [this](const auto& each) {
-        return std::find(all_.begin(), all_.end(), each.first) == all_.end();
+        return std::ranges::find(all_, each.first) == all_.end();
     });
     answered();
 }

@@ -116,7 +116,7 @@ bool covers(const std::string& entry, const Endpoint& address) {
 // CURLOPT_NOPROXY wouldn't tell the caller, and in Debian 12 it ignores IPv6 networks.
 bool is_excepted(const std::string& host, std::string names) {
     const auto address = ip_address(host);
-    std::replace(names.begin(), names.end(), ',', ' ');
+    std::ranges::replace(names, ',', ' ');
     std::istringstream parts(names);
     for (std::string part; parts >> part;) {
         const std::string name = lower_case(part.substr(part.starts_with('.') ? 1 : 0));

@@ -94,9 +94,8 @@ std::string region_in(const ObjectReply& reply) {
         }
     }
     // Users copy the region into a command.
-    const bool is_name = std::all_of(region.begin(), region.end(), [](unsigned char c) {
-        return std::isalnum(c) != 0 || c == '-';
-    });
+    const bool is_name = std::ranges::all_of(
+        region, [](unsigned char c) { return std::isalnum(c) != 0 || c == '-'; });
     return is_name ? region.substr(0, 50) : "";
 }
 
@@ -158,10 +157,9 @@ std::span<const S3Answer> storage_answers() {
 
 const S3Answer& answer_of(int status, const std::string& text) {
     const std::string code = xml_element(text, "Code");
-    const auto* const row =
-        std::find_if(kAnswers.begin(), kAnswers.end(), [&](const S3Answer& each) {
-            return each.status == status && (*each.code == '\0' || code == each.code);
-        });
+    const auto* const row = std::ranges::find_if(kAnswers, [&](const S3Answer& each) {
+        return each.status == status && (*each.code == '\0' || code == each.code);
+    });
     return row == kAnswers.end() ? kUnknown : *row;
 }
 

@@ -168,12 +168,11 @@ class S3Store final : public StoreClient {
     }
 
     [[nodiscard]] bool may_happen(const Transaction& transaction) const {
-        return std::all_of(transaction.conditions.begin(), transaction.conditions.end(),
-                           [this](const auto& condition) {
-                               const auto entry = known_->entries.find(condition.key);
-                               return condition.revision ==
-                                      (entry == known_->entries.end() ? 0 : entry->second.revision);
-                           });
+        return std::ranges::all_of(transaction.conditions, [this](const auto& condition) {
+            const auto entry = known_->entries.find(condition.key);
+            return condition.revision ==
+                   (entry == known_->entries.end() ? 0 : entry->second.revision);
+        });
     }
 
     [[nodiscard]] std::chrono::milliseconds limit() const {

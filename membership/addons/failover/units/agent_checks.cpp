@@ -37,7 +37,7 @@ std::optional<AgentChecks::Report> ask_check_state(const std::string& runtime_di
                  !report.contains("healthy") || true_at(report, "healthy"),
                  standby.is_object() ? text_at(standby, "unfit") : services::kNoStandbyResult,
                  true_at(standby, "shared")},
-                std::any_of(checks.begin(), checks.end(), has_failed) &&
+                std::ranges::any_of(checks, has_failed) &&
                     text_at(at(report, "hook_errors"), "check").empty()};
         }
     }

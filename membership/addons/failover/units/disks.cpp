@@ -62,9 +62,8 @@ std::string link_to(const OwnedFd& file) {
 }
 
 const Mount* find_mount(const std::vector<Mount>& table, const std::optional<FileOrigin>& file) {
-    const auto found = std::find_if(table.begin(), table.end(), [&file](const Mount& mount) {
-        return file && mount.id == file->mount_id;
-    });
+    const auto found = std::ranges::find_if(
+        table, [&file](const Mount& mount) { return file && mount.id == file->mount_id; });
     return found == table.end() ? nullptr : &*found;
 }
 
@@ -124,7 +123,7 @@ constexpr Duration kExplainWait = std::chrono::seconds(5);
 
 bool uses(pid_t pid, const std::string& folder) {
     const std::vector<std::string> links = links_of(pid);
-    return std::any_of(links.begin(), links.end(), [&folder](const std::string& link) {
+    return std::ranges::any_of(links, [&folder](const std::string& link) {
         std::error_code ignored;
         return is_at_or_below(std::filesystem::read_symlink(link, ignored).string(), folder);
     });
@@ -331,9 +330,9 @@ class FileSystem {
         }
         // The kernel names an overlay's layers only by path. Skip a layer if, in this mount
         // namespace, another disk is mounted over that path.
-        return std::any_of(mount.layers.begin(), mount.layers.end(), [&](const std::string& layer) {
+        return std::ranges::any_of(mount.layers, [&](const std::string& layer) {
             return is_at_or_below(layer, mount_.path) &&
-                   std::none_of(table.begin(), table.end(), [&](const Mount& other) {
+                   std::ranges::none_of(table, [&](const Mount& other) {
                        return other.id != mount.id && other.device != mount_.device &&
                               other.type != "autofs" && is_at_or_below(other.path, mount_.path) &&
                               is_at_or_below(layer, other.path);
@@ -355,7 +354,7 @@ class FileSystem {
             }
             const ServiceOwner process = owner_with(pid);
             const std::vector<std::string> links = links_of(pid);
-            if (std::none_of(links.begin(), links.end(), is_ours)) {
+            if (std::ranges::none_of(links, is_ours)) {
                 continue;
             }
             has_users = true;
@@ -454,10 +453,10 @@ void Disks::note(Instant now, const Unit& unit) {
     noted_[unit.id] = unit.active_since;
     // A bind mount of a file system that is mounted elsewhere too, perhaps as the root, must never
     // be evicted.
-    const bool is_shared = std::any_of(table.begin(), table.end(), [&](const Mount& other) {
+    const bool is_shared = std::ranges::any_of(table, [&](const Mount& other) {
         return other.device == mount->device && !is_at_or_below(other.path, path);
     });
-    const bool is_known = std::any_of(disks_.begin(), disks_.end(), [&](const auto& disk) {
+    const bool is_known = std::ranges::any_of(disks_, [&](const auto& disk) {
         return disk->device() == mount->device && disk->state() == FileSystem::State::Exists;
     });
     if (is_shared || is_known) {
@@ -476,9 +475,8 @@ void Disks::note(Instant now, const Unit& unit) {
 
 bool Disks::is_noting(Instant now) const {
     return now < watch_until_ &&
-           std::any_of(
-               disks_.begin(), disks_.end(),
-               [](const auto& disk) { return disk->state() == FileSystem::State::New; });
+           std::ranges::any_of(
+               disks_, [](const auto& disk) { return disk->state() == FileSystem::State::New; });
 }
 
 void Disks::forget_if(const std::function<bool(FileSystem&)>& is_over) {

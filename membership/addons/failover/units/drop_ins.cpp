@@ -45,12 +45,10 @@ constexpr const char* kNoAnswer =
 std::string restart_guard(const std::string& name,
                           const UnitState& unit_state,
                           const std::string& id) {
-    const bool needs_it =
-        std::any_of(unit_state.units.begin(), unit_state.units.end(), [&id](const auto& each) {
-            const Unit& unit = each.second;
-            return unit.id == id && !unit.restart.empty() && unit.restart != "no" &&
-                   !unit.has_own_root;
-        });
+    const bool needs_it = std::ranges::any_of(unit_state.units, [&id](const auto& each) {
+        const Unit& unit = each.second;
+        return unit.id == id && !unit.restart.empty() && unit.restart != "no" && !unit.has_own_root;
+    });
     return needs_it ? fmt::format(
                           "[Service]\nExecCondition=+/bin/sh -c 'test -e {} || test ! -d {} || "
                           "exit 251'\n",
@@ -119,7 +117,7 @@ std::string term_guards(const std::string& name, const std::string& unit) {
 }
 
 bool is_simple(const std::string& name) {
-    return !name.empty() && std::all_of(name.begin(), name.end(), [](unsigned char c) {
+    return !name.empty() && std::ranges::all_of(name, [](unsigned char c) {
         return std::isalnum(c) != 0 || c == '-' || c == '_' || c == '.';
     });
 }

@@ -394,7 +394,7 @@ std::optional<int> Runner::follow_end(Instant now, Stopping& stopping) {
 
 bool Runner::has_live_units() const {
     const UnitState& unit_state = systemd_->unit_state();
-    return std::any_of(names_.units.begin(), names_.units.end(), [&](const std::string& name) {
+    return std::ranges::any_of(names_.units, [&](const std::string& name) {
         return !find_rest(unit_state, name).empty();
     });
 }

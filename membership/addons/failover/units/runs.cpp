@@ -25,16 +25,15 @@ std::vector<failover::WatchdogReport> Runs::note(const UnitState& unit_state) {
     };
     const std::vector<std::string>& named = unit_state.named;
     std::vector<failover::WatchdogReport> events;
-    if (active_since_ && std::any_of(units.begin(), units.end(), has_restarted)) {
+    if (active_since_ && std::ranges::any_of(units, has_restarted)) {
         *this = Runs();
         events.push_back({Kind::Restarting});
     }
-    if (active_since_ && std::any_of(named.begin(), named.end(), is_told_to_stop) &&
+    if (active_since_ && std::ranges::any_of(named, is_told_to_stop) &&
         !std::exchange(is_stopping_, true)) {
         events.push_back({Kind::Stopping});
     }
-    if (!active_since_ && std::all_of(named.begin(), named.end(), runs) &&
-        !is_stopping(unit_state)) {
+    if (!active_since_ && std::ranges::all_of(named, runs) && !is_stopping(unit_state)) {
         active_since_.emplace();
         for (const Unit* const unit : units) {
             if (unit->active == "active" || unit->active == "reloading") {

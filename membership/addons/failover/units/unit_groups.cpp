@@ -98,7 +98,7 @@ void UnitGroups::note_units_without_process(const UnitState& state) {
         if (unit->ends_by_command() && unit->active == "active" && !had_no_process(*unit)) {
             const auto paths =
                 paths_of(state, [unit](const std::string& id) { return id == unit->id; });
-            if (std::all_of(paths.begin(), paths.end(), is_empty)) {
+            if (std::ranges::all_of(paths, is_empty)) {
                 without_process_[unit->id] = unit->active_since;
             }
         }

@@ -50,8 +50,8 @@ bool let_running_unit_go_first(const UnitState& unit_state, const std::string& s
     std::error_code error;
     const auto written = fs::last_write_time(file, error);
     const auto age = fs::file_time_type::clock::now() - written;
-    const bool runs = std::any_of(units.begin(), units.end(),
-                                  [](const Unit* unit) { return !unit->has_ended(); });
+    const bool runs =
+        std::ranges::any_of(units, [](const Unit* unit) { return !unit->has_ended(); });
     if (error || age < Duration::zero() || age >= kHeadStart || runs) {
         return true;
     }
@@ -132,7 +132,7 @@ bool WaitingUnits::detect_new_parts() {
     if (ids_.empty()) {
         ids_ = now;
     }
-    return !std::includes(ids_.begin(), ids_.end(), now.begin(), now.end());
+    return !std::ranges::includes(ids_, now);
 }
 
 void WaitingUnits::stop_strays(Instant now, Lease lease) {

@@ -341,9 +341,9 @@ void FloatingAddress::ask_v4(const std::vector<std::uint8_t>& hardware,
     packet[4] = 6;
     packet[5] = 4;
     packet[7] = ARPOP_REQUEST;
-    std::copy(hardware.begin(), hardware.end(), packet.begin() + kArpHardware);
-    std::copy(sender.begin(), sender.end(), packet.begin() + kArpSender);
-    std::copy(bytes_.begin(), bytes_.end(), packet.begin() + kArpTarget);
+    std::ranges::copy(hardware, packet.begin() + kArpHardware);
+    std::ranges::copy(sender, packet.begin() + kArpSender);
+    std::ranges::copy(bytes_, packet.begin() + kArpTarget);
     sockaddr_ll all_hosts{};
     all_hosts.sll_family = AF_PACKET;
     all_hosts.sll_protocol = htons(kEtherArp);
@@ -359,10 +359,10 @@ void FloatingAddress::announce_v6(const std::vector<std::uint8_t>& hardware) con
     std::array<std::uint8_t, 32> packet{};
     packet[0] = ND_NEIGHBOR_ADVERT;
     packet[4] = 0x20;  // It overrides what the neighbours know.
-    std::copy(bytes_.begin(), bytes_.end(), packet.begin() + 8);
+    std::ranges::copy(bytes_, packet.begin() + 8);
     packet[24] = ND_OPT_TARGET_LINKADDR;
     packet[25] = 1;
-    std::copy(hardware.begin(), hardware.end(), packet.begin() + 26);
+    std::ranges::copy(hardware, packet.begin() + 26);
     sockaddr_in6 all_hosts{};
     all_hosts.sin6_family = AF_INET6;
     all_hosts.sin6_scope_id = held_on_;

@@ -23,8 +23,9 @@ Result<VirtualIps> VirtualIps::open(const std::vector<std::string>& texts,
         if (!address) {
             return address.error();
         }
-        if (std::any_of(result.addresses_.begin(), result.addresses_.end(),
-                        [&address](const auto& other) { return address->is_same(other); })) {
+        if (std::ranges::any_of(result.addresses_, [&address](const auto& other) {
+                return address->is_same(other);
+            })) {
             return Error{ErrorCode::BadInput, "--vip names " + address->address() + " twice"};
         }
         result.addresses_.push_back(*std::move(address));
@@ -63,15 +64,14 @@ std::vector<VirtualIps::Rival> VirtualIps::rivals() const {
     std::vector<Rival> result;
     for (std::size_t i = 0; list.is_array() && i < list.size(); ++i) {
         const Document& held = list[i];
-        if (!held.is_array() || held.size() < 3 ||
-            !std::all_of(held.begin(), held.end(), is_text)) {
+        if (!held.is_array() || held.size() < 3 || !std::ranges::all_of(held, is_text)) {
             continue;
         }
         const Rival rival{held[0].get<std::string>(), held[1].get<std::string>(),
                           held[2].get<std::string>()};
-        if (rival.service != service_ &&
-            std::any_of(addresses_.begin(), addresses_.end(),
-                        [&rival](const auto& own) { return own.id() == rival.address; })) {
+        if (rival.service != service_ && std::ranges::any_of(addresses_, [&rival](const auto& own) {
+                return own.id() == rival.address;
+            })) {
             result.push_back(rival);
         }
     }
@@ -158,8 +158,8 @@ bool VirtualIps::drop() {
     for (auto address = addresses_.rbegin(); address != addresses_.rend(); ++address) {
         address->drop();
     }
-    return !was_held || std::none_of(addresses_.begin(), addresses_.end(),
-                                     [](const auto& address) { return address.is_present(); });
+    return !was_held || std::ranges::none_of(
+                            addresses_, [](const auto& address) { return address.is_present(); });
 }
 
 }  // namespace memberd::failover

@@ -40,7 +40,7 @@ bool is_in_group(gid_t group) {
     std::vector<gid_t> all(static_cast<std::size_t>(std::max(0, getgroups(0, nullptr))));
     const int count = getgroups(static_cast<int>(all.size()), all.data());
     all.resize(static_cast<std::size_t>(std::max(0, count)));
-    return getegid() == group || std::find(all.begin(), all.end(), group) != all.end();
+    return getegid() == group || std::ranges::find(all, group) != all.end();
 }
 
 // Advice for key files that this user can't read, which is usual after root has copied them.

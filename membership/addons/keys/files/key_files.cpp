@@ -115,7 +115,7 @@ Result<std::vector<std::uint32_t>> list_keys(const std::string& directory) {
             ids.push_back(*id);
         }
     }
-    std::sort(ids.begin(), ids.end());
+    std::ranges::sort(ids);
     return ids;
 }
 
@@ -144,7 +144,7 @@ Result<std::uint32_t> chosen_key(const std::string& directory,
         return file.error();
     }
     const auto id = file ? parse_key_id(file->text) : std::nullopt;
-    if (!id || std::find(ids.begin(), ids.end(), *id) == ids.end()) {
+    if (!id || std::ranges::find(ids, *id) == ids.end()) {
         return Error{ErrorCode::BadInput,
                      fmt::format("{} doesn't name one of the keys there; write the id of one into "
                                  "it: {}",
@@ -249,10 +249,10 @@ Result<UsableKeys> read_usable_keys(const std::string& directory, const std::str
             usable.left_out.push_back(key.error().text);
         }
     }
-    std::sort(accepted.begin(), accepted.end(),
-              [](const ClusterKey& a, const ClusterKey& b) { return a.id < b.id; });
-    usable.keys.in_use = static_cast<std::size_t>(
-        std::find(accepted.begin(), accepted.end(), *in_use) - accepted.begin());
+    std::ranges::sort(accepted,
+                      [](const ClusterKey& a, const ClusterKey& b) { return a.id < b.id; });
+    usable.keys.in_use =
+        static_cast<std::size_t>(std::ranges::find(accepted, *in_use) - accepted.begin());
     return usable;
 }
 
@@ -285,9 +285,8 @@ Result<KeyFolder> read_key_folder(const std::string& directory) {
 
 Status write_key_folder(const std::string& directory, const KeyFolder& files) {
     for (const auto& [name, text] : files) {
-        const bool is_known =
-            id_in(name) || name == kInUseName ||
-            std::find(kStoreNames.begin(), kStoreNames.end(), name) != kStoreNames.end();
+        const bool is_known = id_in(name) || name == kInUseName ||
+                              std::ranges::find(kStoreNames, name) != kStoreNames.end();
         if (!is_known || text.size() > kFolderFileBytesMax) {
             return Error{ErrorCode::BadInput, "the folder of keys has an unknown file"};
         }
@@ -365,7 +364,7 @@ Status add_key(const std::string& directory, const ClusterKey& key) {
     if (!ids) {
         return ids.error();
     }
-    const bool is_known = std::find(ids->begin(), ids->end(), key.id) != ids->end();
+    const bool is_known = std::ranges::find(*ids, key.id) != ids->end();
     if (!is_known && ids->size() >= ClusterKeys::kAcceptedMax) {
         return Error{
             ErrorCode::BadInput,
@@ -390,7 +389,7 @@ Status use_key(const std::string& directory, std::uint32_t id) {
     if (!ids) {
         return ids.error();
     }
-    if (std::find(ids->begin(), ids->end(), id) == ids->end()) {
+    if (std::ranges::find(*ids, id) == ids->end()) {
         return unknown_key(directory, id);
     }
     return write_key_file(in_use_path(directory), key_id_text(id) + '\n');

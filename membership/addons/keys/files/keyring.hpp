@@ -14,7 +14,7 @@
 namespace memberd {
 
 inline bool has_key_id(const std::vector<std::uint32_t>& ids, std::uint32_t id) {
-    return std::find(ids.begin(), ids.end(), id) != ids.end();
+    return std::ranges::find(ids, id) != ids.end();
 }
 
 // The file `retired`.
@@ -42,7 +42,7 @@ struct Keyring {
     [[nodiscard]] std::vector<std::uint32_t> keys_for_invitation() const {
         if (!next || !accepts(next->id)) {
             std::vector<std::uint32_t> all = accepted;
-            std::iter_swap(all.begin(), std::find(all.begin(), all.end(), in_use));
+            std::iter_swap(all.begin(), std::ranges::find(all, in_use));
             return all;
         }
         return has_leaked() || in_use == next->id ? std::vector{next->id}

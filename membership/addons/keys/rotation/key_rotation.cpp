@@ -106,7 +106,7 @@ void KeyRotation::serve(const Requester& requester, const local::Request& reques
     }
     // After a key leak, the trusted list must name this member: an empty one would trust everyone.
     if (refusal.empty() && has_leaked &&
-        std::find(names.begin(), names.end(), core_.config.name) == names.end()) {
+        std::ranges::find(names, core_.config.name) == names.end()) {
         refusal = "this member must be trusted itself: run this on another one";
     }
     std::vector<Endpoint> trusted;
@@ -291,7 +291,7 @@ void KeyRotation::save_roster(Roster roster) {
 
 void KeyRotation::share(const Keyring& keyring) {
     const std::vector<ClusterKey>& accepted = keys_.keys().accepted;
-    const auto key = std::find_if(accepted.begin(), accepted.end(), [&](const ClusterKey& each) {
+    const auto key = std::ranges::find_if(accepted, [&](const ClusterKey& each) {
         return keyring.next && each.id == keyring.next->id;
     });
     if (key == accepted.end()) {

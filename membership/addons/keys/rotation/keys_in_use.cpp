@@ -59,9 +59,8 @@ void describe_keys(Attributes& attributes, const UsableKeys& usable, KeyringRepo
 }
 
 KeyHolder key_holder(Metadata metadata, MemberState state) {
-    const bool is_ephemeral =
-        std::any_of(metadata.tags.begin(), metadata.tags.end(),
-                    [](const auto& tag) { return tag.first == kEphemeralTag; });
+    const bool is_ephemeral = std::ranges::any_of(
+        metadata.tags, [](const auto& tag) { return tag.first == kEphemeralTag; });
     return {std::move(metadata.name),
             state,
             metadata.endpoint,
@@ -74,8 +73,8 @@ KeyHolder key_holder(Metadata metadata, MemberState state) {
 
 // True if another member that shares the folder has retired a key that this member still accepts.
 bool is_behind_folder(const Keyring& own, const UsableKeys& folder) {
-    return std::any_of(folder.retired.keys.begin(), folder.retired.keys.end(),
-                       [&own](std::uint32_t id) { return own.accepts(id); });
+    return std::ranges::any_of(folder.retired.keys,
+                               [&own](std::uint32_t id) { return own.accepts(id); });
 }
 
 }  // namespace

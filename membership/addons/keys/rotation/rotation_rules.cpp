@@ -26,15 +26,14 @@ std::uint32_t forgotten_id(const std::string& name) {
 
 bool is_trusted(const Keyring& keyring, const KeyHolder& member) {
     return !keyring.has_leaked() ||
-           std::find(keyring.next->trusted.begin(), keyring.next->trusted.end(), member.address) !=
-               keyring.next->trusted.end();
+           std::ranges::find(keyring.next->trusted, member.address) != keyring.next->trusted.end();
 }
 
 // No new encryption key goes to or is taken from a member that still accepts a retired one: it may
 // be connected to the retired key's holders (README.md, rule 9).
 bool accepts_retired(const Keyring& keyring, const KeyHolder& member) {
-    return std::any_of(keyring.retired.keys.begin(), keyring.retired.keys.end(),
-                       [&member](std::uint32_t id) { return member.accepts(id); });
+    return std::ranges::any_of(keyring.retired.keys,
+                               [&member](std::uint32_t id) { return member.accepts(id); });
 }
 
 RosterEntry entry_of(const KeyHolder& member) {
@@ -55,7 +54,7 @@ bool is_same_for_roster(const KeyHolder& before, const KeyHolder& after) {
 }
 
 bool shares_key(const Keyring& keyring, const RosterEntry& entry) {
-    return std::any_of(keyring.accepted.begin(), keyring.accepted.end(), [&entry](auto id) {
+    return std::ranges::any_of(keyring.accepted, [&entry](auto id) {
         return entry.key == id || has_key_id(entry.accepted, id);
     });
 }
@@ -72,8 +71,7 @@ bool needs_key(const Keyring& keyring, const KeyHolder& member) {
 
 void follow_rotation(Keyring& keyring, NextKey next) {
     if (!keyring.accepts(next.id)) {
-        keyring.accepted.insert(
-            std::upper_bound(keyring.accepted.begin(), keyring.accepted.end(), next.id), next.id);
+        keyring.accepted.insert(std::ranges::upper_bound(keyring.accepted, next.id), next.id);
     }
     keyring.next = std::move(next);
 }
@@ -114,7 +112,7 @@ void follow_announcement(Keyring& keyring, const KeyHolder& member) {
     }
     // Retire the encryption keys that a peer has retired only if the two keep a key in common.
     // Otherwise the peer's announcement comes from a cluster that has excluded this member.
-    const auto kept = std::find_if(keyring.accepted.begin(), keyring.accepted.end(), [&](auto id) {
+    const auto kept = std::ranges::find_if(keyring.accepted, [&](auto id) {
         return member.accepts(id) && !has_key_id(report.retired, id);
     });
     if (kept != keyring.accepted.end()) {
@@ -157,8 +155,8 @@ void RotationRules::observe(const Keyring& keyring,
                             std::vector<KeyHolder> listed,
                             bool has_joined) {
     listed_ = std::move(listed);
-    std::sort(listed_.begin(), listed_.end(),
-              [](const KeyHolder& a, const KeyHolder& b) { return a.name < b.name; });
+    std::ranges::sort(listed_,
+                      [](const KeyHolder& a, const KeyHolder& b) { return a.name < b.name; });
     is_informed_ = is_informed_ || has_joined;
     update_roster(keyring);
 }
@@ -178,7 +176,7 @@ bool RotationRules::observe_changes(const Keyring& keyring,
     };
     std::vector<KeyHolder> added;
     for (KeyHolder& member : changed) {
-        const auto known = std::lower_bound(listed_.begin(), listed_.end(), member, by_name);
+        const auto known = std::ranges::lower_bound(listed_, member, by_name);
         if (known == listed_.end() || known->name != member.name) {
             note(nullptr, added.emplace_back(std::move(member)));
         } else {
@@ -194,7 +192,7 @@ bool RotationRules::observe_changes(const Keyring& keyring,
         }
     }
     std::erase_if(listed_, [&gone](const KeyHolder& member) {
-        return std::binary_search(gone.begin(), gone.end(), &member);
+        return std::ranges::binary_search(gone, &member);
     });
     const auto first_added = listed_.insert(listed_.end(), std::make_move_iterator(added.begin()),
                                             std::make_move_iterator(added.end()));
@@ -208,7 +206,7 @@ bool RotationRules::observe_changes(const Keyring& keyring,
 // True if a change of this member may change more than its own entry of the roster.
 bool RotationRules::concerns_others(const KeyHolder& member) const {
     return (member.report && (member.report->shares_folder || !member.report->forgotten.empty())) ||
-           std::find(forgotten_.begin(), forgotten_.end(), member.name) != forgotten_.end() ||
+           std::ranges::find(forgotten_, member.name) != forgotten_.end() ||
            unlisted_count_ > kRosterUnlistedMax;
 }
 
@@ -222,8 +220,9 @@ bool RotationRules::update_entry(const Keyring& keyring, const KeyHolder& member
         roster_.emplace(member.name, std::move(entry));
     }
     const bool retires_key =
-        member.report && std::any_of(member.report->retired.begin(), member.report->retired.end(),
-                                     [&keyring](std::uint32_t id) { return keyring.accepts(id); });
+        member.report && std::ranges::any_of(member.report->retired, [&keyring](std::uint32_t id) {
+            return keyring.accepts(id);
+        });
     return !member.is_ephemeral || (before && !before.mapped().is_ephemeral) || retires_key;
 }
 
@@ -317,9 +316,8 @@ std::string RotationRules::refusal(const std::optional<std::vector<std::string>>
         dead += member.state == MemberState::Dead ? 1 : 0;
         // A member that can't take a new encryption key blocks the rotation, unless the operator
         // has excluded it as untrusted.
-        const bool gets_key =
-            trusted ? std::find(trusted->begin(), trusted->end(), member.name) != trusted->end()
-                    : member.is_live() || !member.is_ephemeral;
+        const bool gets_key = trusted ? std::ranges::find(*trusted, member.name) != trusted->end()
+                                      : member.is_live() || !member.is_ephemeral;
         if (std::string reason = gets_key ? inability(member) : ""; !reason.empty()) {
             return reason;
         }
@@ -421,7 +419,7 @@ Keyring RotationRules::step(Keyring keyring) const {
 // A member switches to the new encryption key once all live members of its roster accept that key
 // (README.md, rule 4). It doesn't wait for one that can't take new keys, which keeps the old key.
 bool RotationRules::may_use(const NextKey& next) const {
-    return std::all_of(listed_.begin(), listed_.end(), [&](const KeyHolder& member) {
+    return std::ranges::all_of(listed_, [&](const KeyHolder& member) {
         return !member.is_live() || member.accepts(next.id) || member.takes_keys != true ||
                !roster_.contains(member.name);
     });
@@ -430,7 +428,7 @@ bool RotationRules::may_use(const NextKey& next) const {
 // README.md, rule 5: a member is ready once it and its whole roster use the new key.
 bool RotationRules::is_ready(const Keyring& keyring) const {
     return is_informed_ && keyring.in_use == keyring.next->id &&
-           std::all_of(roster_.begin(), roster_.end(), [&keyring](const auto& named) {
+           std::ranges::all_of(roster_, [&keyring](const auto& named) {
                return named.second.key == keyring.next->id;
            });
 }
@@ -444,7 +442,7 @@ bool RotationRules::may_end(const Keyring& keyring, const Timers& timers) const 
     // absent members is over: its member list doesn't show yet which members are live.
     const bool is_grace_over =
         timers.in_all_runs >= kRotationGrace && timers.in_this_run >= kLeakTimeout;
-    return is_grace_over && std::all_of(roster_.begin(), roster_.end(), [&](const auto& named) {
+    return is_grace_over && std::ranges::all_of(roster_, [&](const auto& named) {
                return named.second.key == keyring.next->id || !is_live(named.first);
            });
 }
@@ -488,7 +486,7 @@ std::size_t RotationRules::holder_count(const Keyring& keyring) const {
         return member.report && member.report->next == id && member.is_live() &&
                !member.report->shares_folder;
     };
-    return 1 + static_cast<std::size_t>(std::count_if(listed_.begin(), listed_.end(), sends_key));
+    return 1 + static_cast<std::size_t>(std::ranges::count_if(listed_, sends_key));
 }
 
 std::vector<std::string> RotationRules::missing(const Keyring& keyring) const {
@@ -530,9 +528,7 @@ Roster RotationRules::roster_to_save(const Keyring& keyring) const {
 }
 
 const KeyHolder* RotationRules::find(const std::string& name) const {
-    const auto found = std::lower_bound(
-        listed_.begin(), listed_.end(), name,
-        [](const KeyHolder& member, const std::string& wanted) { return member.name < wanted; });
+    const auto found = std::ranges::lower_bound(listed_, name, {}, &KeyHolder::name);
     return found != listed_.end() && found->name == name ? &*found : nullptr;
 }
 

@@ -18,7 +18,7 @@ Instant quorum_time(std::vector<Instant> times) {
     if (times.size() < 2) {
         return Instant();
     }
-    std::sort(times.begin(), times.end(), std::greater<>());
+    std::ranges::sort(times, std::greater<>());
     return times[1];
 }
 
@@ -47,11 +47,10 @@ void FastValidity::on_extension(Instant now, const Questions::Asked& asked, cons
 }
 
 void FastValidity::enable(Instant now, const Witnesses& witnesses) {
-    const bool have_all_extended =
-        std::all_of(witnesses.begin(), witnesses.end(), [&](const std::string& witness) {
-            const auto extension = extensions_.find(witness);
-            return extension != extensions_.end() && now < extension->second.at + kFastQuorumFresh;
-        });
+    const bool have_all_extended = std::ranges::all_of(witnesses, [&](const std::string& witness) {
+        const auto extension = extensions_.find(witness);
+        return extension != extensions_.end() && now < extension->second.at + kFastQuorumFresh;
+    });
     if (next_.witnesses.empty() && witnesses.size() == kFastWitnesses && have_all_extended) {
         next_ = {witnesses, {}};
     }

@@ -24,11 +24,11 @@ Result<std::string> lock_in_store(const std::string& name) {
                                                 "tabs and other control characters"};
     }
     const auto is_separator = [](char c) { return c == ' ' || c == '/'; };
-    if (name.size() <= kServiceBytesMax && std::none_of(name.begin(), name.end(), is_separator)) {
+    if (name.size() <= kServiceBytesMax && std::ranges::none_of(name, is_separator)) {
         return name;
     }
     std::string start = wire::plain_text(name, kServiceBytesMax - kNumberBytes);
-    std::replace_if(start.begin(), start.end(), is_separator, '_');
+    std::ranges::replace_if(start, is_separator, '_');
     return start + ' ' + hex16(ring_key_hash(name));
 }
 

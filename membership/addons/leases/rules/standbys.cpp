@@ -56,14 +56,13 @@ std::optional<Fitness> fitness_in(const Entries& entries, const std::string& mem
     }
     // A later version may add words, or know other ones.
     const std::string& text = entry->second.value;
-    const auto* const word =
-        std::find(kFitnessWords.begin(), kFitnessWords.end(), text.substr(0, text.find(' ')));
+    const auto* const word = std::ranges::find(kFitnessWords, text.substr(0, text.find(' ')));
     return word == kFitnessWords.end() ? Fitness::Unfit
                                        : static_cast<Fitness>(word - kFitnessWords.begin());
 }
 
 bool are_all_stateless(const Entries& entries) {
-    return std::all_of(entries.begin(), entries.end(), [](const auto& entry) {
+    return std::ranges::all_of(entries, [](const auto& entry) {
         return !entry.first.starts_with(keys::kStandbyPrefix) ||
                entry.second.value.ends_with(kStatelessSuffix);
     });
@@ -79,7 +78,7 @@ std::optional<InSyncSet> in_sync_set(const Entries& entries, const std::string& 
     std::string holder;
     std::string members;
     std::istringstream(entry->second.value) >> set.run >> holder >> members;
-    const auto* const word = std::find(kHolderWords.begin(), kHolderWords.end(), holder);
+    const auto* const word = std::ranges::find(kHolderWords, holder);
     set.holder = word == kHolderWords.end() ? HolderState::Changing
                                             : static_cast<HolderState>(word - kHolderWords.begin());
     set.members = parse_witnesses(members);
@@ -270,7 +269,7 @@ bool Standbys::may_take(const Entries& entries, const std::string& lease) const 
     };
     return (parse_record(value_in(entries, lease)).member == member_ &&
             !has_restored_set(entries, lease)) ||
-           std::any_of(entries.begin(), entries.end(), names_member) ||
+           std::ranges::any_of(entries, names_member) ||
            (!in_sync_set(entries, lease) && !has_fallen_behind_);
 }
 

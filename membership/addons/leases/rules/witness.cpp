@@ -127,7 +127,7 @@ LeaseWitness::Tracked* LeaseWitness::track(Instant now, const LeaseId& lease) {
             const Tracked& state = entry.second;
             const auto has_ended = [now](const auto& wait) { return now >= wait.second; };
             return now >= state.extended_until && now >= state.forbidden_until &&
-                   std::all_of(state.candidates.begin(), state.candidates.end(), has_ended);
+                   std::ranges::all_of(state.candidates, has_ended);
         });
     }
     if (leases_.size() >= kLeasesMax) {

@@ -78,16 +78,15 @@ void OfferedChecks::work(Instant now) {
 
 void OfferedChecks::take_over(Instant now, const Document& wanted) {
     std::erase_if(all_, [&](const auto& known) {
-        const bool is_over =
-            std::find(wanted.begin(), wanted.end(), known.second.entry) == wanted.end();
+        const bool is_over = std::ranges::find(wanted, known.second.entry) == wanted.end();
         if (is_over) {
             network_.forget(known.first);
         }
         return is_over;
     });
     for (const Document& entry : wanted) {
-        if (std::none_of(all_.begin(), all_.end(),
-                         [&](const auto& known) { return known.second.entry == entry; })) {
+        if (std::ranges::none_of(all_,
+                                 [&](const auto& known) { return known.second.entry == entry; })) {
             const std::size_t id = next_id_++;
             const auto added = all_.emplace(
                 id, Checked{entry, checks::CheckSchedule(check_of(entry), id), std::nullopt});

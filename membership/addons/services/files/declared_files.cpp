@@ -82,7 +82,7 @@ void DeclaredFiles::on_loaded(Instant now, ServiceFolder loaded) {
     differing_.clear();
     changed_.clear();
     std::erase_if(held_, [this](const auto& held) {
-        return std::none_of(loaded_.files.begin(), loaded_.files.end(), [&](const auto& file) {
+        return std::ranges::none_of(loaded_.files, [&](const auto& file) {
             return file.name == held.first && file.policy.active > 0;
         });
     });
@@ -106,8 +106,7 @@ bool DeclaredFiles::work(Instant now) {
     const std::set<std::string> before =
         std::exchange(differing_, differing_names(files_by_name(loaded_), files_by_name(present)));
     changed_.clear();
-    std::set_intersection(before.begin(), before.end(), differing_.begin(), differing_.end(),
-                          std::inserter(changed_, changed_.end()));
+    std::ranges::set_intersection(before, differing_, std::inserter(changed_, changed_.end()));
     return true;
 }
 
@@ -143,8 +142,8 @@ Document DeclaredFiles::document() const {
         }
     }
     const Declaration declared = declaration_of(loaded_.files);
-    const bool has_vip = std::any_of(loaded_.files.begin(), loaded_.files.end(),
-                                     [](const auto& file) { return !file.policy.vips.empty(); });
+    const bool has_vip = std::ranges::any_of(
+        loaded_.files, [](const auto& file) { return !file.policy.vips.empty(); });
     std::vector<std::string> with_driver;
     std::vector<std::string> with_follow;
     for (const ServiceFile& file : loaded_.files) {

@@ -14,7 +14,7 @@ namespace {
 
 // Unit names end up in file names and in commands that root runs, so only safe characters pass.
 bool is_unit_name(const std::string& name) {
-    return std::all_of(name.begin(), name.end(), [](unsigned char c) {
+    return std::ranges::all_of(name, [](unsigned char c) {
         return std::isalnum(c) != 0 || std::string_view(":-_.@\\").contains(static_cast<char>(c));
     });
 }
@@ -31,7 +31,7 @@ std::string spelled(std::string_view message, Spelling spelling) {
         result += message.substr(0, open);
         message.remove_prefix(close + 1);
         if (spelling == Spelling::CommandLine) {
-            std::replace(name.begin(), name.end(), '_', '-');
+            std::ranges::replace(name, '_', '-');
             result += fmt::format("--{}{}{}", name, value.empty() ? "" : " ", value);
         } else if (value.empty()) {
             result += name;
@@ -98,7 +98,7 @@ std::string mistake_in_failover(const ServiceFile& file) {
         return "active needs a unit, which systemd runs on this machine. Without one, only a vip "
                "can move, and there is no standby, driver, pid_file or address";
     }
-    if (policy.active > 0 && !std::all_of(policy.units.begin(), policy.units.end(), is_unit_name)) {
+    if (policy.active > 0 && !std::ranges::all_of(policy.units, is_unit_name)) {
         return "systemd has no such unit: names have letters, digits and :-_.@\\";
     }
     return mistake_in_policy(policy, file.checks, Spelling::File);

@@ -214,11 +214,10 @@ class FileFollower {
             const std::string& name = known->first.second;
             const auto has_name = [&name](const ServiceFile& file) { return file.name == name; };
             const auto is_wrong = [&name](const auto& wrong) { return wrong.first == name; };
-            const auto file = std::find_if(folder.files.begin(), folder.files.end(), has_name);
+            const auto file = std::ranges::find_if(folder.files, has_name);
             if (known->first.first != source ||
                 (file == folder.files.end()
-                     ? folder.unreadable ||
-                           std::any_of(folder.wrong.begin(), folder.wrong.end(), is_wrong)
+                     ? folder.unreadable || std::ranges::any_of(folder.wrong, is_wrong)
                      : known->second->change_to(*file))) {
                 // A service keeps its last good definition while its file is invalid or unreadable.
                 ++known;

@@ -34,7 +34,7 @@ bool would_agent_take(const ServiceInstance& offer) {
 Status check_offer(const ServiceInstance& offer) {
     const auto is_bad = [](unsigned char c) { return c <= ' ' || c == '/' || c == 127; };
     if (offer.service.empty() || offer.service.size() > kServiceBytesMax ||
-        std::any_of(offer.service.begin(), offer.service.end(), is_bad)) {
+        std::ranges::any_of(offer.service, is_bad)) {
         return wrong_offer(
             fmt::format("a name has 1 to {} characters without spaces and '/', not '{}'",
                         kServiceBytesMax, offer.service));

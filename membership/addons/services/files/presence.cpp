@@ -206,8 +206,8 @@ void Presence::check_ended(Instant now, std::size_t index, const checks::Finding
     CheckSchedule& ended = checks_.at(index);
     checks::is_inconclusive(ended.check(), finding) ? ended.ended_in_doubt(now, finding.reason)
                                                     : ended.ended(now, finding);
-    const bool has_been_well = std::all_of(checks_.begin(), checks_.end(),
-                                           [](const auto& check) { return check.has_been_well(); });
+    const bool has_been_well =
+        std::ranges::all_of(checks_, [](const auto& check) { return check.has_been_well(); });
     if (has_been_well && !is_ready_) {
         // The checks pass, so the port counts as open even if the kernel lists no socket.
         if (port_ != 0) {
@@ -217,9 +217,8 @@ void Presence::check_ended(Instant now, std::size_t index, const checks::Finding
         note_ready(now);
     }
     const bool was_ready = has_been_well || agent_link_.is_listed();
-    const bool is_failing = std::any_of(checks_.begin(), checks_.end(), [](const auto& check) {
-        return !check.is_well() && !check.is_in_doubt();
-    });
+    const bool is_failing = std::ranges::any_of(
+        checks_, [](const auto& check) { return !check.is_well() && !check.is_in_doubt(); });
     failing_since_ = was_ready && is_failing ? std::min(failing_since_, now) : kNever;
     announce_state();
     update_report();
@@ -232,7 +231,7 @@ CheckState Presence::check_state(Instant now) const {
                                          ? ", for a minute now"
                                          : fmt::format(", for {:g} s now", seconds(fails_for_)));
     }
-    state.is_healthy = runs_ && std::all_of(checks_.begin(), checks_.end(), [](const auto& check) {
+    state.is_healthy = runs_ && std::ranges::all_of(checks_, [](const auto& check) {
                            return check.is_well() && check.reason().empty();
                        });
     for (const CheckSchedule& check : standby_checks_) {
@@ -244,8 +243,7 @@ CheckState Presence::check_state(Instant now) const {
             return has_same_target(active.check(), check.check());
         };
         state.is_failure_shared =
-            state.is_failure_shared ||
-            (has_failed && std::any_of(checks_.begin(), checks_.end(), is_same));
+            state.is_failure_shared || (has_failed && std::ranges::any_of(checks_, is_same));
         if (state.unfit.empty()) {
             state.unfit =
                 has_failed ? wire::plain_text(
@@ -265,8 +263,8 @@ Instant Presence::fails_at() const {
 
 // The reason of the first failing health check; empty if the program is healthy.
 std::string Presence::problem() const {
-    const auto sick = std::find_if(checks_.begin(), checks_.end(),
-                                   [](const CheckSchedule& check) { return !check.is_well(); });
+    const auto sick =
+        std::ranges::find_if(checks_, [](const CheckSchedule& check) { return !check.is_well(); });
     // All members see a check's failure text, so it names neither the check's command nor its URL.
     return sick == checks_.end()
                ? ""
@@ -277,8 +275,7 @@ std::string Presence::problem() const {
 }
 
 bool Presence::is_sick() const {
-    return std::any_of(checks_.begin(), checks_.end(),
-                       [](const CheckSchedule& check) { return check.is_sick(); });
+    return std::ranges::any_of(checks_, [](const CheckSchedule& check) { return check.is_sick(); });
 }
 
 std::string Presence::no_answer() const {

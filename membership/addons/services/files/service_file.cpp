@@ -48,8 +48,8 @@ std::string full_unit_name(const std::string& name) {
     constexpr std::array<std::string_view, 11> kTypes{".service",   ".socket", ".device", ".mount",
                                                       ".automount", ".swap",   ".target", ".path",
                                                       ".timer",     ".slice",  ".scope"};
-    const bool has_type = std::any_of(kTypes.begin(), kTypes.end(),
-                                      [&name](const auto type) { return name.ends_with(type); });
+    const bool has_type =
+        std::ranges::any_of(kTypes, [&name](const auto type) { return name.ends_with(type); });
     return has_type ? name : name + ".service";
 }
 
@@ -206,8 +206,7 @@ class ServiceFileReader {
             if (!is_registration_ && ServiceFileReader("").setting(setting_name(name), name,
                                                                    toml::value<std::string>())) {
                 warn(misplaced_setting(tag));
-                if (std::find(kNoTags.begin(), kNoTags.end(), setting_name(name)) !=
-                    kNoTags.end()) {
+                if (std::ranges::find(kNoTags, setting_name(name)) != kNoTags.end()) {
                     file_.flaw = fmt::format("{} stands below [tags], so it is only a tag", tag);
                 }
             }
@@ -219,10 +218,9 @@ class ServiceFileReader {
         std::vector<std::string>& all = file_.policy.units;
         all = value.is_array() ? toml_.texts(key, value, "names of units")
                                : std::vector{toml_.text(key, value)};
-        std::transform(all.begin(), all.end(), all.begin(), full_unit_name);
-        const auto program = std::find_if(all.begin(), all.end(), [](const std::string& unit) {
-            return unit.ends_with(".service");
-        });
+        std::ranges::transform(all, all.begin(), full_unit_name);
+        const auto program = std::ranges::find_if(
+            all, [](const std::string& unit) { return unit.ends_with(".service"); });
         file_.unit = program != all.end() ? *program : all.empty() ? "" : all.front();
     }
 
@@ -465,8 +463,8 @@ ServiceFolder read_service_folder(const std::string& folder) {
         result.unreadable =
             Error{ErrorCode::System, fmt::format("{} can't be read: {}", folder, error.message())};
     }
-    std::sort(paths.begin(), paths.end());
-    std::sort(result.ignored.begin(), result.ignored.end());
+    std::ranges::sort(paths);
+    std::ranges::sort(result.ignored);
     for (const fs::path& path : paths) {
         if (auto file = load_service_file(path.string())) {
             result.files.push_back(*std::move(file));
@@ -516,7 +514,7 @@ Result<Check> parse_check(const std::string& text, Duration every) {
     const auto table = parse_toml("check = " + text, "--check");
     if (!table) {
         const std::string word = text.substr(std::min(text.find_first_not_of(" {"), text.size()));
-        const bool is_meant = std::any_of(kKinds.begin(), kKinds.end(), [&word](auto kind) {
+        const bool is_meant = std::ranges::any_of(kKinds, [&word](auto kind) {
             return word.starts_with(kind) && word.find('=') < kind.size() + 2;
         });
         return is_meant ? Result<Check>(table.error()) : command;

@@ -55,8 +55,8 @@ PresenceOptions ServiceProgram::presence_options(const AgentLink::FindSocket& fi
         file_.offer.service == kStoreService ||
         file_.policy.is_address_only ||  // The same checks have passed on the standby.
 
-        std::any_of(file_.offer.tags.begin(), file_.offer.tags.end(),
-                    [](const auto& tag) { return tag.first == consul::kIdTag; });
+        std::ranges::any_of(file_.offer.tags,
+                            [](const auto& tag) { return tag.first == consul::kIdTag; });
     return options;
 }
 

@@ -41,7 +41,7 @@ std::vector<Sibling> siblings_of(const SharedView& view,
 
 // An instance that has left needn't give way to a lower name, which would move keys for nothing.
 bool may_lose_requests(const std::vector<Sibling>& siblings, const Hang& hang) {
-    const auto gone = std::count_if(siblings.begin(), siblings.end(), [&](const Sibling& one) {
+    const auto gone = std::ranges::count_if(siblings, [&](const Sibling& one) {
         return one.instance->state == ServiceState::Unhealthy ||
                (!hang.has_lost_requests && one.has_lower_name &&
                 is_ready_despite_timeout(*one.instance));
@@ -59,11 +59,11 @@ bool is_deadlocked(Instant now, const std::vector<Sibling>& siblings, const Hang
                reason_code(ReasonField::Instance, other.reason) != ReasonCode::Starting;
     };
     return now >= hang.since + (hang.has_lost_requests ? kDeadlockAfter / 2 : kDeadlockAfter) &&
-           std::any_of(siblings.begin(), siblings.end(), answers);
+           std::ranges::any_of(siblings, answers);
 }
 
 bool may_lose_keys(const std::vector<Sibling>& siblings, const Hang& hang) {
-    const auto gone = std::count_if(siblings.begin(), siblings.end(), [&](const Sibling& one) {
+    const auto gone = std::ranges::count_if(siblings, [&](const Sibling& one) {
         return one.instance->weight_milli == 0 || (!hang.has_lost_keys && one.has_lower_name &&
                                                    one.instance->state == ServiceState::Unhealthy);
     });

@@ -142,23 +142,21 @@ bool InstanceStatus::is_check_failing() const {
 
 bool InstanceStatus::lacks_address() const {
     const auto is_wildcard = [](const Endpoint& address) { return address.is_wildcard(); };
-    return listens.empty() ||
-           (!pod.empty() && std::any_of(listens.begin(), listens.end(), is_wildcard));
+    return listens.empty() || (!pod.empty() && std::ranges::any_of(listens, is_wildcard));
 }
 
 const Endpoint* reachable_address(const std::vector<Endpoint>& listens, const Endpoint& member) {
     const auto is_of_member = [&member](const Endpoint& address) {
         return address.is_wildcard() || address.ip == member.ip;
     };
-    if (listens.empty() || std::any_of(listens.begin(), listens.end(), is_of_member)) {
+    if (listens.empty() || std::ranges::any_of(listens, is_of_member)) {
         return &member;
     }
     // A loopback listener counts as reachable only if the member advertises loopback too: the whole
     // cluster is then on this machine.
-    const auto found =
-        std::find_if(listens.begin(), listens.end(), [&member](const Endpoint& address) {
-            return member.is_loopback() || !(address.is_loopback() || is_only_for_guests(address));
-        });
+    const auto found = std::ranges::find_if(listens, [&member](const Endpoint& address) {
+        return member.is_loopback() || !(address.is_loopback() || is_only_for_guests(address));
+    });
     return found == listens.end() ? nullptr : &*found;
 }
 
@@ -175,22 +173,21 @@ std::string address_problem(const InstanceStatus& status,
         return "";
     }
     const std::vector<Endpoint>& listens = addresses_of(status);
-    const auto for_guests =
-        std::find_if(listens.begin(), listens.end(),
-                     [](const Endpoint& address) { return is_only_for_guests(address); });
+    const auto for_guests = std::ranges::find_if(
+        listens, [](const Endpoint& address) { return is_only_for_guests(address); });
     if (for_guests != listens.end()) {
         return fmt::format("{} on {}, where only containers of its machine reach it",
                            wording_of(ReasonCode::ListensLocally), ip_text(*for_guests));
     }
-    const bool has_ipv4 = std::any_of(listens.begin(), listens.end(),
-                                      [](const Endpoint& address) { return address.is_ipv4(); });
+    const bool has_ipv4 =
+        std::ranges::any_of(listens, [](const Endpoint& address) { return address.is_ipv4(); });
     return wording_of(ReasonCode::ListensLocally) + (has_ipv4 || !member.is_ipv4()
                                                          ? " on localhost"
                                                          : " on IPv6, where others can't reach it");
 }
 
 bool differs_on_purpose(const ServiceInstance& instance) {
-    return std::any_of(instance.tags.begin(), instance.tags.end(), [](const auto& tag) {
+    return std::ranges::any_of(instance.tags, [](const auto& tag) {
         return tag.first == "complaints" && tag.second == "off";
     });
 }

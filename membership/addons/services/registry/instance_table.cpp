@@ -14,10 +14,9 @@
 namespace memberd {
 
 RegisteredService* InstanceTable::find(std::string_view service, std::uint32_t number) {
-    const auto found =
-        std::find_if(all.begin(), all.end(), [&](const RegisteredService& registered) {
-            return registered.offered.service == service && registered.offered.number == number;
-        });
+    const auto found = std::ranges::find_if(all, [&](const RegisteredService& registered) {
+        return registered.offered.service == service && registered.offered.number == number;
+    });
     return found == all.end() ? nullptr : &*found;
 }
 
@@ -48,7 +47,7 @@ std::uint32_t InstanceTable::choose_number(const RegisteredService& wanted, std:
         return known.offered.service == wanted.offered.service && known.offered.number == number &&
                !known.has_ended();
     };
-    while (std::any_of(all.begin(), all.end(), is_taken)) {
+    while (std::ranges::any_of(all, is_taken)) {
         ++number;
     }
     return number;

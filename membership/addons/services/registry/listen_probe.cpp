@@ -49,10 +49,9 @@ std::uint32_t user_of(pid_t process) {
 bool keep_trusted_sockets(Sockets sockets, pid_t process, ProbedPort& port) {
     const std::uint32_t user = user_of(process);
     std::vector<ListeningSocket> trusted;
-    std::copy_if(sockets.begin(), sockets.end(), std::back_inserter(trusted),
-                 [&](const ListeningSocket& socket) {
-                     return socket.user == user || socket.user == port.user || socket.user == 0;
-                 });
+    std::ranges::copy_if(sockets, std::back_inserter(trusted), [&](const ListeningSocket& socket) {
+        return socket.user == user || socket.user == port.user || socket.user == 0;
+    });
     if (trusted == port.sockets) {
         return false;
     }
@@ -60,12 +59,11 @@ bool keep_trusted_sockets(Sockets sockets, pid_t process, ProbedPort& port) {
     port.sockets = std::move(trusted);
     // Skip searching /proc for the program's own sockets if all on its port have the program's
     // user, and the same address and protocol.
-    const bool are_alike =
-        std::all_of(port.sockets.begin(), port.sockets.end(), [&](const ListeningSocket& socket) {
-            const ListeningSocket& first = port.sockets.front();
-            return socket.user == user && socket.address == first.address &&
-                   socket.is_tcp == first.is_tcp;
-        });
+    const bool are_alike = std::ranges::all_of(port.sockets, [&](const ListeningSocket& socket) {
+        const ListeningSocket& first = port.sockets.front();
+        return socket.user == user && socket.address == first.address &&
+               socket.is_tcp == first.is_tcp;
+    });
     port.search = are_alike ? SocketSearch() : SocketSearch(process, port.sockets);
     return true;
 }
@@ -76,13 +74,13 @@ void classify_sockets(ProbedPort& port) {
     const auto is_seen = [&](const ListeningSocket& socket) {
         return port.search.has_found(socket);
     };
-    const bool are_seen = std::any_of(port.sockets.begin(), port.sockets.end(), is_seen);
+    const bool are_seen = std::ranges::any_of(port.sockets, is_seen);
     const auto is_own = [&](const ListeningSocket& socket) {
         return are_seen ? is_seen(socket) : socket.user == port.user;
     };
-    const bool uses_udp = std::any_of(
-        port.sockets.begin(), port.sockets.end(),
-        [&](const ListeningSocket& socket) { return !socket.is_tcp && is_own(socket); });
+    const bool uses_udp = std::ranges::any_of(port.sockets, [&](const ListeningSocket& socket) {
+        return !socket.is_tcp && is_own(socket);
+    });
     for (const ListeningSocket& socket : port.sockets) {
         if (is_own(socket)) {
             port.own.push_back(socket.address);
@@ -100,7 +98,7 @@ std::vector<Endpoint> with_nat_address(std::vector<Endpoint> addresses,
     const auto may_be_nat_target = [&member](const Endpoint& address) {
         return !address.is_loopback() && !address.is_wildcard() && address.ip != member.ip;
     };
-    if (std::none_of(addresses.begin(), addresses.end(), may_be_nat_target)) {
+    if (std::ranges::none_of(addresses, may_be_nat_target)) {
         return addresses;
     }
     if (pass.addresses.empty()) {

@@ -356,8 +356,8 @@ Document LocalServices::reports() const {
     const auto key = [](const Document& report) {
         return std::pair(text_at(report, "service"), text_at(report, "source"));
     };
-    std::sort(reports.begin(), reports.end(),
-              [&key](const Document& a, const Document& b) { return key(a) < key(b); });
+    std::ranges::sort(reports,
+                      [&key](const Document& a, const Document& b) { return key(a) < key(b); });
     return Document(std::move(reports));
 }
 

@@ -93,7 +93,7 @@ class LocalServices {
     [[nodiscard]] bool take_changed() { return std::exchange(is_changed_, false); }
 
     [[nodiscard]] bool has_only_copy(const ServiceInstance& instance) const {
-        return std::any_of(table_.all.begin(), table_.all.end(), [&](const auto& registered) {
+        return std::ranges::any_of(table_.all, [&](const auto& registered) {
             return registered.has_only_copy && registered.offered.is_same_place(instance);
         });
     }

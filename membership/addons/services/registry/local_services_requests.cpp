@@ -235,7 +235,7 @@ Document LocalServices::on_service_files(Instant now,
         const Document place =
             Document::array({registered.offered.service, registered.offered.port});
         if (registered.is_from_file && registered.connection < 0 && !registered.has_ended() &&
-            list != nullptr && std::find(list->begin(), list->end(), place) == list->end()) {
+            list != nullptr && std::ranges::find(*list, place) == list->end()) {
             end(now, registered, changes);
         }
     }

@@ -123,9 +123,8 @@ void Offers::follow_machine(ServiceChanges& changes) {
 
 void Offers::log(const ServiceInstance& instance) const {
     const std::vector<ServiceInstance> before = core_.engine.services(core_.config.name);
-    const auto known = std::find_if(before.begin(), before.end(), [&](const auto& other) {
-        return other.is_same_place(instance);
-    });
+    const auto known = std::ranges::find_if(
+        before, [&](const auto& other) { return other.is_same_place(instance); });
     if (known == before.end() || known->state != instance.state) {
         core_.log->info("service {}: {}{}{}", instance_name(core_.config.name, instance),
                         to_string(instance.state), instance.reason.empty() ? "" : ", ",
@@ -189,7 +188,7 @@ bool Offers::put(const ServiceInstance& instance) {
     }
     // The registration was accepted without counting any explanation, so those of the other
     // instances give way too, as few as necessary.
-    return std::any_of(others.begin(), others.end(), [&](const ServiceInstance& other) {
+    return std::ranges::any_of(others, [&](const ServiceInstance& other) {
         const ServiceInstance shorter = without_status_texts(other);
         return shorter != other && put_uncorrected(shorter) && put_uncorrected(bare);
     });

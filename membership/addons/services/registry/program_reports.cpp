@@ -40,7 +40,7 @@ ProgramReports::Failure* ProgramReports::find_or_add_failure(const std::string& 
 void ProgramReports::on_job_ended(Instant now, const Document& job) {
     const EndedJob ended{text_at(job, "name"), text_at(job, "result"), now,
                          uint32_at(job, "period_s")};
-    const auto known = std::find_if(jobs_.begin(), jobs_.end(), [&ended](const EndedJob& each) {
+    const auto known = std::ranges::find_if(jobs_, [&ended](const EndedJob& each) {
         return each.name == ended.name && each.result == ended.result;
     });
     if (known != jobs_.end()) {

@@ -46,7 +46,7 @@ void RefusedServices::expire(Instant now) {
 void RefusedServices::add_to(std::vector<Document>& reports) const {
     std::erase_if(reports, [this](const Document& report) {
         const std::string source = text_at(report, "source");
-        return std::any_of(all_.begin(), all_.end(), [&](const auto& one) {
+        return std::ranges::any_of(all_, [&](const auto& one) {
             return !source.empty() && std::get<2>(one.first) == source;
         });
     });

@@ -69,8 +69,7 @@ bool RegisteredService::is_replaced_by(const RegisteredService& wanted) const {
     const std::vector<Endpoint>& mine = status.listens;
     const std::vector<Endpoint>& its = wanted.status.listens;
     const bool may_share_address =
-        mine.empty() || its.empty() ||
-        std::find_first_of(mine.begin(), mine.end(), its.begin(), its.end()) != mine.end();
+        mine.empty() || its.empty() || std::ranges::find_first_of(mine, its) != mine.end();
     return !has_ended() && served_on < 0 && !is_for_other && !wanted.is_for_other &&
            owner.pid != 0 && owner == wanted.owner && offered.service == wanted.offered.service &&
            offered.port != 0 && offered.port == wanted.offered.port && may_share_address;
@@ -239,8 +238,7 @@ bool can_restore_services(std::string_view saved) {
         return !(entry.contains("service") || entry.contains("pid")) || of_instance.fits(entry);
     };
     const Document list = parse_json(saved);
-    return JsonShape(R"([{"?boot": 0}])").fits(list) &&
-           std::all_of(list.begin(), list.end(), is_right);
+    return JsonShape(R"([{"?boot": 0}])").fits(list) && std::ranges::all_of(list, is_right);
 }
 
 }  // namespace memberd

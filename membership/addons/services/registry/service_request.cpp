@@ -47,9 +47,8 @@ bool has_valid_check(const Document& request) {
         return true;
     }
     const std::string check = text_at(request, "check");
-    const bool is_path =
-        check.starts_with('/') && check.size() <= kPathBytesMax &&
-        std::all_of(check.begin(), check.end(), [](char c) { return c > ' ' && c <= '~'; });
+    const bool is_path = check.starts_with('/') && check.size() <= kPathBytesMax &&
+                         std::ranges::all_of(check, [](char c) { return c > ' ' && c <= '~'; });
     return uint32_at(request, "port") != 0 && (is_path || check == "tcp" || check == "grpc");
 }
 
@@ -78,7 +77,7 @@ std::string wrong_option(const Document& request) {
 
 bool is_applied(const Document& request, std::string_view key, const Document& value) {
     const auto is_among = [key](std::initializer_list<std::string_view> keys) {
-        return std::find(keys.begin(), keys.end(), key) != keys.end();
+        return std::ranges::find(keys, key) != keys.end();
     };
     const std::string op = text_at(request, "op");
     if (is_among({"op", "service", "number"})) {

@@ -39,9 +39,8 @@ std::uint32_t Crashes::count(const std::vector<const Unit*>& units) const {
 }
 
 std::string Crashes::find(std::uint32_t restarts) const {
-    const auto found = std::find_if(units_.begin(), units_.end(), [restarts](const auto& unit) {
-        return unit.second.count >= restarts;
-    });
+    const auto found = std::ranges::find_if(
+        units_, [restarts](const auto& unit) { return unit.second.count >= restarts; });
     return found == units_.end() ? "" : found->first;
 }
 

@@ -155,8 +155,8 @@ void Systemd::observe(const std::string& unit) {
 }
 
 bool Systemd::is_fresh() const {
-    return is_recent() && std::none_of(questions_.begin(), questions_.end(),
-                                       [](const auto& one) { return one.second->is_outdated; });
+    return is_recent() && std::ranges::none_of(
+                              questions_, [](const auto& one) { return one.second->is_outdated; });
 }
 
 bool Systemd::is_recent() const {
@@ -164,8 +164,8 @@ bool Systemd::is_recent() const {
         return one.second->answered_at == request_count_;
     };
     const auto is_sent = [](const auto& one) { return one.second->is_sent; };
-    return bus_ != nullptr && std::all_of(questions_.begin(), questions_.end(), is_answered) &&
-           std::all_of(commands_.begin(), commands_.end(), is_sent);
+    return bus_ != nullptr && std::ranges::all_of(questions_, is_answered) &&
+           std::ranges::all_of(commands_, is_sent);
 }
 
 // A refusal comes before the answers to later questions.
@@ -176,7 +176,7 @@ std::string Systemd::refusal(const std::string& unit) const {
 
 bool Systemd::is_own_stop(std::uint32_t job) const {
     const std::string path = std::string(kManagerPath) + "/job/" + std::to_string(job);
-    return std::any_of(commands_.begin(), commands_.end(), [&path](const auto& one) {
+    return std::ranges::any_of(commands_, [&path](const auto& one) {
         return one.second->method == "StopUnit" && one.second->job == path;
     });
 }
@@ -412,10 +412,9 @@ void Systemd::ask_due_questions(Instant now) {
 }
 
 Instant Systemd::wake_at() const {
-    const bool must_repeat =
-        std::any_of(questions_.begin(), questions_.end(), [](const auto& question) {
-            return question.second->asked_at == 0 && question.second->slot == nullptr;
-        });
+    const bool must_repeat = std::ranges::any_of(questions_, [](const auto& question) {
+        return question.second->asked_at == 0 && question.second->slot == nullptr;
+    });
     return bus_ == nullptr
                ? next_try_
                : std::min({must_repeat ? next_try_ : kNever, next_look_, look_at_processes_});

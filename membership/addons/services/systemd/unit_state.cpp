@@ -116,11 +116,11 @@ Finding find_life(const UnitState& unit_state,
 ProcessState find_process(const UnitState& unit_state, const std::string& name) {
     const Units units = unit_state.with_own_parts(name);
     const auto is_unknown = [&unit_state](const Unit* unit) {
-        return !std::all_of(
-            unit->own_parts.begin(), unit->own_parts.end(),
-            [&unit_state](const auto& part) { return unit_state.units.contains(part); });
+        return !std::ranges::all_of(unit->own_parts, [&unit_state](const auto& part) {
+            return unit_state.units.contains(part);
+        });
     };
-    if (units.empty() || std::any_of(units.begin(), units.end(), is_unknown)) {
+    if (units.empty() || std::ranges::any_of(units, is_unknown)) {
         return {0, false, silence_about(unit_state, name), false};
     }
     // A unit's program counts as running only after "activating", which with Type=notify means
@@ -128,7 +128,7 @@ ProcessState find_process(const UnitState& unit_state, const std::string& name) 
     const auto works = [](const Unit* unit) {
         return unit->main_pid != 0 && (unit->active != "activating" || unit->type == "oneshot");
     };
-    const auto program = std::find_if(units.begin(), units.end(), works);
+    const auto program = std::ranges::find_if(units, works);
     if (program != units.end()) {
         const Unit& found = **program;
         return {static_cast<pid_t>(found.main_pid), found.active == "deactivating", ""};
@@ -147,13 +147,13 @@ ProcessState find_process(const UnitState& unit_state, const std::string& name) 
 
 std::string find_rest(const UnitState& unit_state, const std::string& name) {
     const Units units = unit_state.with_parts(name);
-    const auto rest = std::find_if_not(units.begin(), units.end(), is_over);
+    const auto rest = std::ranges::find_if_not(units, is_over);
     return units.empty() ? name : rest == units.end() ? "" : (*rest)->id;
 }
 
 std::string find_hanging(const UnitState& unit_state) {
     const Units units = unit_state.all_own();
-    const auto found = std::find_if(units.begin(), units.end(), [](const Unit* unit) {
+    const auto found = std::ranges::find_if(units, [](const Unit* unit) {
         return unit->active == "deactivating" && unit->job == 0 && unit->main_pid == 0 &&
                !unit->ends_by_command();
     });
@@ -168,8 +168,8 @@ bool is_stopped(const UnitState& unit_state, const std::string& name) {
 
 bool is_stopping(const UnitState& unit_state) {
     const Units units = unit_state.all();
-    return std::any_of(units.begin(), units.end(),
-                       [](const Unit* unit) { return unit->active == "deactivating"; });
+    return std::ranges::any_of(units,
+                               [](const Unit* unit) { return unit->active == "deactivating"; });
 }
 
 std::string find_stop_command(const UnitState& unit_state) {
@@ -186,7 +186,7 @@ Units find_failed(const UnitState& unit_state) {
              unit->has_ended() ? unit->needs : std::vector<std::string>()) {
             const auto needed = unit_state.units.find(name);
             const auto is_same = [&](const Unit* known) { return known->id == needed->second.id; };
-            if (needed != unit_state.units.end() && std::none_of(all.begin(), all.end(), is_same)) {
+            if (needed != unit_state.units.end() && std::ranges::none_of(all, is_same)) {
                 all.push_back(&needed->second);
             }
         }

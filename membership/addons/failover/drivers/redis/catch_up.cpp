@@ -49,8 +49,7 @@ bool is_known_replica(const Address& peer, const std::vector<Address>& peers, Se
     const auto is_primary = [&](const Address& address) {
         return noted->text(kPrimarySetting) == hash_of_primary(term, address.host);
     };
-    return !is_primary(peer) &&
-           (is_primary(Address()) || std::any_of(peers.begin(), peers.end(), is_primary));
+    return !is_primary(peer) && (is_primary(Address()) || std::ranges::any_of(peers, is_primary));
 }
 
 std::int64_t hash_of_history(const ServerState& state) {

@@ -57,8 +57,8 @@ Result<Setting> read_setting() {
 }
 
 int run(std::string_view word) {
-    const auto* const verb = std::find_if(kVerbs.begin(), kVerbs.end(),
-                                          [word](const auto& one) { return one.first == word; });
+    const auto* const verb =
+        std::ranges::find_if(kVerbs, [word](const auto& one) { return one.first == word; });
     if (verb == kVerbs.end()) {
         std::fputs(
             "usage: memberd-driver-redis check|standby-check|prefer|promote|demote|prepare-move\n"

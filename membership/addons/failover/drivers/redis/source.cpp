@@ -48,7 +48,7 @@ bool shares_history(const ServerState& own,
                     const std::optional<Watermark>& mark,
                     const ServerState& primary) {
     const std::array ids{own.history(), own.parent_history(), mark ? mark->history : ""};
-    return std::any_of(ids.begin(), ids.end(), [&primary](const std::string& id) {
+    return std::ranges::any_of(ids, [&primary](const std::string& id) {
         const bool is_known = id.find_first_not_of('0') != std::string::npos;
         return is_known && (id == primary.history() || id == primary.parent_history());
     });
