@@ -45,7 +45,7 @@ std::optional<LogChoice> LogOptions::choice() const {
     if (members_.empty()) {
         return std::nullopt;
     }
-    const bool is_all = std::ranges::find(members_, "all") != members_.end();
+    const bool is_all = std::ranges::contains(members_, "all");
     return LogChoice{stdout, is_all ? std::vector<std::string>() : members_, from_seconds(from_s_),
                      from_seconds(std::min(until_s_, 1e9))};
 }

@@ -143,9 +143,7 @@ bool needs_all_rules(Settings settings) {
 }
 
 int run(const std::vector<std::string_view>& words) {
-    const auto has = [&words](std::string_view word) {
-        return std::ranges::find(words, word) != words.end();
-    };
+    const auto has = [&words](std::string_view word) { return std::ranges::contains(words, word); };
     Settings settings{has("bucket"), !has("--quick") && !has("--disks"), has("--disks")};
     for (std::size_t i = 0; has("--without") && i < kRules.size(); ++i) {
         settings.without = has(kRules[i].name) ? static_cast<Rule>(i) : settings.without;

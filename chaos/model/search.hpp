@@ -179,7 +179,7 @@ class Search {
         }
         if constexpr (kSeeksCycles) {
             path_.resize(origin.parent);
-            if (std::ranges::find(path_, fingerprint) != path_.end()) {
+            if (std::ranges::contains(path_, fingerprint)) {
                 report(model_.cycle_violation(state), origin, state);
             }
             path_.push_back(fingerprint);

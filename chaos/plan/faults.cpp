@@ -36,7 +36,7 @@ void worsen(Conditions& conditions, const Operation& of) {
 std::uint32_t group_of(const Operation& partition, Member member) {
     for (std::uint32_t i = 0; i < partition.groups.size(); ++i) {
         const std::vector<Member>& group = partition.groups[i];
-        if (std::ranges::find(group, member) != group.end()) {
+        if (std::ranges::contains(group, member)) {
             return i + 1;
         }
     }

@@ -91,7 +91,7 @@ bool is_connected(const Cluster& cluster) {
     std::vector<Member> reached{0};
     for (std::size_t i = 0; i < reached.size(); ++i) {
         for (Member other = 0; other < cluster.size(); ++other) {
-            if (std::ranges::count(reached, other) == 0 &&
+            if (!std::ranges::contains(reached, other) &&
                 !(is_cut_off(cluster, reached[i], other, false) &&
                   is_cut_off(cluster, other, reached[i], false))) {
                 reached.push_back(other);
@@ -106,7 +106,7 @@ bool misses_two_observers(const Cluster& cluster, Member member) {
     const std::vector<std::string_view> observers = cluster.engine(member).observers();
     std::size_t count = 0;
     for (Member other = 0; other < cluster.size(); ++other) {
-        const bool observes = std::ranges::count(observers, cluster.name(other)) > 0;
+        const bool observes = std::ranges::contains(observers, cluster.name(other));
         count += observes && is_cut_off(cluster, member, other, false) ? 1U : 0U;
     }
     return count >= 2;

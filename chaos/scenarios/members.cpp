@@ -246,7 +246,7 @@ bool all_know(Trial& trial, Member of, const ServiceInstance& instance) {
     const std::vector<Member> up = trial->up();
     return std::ranges::all_of(up, [&](Member member) {
         const auto known = trial->engine(member).services(trial->name(of));
-        return std::ranges::find(known, instance) != known.end();
+        return std::ranges::contains(known, instance);
     });
 }
 

@@ -168,7 +168,7 @@ void Trial::add_deaths(std::span<const Member> victims, Instant since) {
     std::optional<Instant> first;
     std::optional<Instant> last;
     for (const Death& death : cluster_.deaths()) {
-        if (death.at >= since && std::ranges::find(victims, death.victim) != victims.end()) {
+        if (death.at >= since && std::ranges::contains(victims, death.victim)) {
             first = first.value_or(death.at);
             last = death.at;
         }

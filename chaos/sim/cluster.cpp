@@ -546,7 +546,7 @@ std::size_t Cluster::death_count(Member member) const {
 
 std::size_t Cluster::deaths_except(std::span<const Member> members) const {
     return static_cast<std::size_t>(std::ranges::count_if(deaths(), [&](const Death& death) {
-        return std::ranges::find(members, death.victim) == members.end();
+        return !std::ranges::contains(members, death.victim);
     }));
 }
 

@@ -28,7 +28,7 @@ std::vector<Endpoint> addresses_of(const Document& info) {
             Endpoint address = own.address;
             address.port = bind->port;
             if (can_be_reached(address) && (address.is_ipv4() || !bind->is_ipv4()) &&
-                std::ranges::find(addresses, address) == addresses.end()) {
+                !std::ranges::contains(addresses, address)) {
                 addresses.push_back(address);
             }
         }

@@ -96,7 +96,7 @@ std::vector<std::string> checked_words_in(std::string_view text, std::string_vie
         text.remove_prefix(begin + prefix.size());
         begin = text.find(prefix);
         auto bytes = leading_checked_word(text.substr(0, begin));
-        if (bytes && std::ranges::find(found, *bytes) == found.end()) {
+        if (bytes && !std::ranges::contains(found, *bytes)) {
             found.push_back(*std::move(bytes));
         }
     }

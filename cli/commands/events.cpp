@@ -193,7 +193,7 @@ Document gap_event(const Progress& progress, std::uint64_t seq, WallTime now) {
 
 bool is_asked_for_event(const ShownEvent& event, const Options& options) {
     return options.events.types.empty() || event.is_gap() ||
-           std::ranges::find(options.events.types, event.type_word) != options.events.types.end();
+           std::ranges::contains(options.events.types, event.type_word);
 }
 
 int run_events(Session& session) {

@@ -86,7 +86,7 @@ std::string accepted_text(const Document& answer, const std::string& id) {
             continue;
         }
         // Dead members are listed too, because they come back with their old keyring.
-        const bool accepts = uses || std::ranges::find(ids, id) != ids.end();
+        const bool accepts = uses || std::ranges::contains(ids, id);
         (accepts ? accepting : others)
             .push_back(text_at(member, "name") + (accepts           ? ""
                                                   : state == "dead" ? " (dead)"
@@ -131,7 +131,7 @@ std::string keys_text(const Document& answer, const Look& look) {
                  {.title = "ACCEPTED BY", .shrink_order = 2}});
     for (const std::string& id : ids) {
         const std::vector<std::string> users = users_of_key(answer, id);
-        const bool is_accepted = std::ranges::find(accepted, id) != accepted.end();
+        const bool is_accepted = std::ranges::contains(accepted, id);
         const bool is_foreign = !is_accepted && !in_use.empty();
         table.add({{id.empty() ? "none" : id},
                    {id == in_use ? "in use" : (is_accepted ? "accepted" : "unknown"),
@@ -240,7 +240,7 @@ int run_keys_retire(Session& session) {
         session, fmt::format("Key {} is not accepted here any more.", id),
         [&id](const Document& now) {
             const std::vector<std::string> accepted = texts_of(array_at(now, "accepted"));
-            return std::ranges::find(accepted, id) == accepted.end() ? "" : goes_on_text(now);
+            return !std::ranges::contains(accepted, id) ? "" : goes_on_text(now);
         },
         [&]() -> Status {
             return !files ? files.error()

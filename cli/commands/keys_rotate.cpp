@@ -189,9 +189,8 @@ std::optional<std::vector<std::string>> ask_who_is_trusted(Session& session,
     if (strangers == std::set<std::string>{"yes"}) {
         return here;
     }
-    const bool are_known = std::ranges::all_of(strangers, [&here](const auto& each) {
-        return std::ranges::find(here, each) != here.end();
-    });
+    const bool are_known = std::ranges::all_of(
+        strangers, [&here](const auto& each) { return std::ranges::contains(here, each); });
     if (strangers.empty() || !are_known) {
         return std::nullopt;
     }
@@ -205,7 +204,7 @@ std::string leak_text(const Document& before,
     std::vector<std::string> excluded;
     for (const Document& member : key_holders(before)) {
         const std::string name = text_at(member, "name");
-        if (std::ranges::find(trusted, name) == trusted.end()) {
+        if (!std::ranges::contains(trusted, name)) {
             excluded.push_back(name);
         }
     }

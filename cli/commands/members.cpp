@@ -169,7 +169,7 @@ std::string place_of(const MemberInfo& member) {
 
 bool is_asked_for(const MemberInfo& member, const Options& options) {
     const auto& states = options.members.states;
-    if (!states.empty() && std::ranges::find(states, to_string(member.state)) == states.end()) {
+    if (!states.empty() && !std::ranges::contains(states, to_string(member.state))) {
         return false;
     }
     if (options.members.zone && member.zone != *options.members.zone) {

@@ -44,7 +44,7 @@ int change_switch(Session& session,
                         "switched off and on",
                         options.offer.service));
     }
-    if (entries && std::ranges::count(change.removed, failover::keys::kOff) > 0 &&
+    if (entries && std::ranges::contains(change.removed, failover::keys::kOff) &&
         failover::needs_next_holder(*entries) && !is_only_machine(session, *entries)) {
         return session.refuse(fmt::format(
             "the lease store was restored, so it doesn't know which machine has the newest data of "

@@ -21,7 +21,7 @@ constexpr Duration kOthersTake = 1500ms;
 
 bool is_known_service(const Case& about, const std::string& name) {
     const StatusReport status = read_status(at(about.overview.rest(), "status"));
-    return std::ranges::count(status.services, name, &ListedService::service) > 0 ||
+    return std::ranges::contains(status.services, name, &ListedService::service) ||
            !terms_of(name, about.history).empty();
 }
 

@@ -237,7 +237,7 @@ bool may_have_lease(const ServiceCase& about,
         return true;
     }
     const bool has_fault =
-        std::ranges::count(read_status(about.status).faults, about.service, &Fault::service) > 0;
+        std::ranges::contains(read_status(about.status).faults, about.service, &Fault::service);
     return shown_instances(members, about.service).empty() &&
            ((terms.empty() && !has_fault) ||
             std::ranges::any_of(

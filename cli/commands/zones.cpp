@@ -242,7 +242,7 @@ Result<ZoneSurvey> take_survey(Session& session) {
             break;  // Each site has a landmark, and a further one costs a ping for each member.
         }
         landmark = sample.members[farthest];
-        if (std::ranges::count(sample.landmarks, landmark) > 0) {
+        if (std::ranges::contains(sample.landmarks, landmark)) {
             break;  // The farthest member is a landmark already.
         }
     }

@@ -17,8 +17,7 @@ bool is_internal_tag(std::string_view key) {
     constexpr std::array kOfConsul{consul::kIdTag, consul::kMetaTag, consul::kCheckTag,
                                    consul::kNodeTag};
     return key.starts_with("memberd-") || key.starts_with("memberd.") ||
-           key.starts_with(consul::kMoreTag) ||
-           std::ranges::find(kOfConsul, key) != kOfConsul.end();
+           key.starts_with(consul::kMoreTag) || std::ranges::contains(kOfConsul, key);
 }
 
 }  // namespace

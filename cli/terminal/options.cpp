@@ -122,7 +122,7 @@ Status check_known(const std::vector<std::string>& words,
                    const std::vector<std::string>& known,
                    std::string_view what) {
     for (const std::string& word : words) {
-        if (std::ranges::find(known, word) == known.end()) {
+        if (!std::ranges::contains(known, word)) {
             return wrong_usage(
                 fmt::format("unknown {} '{}' (known are {})", what, word, enumeration(known)));
         }

@@ -27,7 +27,7 @@ constexpr std::chrono::milliseconds kLookEvery{100};
 constexpr std::chrono::milliseconds kAskWhetherStartingAfter{1000};
 
 bool changes_something(std::string_view op) {
-    return std::ranges::find(kChanges, op) != kChanges.end();
+    return std::ranges::contains(kChanges, op);
 }
 
 // Makes the text end with exactly one full stop.

@@ -114,7 +114,7 @@ std::vector<FullDisk> full_disks() {
 
         struct statvfs space{};
 
-        if (std::ranges::find(kDataFileSystems, mount.mnt_type) == kDataFileSystems.end() ||
+        if (!std::ranges::contains(kDataFileSystems, mount.mnt_type) ||
             ::stat(mount.mnt_dir, &folder) != 0 || !seen.insert(folder.st_dev).second ||
             ::statvfs(mount.mnt_dir, &space) != 0) {
             continue;
@@ -213,8 +213,8 @@ StatusTags StatusAnnouncer::facts() const {
     facts.held_leases = parts_.requests.services_as("active");
     facts.waits = parts_.requests.services_as("standby");
     for (const CandidateReport& report : parts_.services.candidates().all()) {
-        if (report.renews_in_store && (std::ranges::count(facts.held_leases, report.service) > 0 ||
-                                       std::ranges::count(facts.waits, report.service) > 0)) {
+        if (report.renews_in_store && (std::ranges::contains(facts.held_leases, report.service) ||
+                                       std::ranges::contains(facts.waits, report.service))) {
             facts.renews_in_store = true;
         }
         if (report.needs_force) {

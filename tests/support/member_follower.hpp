@@ -34,7 +34,7 @@ class MemberFollower {
 
     bool has_line(const std::string& line) {
         const std::lock_guard lock(mutex_);
-        return std::ranges::find(lines_, line) != lines_.end();
+        return std::ranges::contains(lines_, line);
     }
 
     // True if the moves add up to owner(), and that agrees with a ring built from the view.

@@ -294,7 +294,7 @@ Words words_of(const std::string& text) {
 }
 
 bool has_word(const Words& words, const char* word) {
-    return std::ranges::count(words, word) != 0;
+    return std::ranges::contains(words, word);
 }
 
 Words all_events() {

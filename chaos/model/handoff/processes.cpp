@@ -38,7 +38,7 @@ Processes::Processes() : states_(1), wires_(1) {
             keys_.at(static_cast<std::size_t>(at - orders.begin())) = key;
         }
     }
-    if (std::ranges::count(keys_, "") != 0) {
+    if (std::ranges::contains(keys_, "")) {
         throw std::logic_error("the ring lacks one of the preference lists");
     }
 }

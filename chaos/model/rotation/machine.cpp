@@ -109,7 +109,7 @@ std::optional<Offer> Machine::offer_for(std::size_t other) const {
     now.observe(keyring, others(), has_joined);
     offer.next.missing = now.missing(keyring);
     const std::vector<std::string> names = now.recipients(keyring);
-    return std::ranges::count(names, kNames[other]) > 0 ? std::optional(offer) : std::nullopt;
+    return std::ranges::contains(names, kNames[other]) ? std::optional(offer) : std::nullopt;
 }
 
 void Machine::tick() {

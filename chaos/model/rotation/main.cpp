@@ -74,7 +74,7 @@ int main(int count, char** words) {
     std::vector<Case> chosen = cases();
     std::erase_if(chosen, [&](const Case& each) {
         return names.empty() ? is_quick && !each.is_quick
-                             : std::ranges::count(names, each.scenario.name) == 0;
+                             : !std::ranges::contains(names, each.scenario.name);
     });
     if (!names.empty() && chosen.size() != names.size()) {
         std::cerr << "usage: rotation_model [--quick | NAME...]. The names are:\n";

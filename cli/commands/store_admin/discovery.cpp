@@ -115,7 +115,7 @@ failover::StoreAddress ClusterFacts::store() const {
     result.ask = ask;
     if (own.id == found.id && !own.id.empty()) {
         const std::string& here = own.hosts.front().endpoint;
-        if (std::ranges::find(result.endpoints, here) == result.endpoints.end()) {
+        if (!std::ranges::contains(result.endpoints, here)) {
             result.endpoints.push_back(here);
         }
     }

@@ -202,7 +202,7 @@ Result<std::uint64_t> newest_revision(const BoltFile& file) {
         result = std::max(result, revision_in(key));
     });
     const auto note_compaction = [&](const std::string& key, const std::string& value) {
-        if (std::ranges::count(kCompactionKeys, key) > 0) {
+        if (std::ranges::contains(kCompactionKeys, key)) {
             result = std::max(result, revision_in(value));
         }
     };

@@ -151,7 +151,7 @@ Result<WriteFaults> find_write_faults(ctl::Session& session) {
     WriteFaults found;
     for (const Document& fault : ctl::faults_with_code(status, obstacle_kind::kRefusedWrite)) {
         if (at(fault, "level") == static_cast<int>(FaultLevel::Unserved) ||
-            std::ranges::count(texts_of(at(fault, "members")), self) > 0) {
+            std::ranges::contains(texts_of(at(fault, "members")), self)) {
             const std::string text = text_at(fault, "text");
             found.refusal =
                 "it answers only reads. " + ctl::printable(text.substr(0, text.size() - 1));

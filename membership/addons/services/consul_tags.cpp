@@ -42,7 +42,7 @@ bool is_registered_setting(std::string_view key, const Document& value) {
     constexpr std::array<std::string_view, 7> kKeys{
         "Address", "Connect", "EnableTagOverride", "ID", "Locality", "TaggedAddresses", "Weights"};
     return key == "Checks" ? value.is_array() && std::ranges::all_of(value, is_map_of_texts)
-                           : std::ranges::find(kKeys, key) != kKeys.end();
+                           : std::ranges::contains(kKeys, key);
 }
 
 Error too_large(std::string what) {

@@ -147,7 +147,7 @@ void DeclarationLedger::account_for(const SharedMembers& members,
         }
     }
     std::erase_if(unlisted_, [&](const Endpoint& address) {
-        const bool stays = std::ranges::find(saved_peers, address) != saved_peers.end();
+        const bool stays = std::ranges::contains(saved_peers, address);
         set_accounted(address, stays);
         return !stays;
     });

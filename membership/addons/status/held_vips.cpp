@@ -24,7 +24,7 @@ bool may_outlive_agent(const MemberInfo& holder,
                        const SharedMembers& members) {
     const auto runs_it = [&service](const auto& entry) {
         const std::vector<std::string> active = status_tags_in(entry.second.tags).held_leases;
-        return entry.second.is_on_ring() && std::ranges::count(active, service) > 0;
+        return entry.second.is_on_ring() && std::ranges::contains(active, service);
     };
     return (holder.state == MemberState::Left || holder.cause == kCauseProcessEnded) &&
            std::ranges::none_of(members, runs_it);

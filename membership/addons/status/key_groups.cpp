@@ -36,7 +36,7 @@ std::vector<KeyMismatch> KeyGroups::mismatches() const {
     for (const std::uint32_t key : used) {
         // The protocol lets a member omit the keys that it accepts. Assume that it refuses none.
         std::vector<std::string> refusers = members_of([key](std::uint32_t, const auto& accepted) {
-            return !accepted.empty() && std::ranges::count(accepted, key) == 0;
+            return !accepted.empty() && !std::ranges::contains(accepted, key);
         });
         if (!refusers.empty()) {
             found.push_back(

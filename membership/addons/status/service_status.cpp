@@ -112,7 +112,7 @@ void leave_out_failing(ServiceStatus& service_status) {
         }
     }
     std::erase_if(service_status.waits, [&service_status](const std::string& name) {
-        return std::ranges::find(service_status.runs, name) != service_status.runs.end();
+        return std::ranges::contains(service_status.runs, name);
     });
 }
 
@@ -152,7 +152,7 @@ void add_findings_of(const MemberInfo& member, ServiceStatuses& statuses) {
             add(member.name, statuses[found.subject].missing);
         } else if (found.kind == finding::kHolder) {
             Names& names = statuses[found.subject].unreachable_holders;
-            if (std::ranges::find(names, found.detail) == names.end()) {
+            if (!std::ranges::contains(names, found.detail)) {
                 names.push_back(found.detail);
             }
         }
@@ -328,7 +328,7 @@ void add_primaries_in_maintenance(const MemberInfo& member,
                                   ServiceStatuses& statuses) {
     for (const ServiceInstance& instance : member.services) {
         if (member.health == Health::Draining && instance.state == ServiceState::Draining &&
-            instance.problem.empty() && std::ranges::count(facts.follows, instance.service) > 0) {
+            instance.problem.empty() && std::ranges::contains(facts.follows, instance.service)) {
             statuses[instance.service].primary_in_maintenance = member.name;
         }
     }

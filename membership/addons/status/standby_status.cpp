@@ -50,7 +50,7 @@ void add_candidate(const std::string& member,
     }
     if (!facts.store_silent_since.empty()) {
         status.without_store.push_back({member, "the lease store doesn't answer it"});
-    } else if (std::ranges::count(facts.needs_force, service) == 0) {
+    } else if (!std::ranges::contains(facts.needs_force, service)) {
         ++status.able_count;
     }
 }

@@ -42,7 +42,7 @@ std::string maintenance_of(const MemberInfo& member) {
 }
 
 bool is_one_of(std::string_view word, std::initializer_list<std::string_view> words) {
-    return std::ranges::find(words, word) != words.end();
+    return std::ranges::contains(words, word);
 }
 
 bool have_all_cause(const std::vector<const MemberInfo*>& members, std::string_view cause) {
@@ -356,7 +356,7 @@ void sort_worst_first(const StatusSources& sources,
         const auto service = services.find(fault.service);
         const auto all = static_cast<double>(std::max<std::size_t>(sources.members.size(), 1));
         return std::tuple(
-            fault.level, std::ranges::count(store_faults, fault.text, &Fault::text) > 0,
+            fault.level, std::ranges::contains(store_faults, fault.text, &Fault::text),
             service != services.end() ? missing_share(service->second)
                                       : static_cast<double>(fault.members.size()) / all);
     };

@@ -14,7 +14,7 @@ namespace {
 
 bool runs_all_declared(const MemberInfo& member, const Declaration& declaration) {
     const auto runs = [&member](const std::string& service) {
-        return std::ranges::count(member.services, service, &ServiceInstance::service) > 0;
+        return std::ranges::contains(member.services, service, &ServiceInstance::service);
     };
     return declaration.failover.empty() && declaration.store.empty() &&
            std::ranges::all_of(declaration.services, runs);

@@ -413,7 +413,7 @@ void StatusKeeper::find_missing(const LocalFacts& facts,
     }
     for (const std::string& service : own->failover) {
         if (!facts.supervised.contains(service) && spare[service] == 0) {
-            const bool has_driver = std::ranges::count(facts.with_driver, service) > 0;
+            const bool has_driver = std::ranges::contains(facts.with_driver, service);
             note(finding::kNoCandidate, service, has_driver ? kReplicaGapMax : kTransitionMax);
         }
     }

@@ -76,8 +76,8 @@ struct StoreUsers {
     bool has_other_holder = false;  // With a bucket, that holder may not have asked for hours.
 
     void add(const std::string& name, const StatusTags& facts) {
-        if (std::ranges::count(facts.obstacles, obstacle_kind::kSlowWrites, &MemberFinding::kind) >
-            0) {
+        if (std::ranges::contains(facts.obstacles, obstacle_kind::kSlowWrites,
+                                  &MemberFinding::kind)) {
             slow.push_back(name);
         }
         const auto write =

@@ -19,7 +19,7 @@ constexpr Duration kSubjectTimeout = 250ms;
 constexpr std::size_t kWhysMax = 16;
 
 bool contains(const std::vector<std::string>& names, const std::string& name) {
-    return std::ranges::find(names, name) != names.end();
+    return std::ranges::contains(names, name);
 }
 
 }  // namespace
@@ -97,7 +97,7 @@ void WhyRequests::answer(const Question& question) {
     }
     const std::vector<std::string_view> observers = core_.engine.observers_of(question.name);
     std::erase_if(answer.required, [&observers](const auto& each) {
-        return std::ranges::find(observers, each.first) == observers.end();
+        return !std::ranges::contains(observers, each.first);
     });
     for (EvidenceEntry& entry : core_.engine.flight_recorder().about(question.name)) {
         answer.evidence.push_back({core_.config.name, std::move(entry)});

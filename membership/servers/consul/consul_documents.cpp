@@ -199,7 +199,7 @@ void add_service(const std::string& name, const Document& tags, Document& names)
     Document& known = names[name];
     known = known.is_null() ? Document::array() : std::move(known);
     std::ranges::copy_if(tags, std::back_inserter(known), [&known](const Document& tag) {
-        return std::ranges::find(known, tag) == known.end();
+        return !std::ranges::contains(known, tag);
     });
 }
 

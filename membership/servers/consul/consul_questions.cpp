@@ -26,7 +26,7 @@ constexpr std::array<std::string_view, 12> kIgnored{
 std::string unsupported_parameter(const HttpRequest& request, std::string_view supported) {
     for (const auto& [key, value] : request.query) {
         const bool is_known =
-            std::ranges::find(kIgnored, key) != kIgnored.end() ||
+            std::ranges::contains(kIgnored, key) ||
             (" " + std::string(supported) + " ").find(" " + key + " ") != std::string::npos;
         if (!is_known && !value.empty()) {
             return key;

@@ -19,7 +19,7 @@ std::vector<const ServiceInstance*> changed_instances(const MemberInfo* before,
     const auto add = [&](const MemberInfo* record, const MemberInfo* other) {
         for (std::size_t i = 0; record != nullptr && i < record->services.size(); ++i) {
             const ServiceInstance& instance = record->services[i];
-            if (are_all_changed || std::ranges::count(other->services, instance) == 0) {
+            if (are_all_changed || !std::ranges::contains(other->services, instance)) {
                 changed.push_back(&instance);
             }
         }

@@ -167,7 +167,7 @@ TEST(AgentCluster, AfterAKillOfAllTheClusterFormsAgainWithoutSeeds) {
         for (int i = 0; i < cluster.size(); ++i) {
             std::ifstream state(cluster[i].data_dir() + "/state");
             const std::string text((std::istreambuf_iterator<char>(state)), {});
-            if (text.find("peer ") == std::string::npos) {
+            if (!text.contains("peer ")) {
                 return false;
             }
         }

@@ -144,8 +144,7 @@ TEST_F(AgentInput, ASeedThatCannotBeResolvedIsReportedAndTheAgentRunsAlone) {
     ASSERT_TRUE(agent.start());
 
     EXPECT_TRUE(eventually(30s, [&] {
-        return agent.log().find("can't be resolved") != std::string::npos &&
-               agent.log().find("runs alone") != std::string::npos;
+        return agent.log().contains("can't be resolved") && agent.log().contains("runs alone");
     })) << agent.log();
     EXPECT_EQ(agent.ask("info")["members"]["alive"], 1);
     EXPECT_EQ(agent.terminate(), 0);
@@ -258,7 +257,7 @@ TEST_F(AgentInput, GarbageOnTheControlSocketChangesNothing) {
     })) << agent.ask("info")["local"];
     EXPECT_EQ(agent.ask("members").size(), 1U);
     const std::string own = "disconnected process " + std::to_string(getpid()) + " of user ";
-    EXPECT_TRUE(eventually(10s, [&] { return agent.log().find(own) != std::string::npos; }));
+    EXPECT_TRUE(eventually(10s, [&] { return agent.log().contains(own); }));
     // too long, which ends the connection
     zmq_send(socket, local::MessageBytes(300'000, 0xc0).data(), 300'000, 0);
     EXPECT_FALSE(agent.ask("info").is_null());
@@ -334,7 +333,7 @@ class ServiceManager {
             for (ssize_t size = 0; (size = recv(fd_, text, sizeof text, 0)) > 0;) {
                 heard_.append(text, static_cast<std::size_t>(size)).append("\n");
             }
-            return heard_.find(word) != std::string::npos;
+            return heard_.contains(word);
         });
     }
 
@@ -383,8 +382,7 @@ TEST_F(AgentInput, ASecondSigtermEndsAnAgentAtOnce) {
     first.process().signal(SIGSTOP);  // then it acknowledges nothing
 
     second.process().signal(SIGTERM);
-    ASSERT_TRUE(eventually(
-        10s, [&] { return second.log().find("leaving the cluster") != std::string::npos; }));
+    ASSERT_TRUE(eventually(10s, [&] { return second.log().contains("leaving the cluster"); }));
     second.process().signal(SIGTERM);
 
     EXPECT_EQ(second.process().wait(10s), 1);

@@ -34,7 +34,7 @@ class AgentLife : public ::testing::Test {
 };
 
 bool says(const ChildProcess& process, const std::string& text) {
-    return eventually(10s, [&] { return process.errors().find(text) != std::string::npos; });
+    return eventually(10s, [&] { return process.errors().contains(text); });
 }
 
 TEST_F(AgentLife, WaitsUntilItsStateCanBeRead) {
@@ -55,8 +55,7 @@ TEST_F(AgentLife, WaitsForAPortThatIsInUse) {
 
     first.kill();
 
-    EXPECT_TRUE(eventually(
-        10s, [&] { return second->output().find("memberd ready") != std::string::npos; }));
+    EXPECT_TRUE(eventually(10s, [&] { return second->output().contains("memberd ready"); }));
 }
 
 // systemd removes the directory of a user who logs out.
@@ -93,9 +92,8 @@ TEST_F(AgentLife, MayBeginAfterItsFollowers) {
     TestAgent agent(directory_.path(), "late");
     ASSERT_TRUE(agent.start());
 
-    EXPECT_TRUE(eventually(20s, [&] {
-        return watch.output().find("\"name\": \"late\"") != std::string::npos;
-    })) << watch.errors();
+    EXPECT_TRUE(eventually(20s, [&] { return watch.output().contains("\"name\": \"late\""); }))
+        << watch.errors();
 }
 
 TEST_F(AgentLife, StopsAtOnceWhileItWaits) {
@@ -136,8 +134,7 @@ TEST_F(AgentLife, DoesItsWorkWhileAnotherProgramHasThePortOfItsPage) {
     first.more_arguments = second.more_arguments = {"--http", page};
     ASSERT_TRUE(first.start() && second.start());
     const std::string warning = page + " can't be used: Address already in use";
-    EXPECT_TRUE(eventually(10s, [&] { return second.log().find(warning) != std::string::npos; }))
-        << second.log();
+    EXPECT_TRUE(eventually(10s, [&] { return second.log().contains(warning); })) << second.log();
 
     first.kill();
 

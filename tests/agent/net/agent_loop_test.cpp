@@ -250,7 +250,7 @@ TEST(AgentLoop, MemberctlSaysThatTooManyLocalProgramsAreConnected) {
         Program memberctl(setup);
         turn_away(listener);
         return memberctl.wait() == 3 &&
-               memberctl.err().find("too many local programs are connected") != std::string::npos;
+               memberctl.err().contains("too many local programs are connected");
     }));
     close(listener);
 }

@@ -121,9 +121,8 @@ TEST(AgentSubscriber, ThePythonExampleFollowsItsAgentThroughAKillAndARestart) {
 
     EXPECT_TRUE(eventually(20s, [&] {
         const std::string line = last_line(follower.output());
-        return line.find(cluster[0].ask("info")["epoch"].dump()) != std::string::npos &&
-               line.find(R"("a0": "alive")") != std::string::npos &&
-               line.find(R"("a1": "alive")") != std::string::npos;
+        return line.contains(cluster[0].ask("info")["epoch"].dump()) &&
+               line.contains(R"("a0": "alive")") && line.contains(R"("a1": "alive")");
     })) << follower.output();
     EXPECT_EQ(follower.errors(), "");
 }

@@ -236,7 +236,7 @@ TEST_F(ChurnTest, AFileHasEachInstanceOfANewcomerOnce) {
 
     std::size_t count = 0;
     for (const TextLine& line : text_lines_of_file(folder + "/churn.jsonl")) {
-        count += line.text.find("\"service\":\"a\"") == std::string::npos ? 0 : 1;
+        count += !line.text.contains("\"service\":\"a\"") ? 0 : 1;
     }
     EXPECT_EQ(count, 11U);
     EXPECT_LT(std::filesystem::file_size(folder + "/churn.jsonl"), 11 * 1000U);

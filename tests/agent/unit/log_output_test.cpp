@@ -18,7 +18,7 @@ int lines_before(int fd, const std::string& text) {
             line += byte;
             continue;
         }
-        if (line.find(text) != std::string::npos) {
+        if (line.contains(text)) {
             return count;
         }
         ++count;

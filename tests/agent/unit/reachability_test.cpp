@@ -31,7 +31,7 @@ TEST_F(ReachedTest, SaysOnceThatNobodyReachesThisAgent) {
     for (int i = 0; i < 40; ++i) {
         const std::string news = second(0);
         sentences += news.empty() ? 0 : 1;
-        EXPECT_EQ(news.empty(), news.find("192.0.2.7:7747") == std::string::npos) << news;
+        EXPECT_EQ(news.empty(), !news.contains("192.0.2.7:7747")) << news;
     }
     EXPECT_EQ(sentences, 1);
     EXPECT_NE(reached_.problem(), "");

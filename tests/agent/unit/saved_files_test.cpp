@@ -109,7 +109,7 @@ class SavedFilesProperty : public testing::Test {
 
         const bool is_damaged = std::filesystem::exists(path + ".damaged");
         EXPECT_EQ(text_of_file(is_damaged ? path + ".damaged" : path), text);
-        EXPECT_EQ(logged.str().find(path) != std::string::npos, is_damaged);
+        EXPECT_EQ(logged.str().contains(path), is_damaged);
         EXPECT_EQ(files->problems().size(), is_damaged && has_settings ? 1U : 0U);
         std::filesystem::remove(path);
         std::filesystem::remove(path + ".damaged");

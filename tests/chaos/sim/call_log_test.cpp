@@ -49,7 +49,7 @@ class CallLogOfAPlan : public ::testing::Test {
     static std::size_t count(const std::vector<std::string>& lines, const std::string& part) {
         std::size_t found = 0;
         for (const std::string& line : lines) {
-            found += line.find(part) != std::string::npos ? 1U : 0U;
+            found += line.contains(part) ? 1U : 0U;
         }
         return found;
     }

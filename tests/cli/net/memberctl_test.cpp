@@ -157,7 +157,7 @@ TEST_F(Memberctl, ForgetWarnsOnlyWithoutAMajority) {
         const Finished done = run({"forget", "elm"});
         EXPECT_EQ(done.exit_code, 0) << info;
         EXPECT_EQ(done.out, "Forgot elm.\n") << info;
-        return done.err.find("no majority") != std::string::npos;
+        return done.err.contains("no majority");
     };
     EXPECT_TRUE(warns(R"({"members": {"alive": 2, "dead": 3}})"));
     EXPECT_FALSE(warns(R"({"members": {"alive": 2, "suspect": 1, "dead": 3, "left": 9}})"));
@@ -450,7 +450,7 @@ TEST_F(Memberctl, FitsTheTerminalAndNeverCutsWhatGoesToAProgram) {
         for (std::size_t begin = 0; begin < out.size();) {
             const std::size_t end = std::min(out.find('\n', begin), out.size());
             const std::string line = out.substr(begin, end - begin);
-            const bool is_progress = line.find("\x1b[K") != std::string::npos;
+            const bool is_progress = line.contains("\x1b[K");
             EXPECT_TRUE(is_progress || ctl::width(line) <= 90U) << command.op << '\n' << line;
             begin = end + 1;
         }

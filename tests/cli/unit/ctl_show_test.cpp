@@ -101,8 +101,7 @@ TEST_F(CtlShow, AFailedCommandOfAServiceFilePointsToTheSandbox) {
         const Document report{
             {"service", "web"}, {"source", source}, {"checks", Document::array({check})}};
         const std::string text = checks_text(Document::array({report}), {});
-        return text.find("sandbox") != std::string::npos &&
-               text.find("SERVICES.md") != std::string::npos;
+        return text.contains("sandbox") && text.contains("SERVICES.md");
     };
     EXPECT_TRUE(has_hint("web.toml", "failed", "exit code 126: Permission denied"));
     EXPECT_TRUE(has_hint("web.toml", "failed", "signal 31"));

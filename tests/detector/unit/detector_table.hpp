@@ -163,7 +163,7 @@ class DetectorTable {
     void hear_actions() {
         for (const detector::Action& action : detector_.actions()) {
             const std::string text = text_of_action(action);
-            if (heeded_.find(text.substr(0, text.find(' ')) + " ") != std::string::npos) {
+            if (heeded_.contains(text.substr(0, text.find(' ')) + " ")) {
                 heard_ += (heard_.empty() ? "" : ", ") + text;
             }
         }

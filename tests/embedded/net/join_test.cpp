@@ -58,7 +58,7 @@ class JoinTest : public ::testing::Test {
                                     " 7000 " + agents[0].address() + " 0<> " + files;
         auto process =
             std::make_unique<ChildProcess>(std::vector<std::string>{"bash", "-c", command}, files);
-        eventually(20s, [&] { return process->output().find("ready") != std::string::npos; });
+        eventually(20s, [&] { return process->output().contains("ready"); });
         return process;
     }
 
@@ -420,7 +420,7 @@ TEST_F(JoinTest, AChildKeepsTheAnswersAndIsNoMember) {
         alarm(20);  // It hangs if another thread had a lock of AddressSanitizer during fork().
         const bool is_right = joined.service("cache").owner("key") == mine &&
                               joined.view().members().size() == 3 && !joined.is_current() &&
-                              joined.problem().text.find("child") != std::string::npos;
+                              joined.problem().text.contains("child");
         try {
             static_cast<void>(joined.serve("cache", 7001));
         } catch (const ClusterError&) {

@@ -106,9 +106,8 @@ TEST_F(ClosedClusterTest, WhileASeedMayComeTheProblemNamesTheKeys) {
     const Cluster joined = join(options);
 
     EXPECT_EQ(joined.problem().kind, ProblemKind::Alone);
-    EXPECT_TRUE(eventually(5s, [&] {
-        return joined.problem().text.find("uses keys") != std::string::npos;
-    })) << joined.problem().text;
+    EXPECT_TRUE(eventually(5s, [&] { return joined.problem().text.contains("uses keys"); }))
+        << joined.problem().text;
     const std::lock_guard lock(mutex);
     EXPECT_NE(log.find("uses keys"), std::string::npos) << log;
     EXPECT_EQ(log.find("agent"), std::string::npos) << log;
@@ -121,9 +120,8 @@ TEST_F(ClosedClusterTest, OtherKeysAreAProblem) {
 
     const Cluster joined = join(options);
 
-    EXPECT_TRUE(eventually(5s, [&] {
-        return joined.problem().text.find("accepts no key") != std::string::npos;
-    })) << joined.problem().text;
+    EXPECT_TRUE(eventually(5s, [&] { return joined.problem().text.contains("accepts no key"); }))
+        << joined.problem().text;
 }
 
 TEST(Join, AnAddressBeyondLoopbackNeedsKeysOrInsecure) {

@@ -72,12 +72,11 @@ class OwnSocketsTest : public ::testing::Test {
 
     std::atomic<bool> has_disconnected = false;
     const std::string listen = "127.0.0.1:" + std::to_string(free_port());
-    const Cluster cluster =
-        join({.listen = listen, .on_log = [this](LogLevel, auto line) {
-                  if (line.find("disconnected 127.0.0.1") != std::string_view::npos) {
-                      has_disconnected = true;
-                  }
-              }});
+    const Cluster cluster = join({.listen = listen, .on_log = [this](LogLevel, auto line) {
+                                      if (line.contains("disconnected 127.0.0.1")) {
+                                          has_disconnected = true;
+                                      }
+                                  }});
     void* const context = zmq_ctx_new();
     void* const router = open_socket(ZMQ_ROUTER);
     void* const dealer = open_socket(ZMQ_DEALER);

@@ -263,7 +263,7 @@ TEST_F(RealControlGroup, EndsWhenItIsFrozenAndItsProcessStopped) {
     ASSERT_TRUE(soon([&] {
         std::ifstream file(folder + "/cgroup.events");
         std::getline(file, events, '\0');
-        return events.find("frozen 1") != std::string::npos;
+        return events.contains("frozen 1");
     })) << events;
 
     EXPECT_TRUE(soon([this] { return group_->end(); }));

@@ -46,7 +46,7 @@ TEST(DropIns, LetEachUnitStartOnlyWhileItIsThisMachinesTurn) {
                                        Key("/etc/postgresql@15-main.service.d/memberd.conf"),
                                        Key("/etc/srv-data.mount.d/memberd.conf")));
     for (const auto& [path, text] : all.texts) {
-        EXPECT_THAT(text, HasSubstr(path.find("memberd-standby@") == std::string::npos
+        EXPECT_THAT(text, HasSubstr(!path.contains("memberd-standby@")
                                         ? "\nConditionPathExists=/run/memberd-here/db\n"
                                         : "\nPartOf=srv-data.mount postgresql@15-main.service\n"));
     }
@@ -62,7 +62,7 @@ TEST(DropIns, GuardTheAutomaticRestartsOfAUnitThatSeesTheMachinesFiles) {
         services::ServiceFile file = file_of("db.toml", {"db.service"});
         file.policy.is_hot = is_hot;
         const DropIns all = drop_ins_of({file}, unit_state, "/etc");
-        return all.texts.begin()->second.find("\nExecCondition=") != std::string::npos;
+        return all.texts.begin()->second.contains("\nExecCondition=");
     };
     EXPECT_TRUE(is_guarded("on-failure", false, false));
     EXPECT_FALSE(is_guarded("no", false, false));

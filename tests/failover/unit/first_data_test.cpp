@@ -47,7 +47,7 @@ class FirstDataTest : public ::testing::Test {
     [[nodiscard]] std::string latest(const std::string& key) const {
         std::string result;
         EXPECT_TRUE(reopen()->for_each("key", [&](const std::string&, const std::string& message) {
-            result = message.find("failover/" + key) == std::string::npos ? result : message;
+            result = !message.contains("failover/" + key) ? result : message;
         }));
         return result;
     }

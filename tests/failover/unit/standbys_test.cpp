@@ -71,7 +71,7 @@ SupervisorOptions unchecked_options() {
 
 bool asks_for_a_standby_check(const FakeMachine& machine) {
     return std::ranges::any_of(machine.said, [](const std::string& sentence) {
-        return sentence.find("Add standby_check = ") != std::string::npos;
+        return sentence.contains("Add standby_check = ");
     });
 }
 

@@ -171,7 +171,7 @@ TEST(StorePlan, GoesOnAfterEachInterruption) {
         etcd.set_up("c");
         etcd.lost = {"id-b"};
         etcd.set_up("d", false, steps);
-        const bool has_data = etcd.text().find('d') != std::string::npos;
+        const bool has_data = etcd.text().contains('d');
 
         EXPECT_EQ(etcd.set_up("d", has_data), Kind::Done);
 

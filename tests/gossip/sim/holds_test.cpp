@@ -100,7 +100,7 @@ TEST_F(AHold, LastsOnANewcomerThatHearsOfAnotherInstanceBeforeTheWholeList) {
     const auto shown = [&](std::string_view service) {
         const MemberInfo* const member =
             cluster.seen_by_programs(newcomer).view().find(cluster.name(kHolder));
-        return std::ranges::count(member->services, service, &ServiceInstance::service) > 0;
+        return std::ranges::contains(member->services, service, &ServiceInstance::service);
     };
     ServiceInstance web;
     web.service = "web";

@@ -86,7 +86,7 @@ TEST(Links, BothEndsLearnOfItThoughNeitherObservesTheOther) {
     CheckedCluster cluster(serving_options(20));
     const auto observes = [&](Member observer, Member member) {
         const auto subjects = cluster.engine(observer).subjects();
-        return std::ranges::find(subjects, cluster.name(member)) != subjects.end();
+        return std::ranges::contains(subjects, cluster.name(member));
     };
     Member other = 1;
     while (observes(0, other) || observes(other, 0)) {

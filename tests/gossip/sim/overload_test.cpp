@@ -119,7 +119,7 @@ TEST(Overload, AMemberTakesNoCensusWhileTheDeathsOfItsObserversAreStillToCome) {
     const std::vector<std::string_view> observers = cluster.engine(0).observers();
     std::vector<Member> lost = cluster.up();
     std::erase_if(lost, [&](Member member) {
-        return std::ranges::count(observers, cluster.name(member)) == 0;
+        return !std::ranges::contains(observers, cluster.name(member));
     });
 
     for (const Member member : lost) {

@@ -206,7 +206,7 @@ Status TracePlayer::add_member(const std::string& name) {
         return trace_error(
             fmt::format("`{}` is no name: use up to {} small letters", name, kNameBytesMax));
     }
-    if (std::ranges::count(names(), name) > 0) {
+    if (std::ranges::contains(names(), name)) {
         return trace_error(fmt::format("the name {} is taken", name));
     }
     NewMember wanted;
@@ -231,7 +231,7 @@ Status TracePlayer::act_on_members(const TraceStep& step) {
         if (!member) {
             return member.error();
         }
-        if (std::ranges::count(members, *member) > 0) {
+        if (std::ranges::contains(members, *member)) {
             return trace_error(fmt::format("it names {} twice", name));
         }
         members.push_back(*member);

@@ -72,7 +72,7 @@ TEST_P(Trace, ShowsWhatTheMembersDo) {
     if (*actual == expected) {
         return;
     }
-    if (std::ranges::count(::testing::internal::GetArgvs(), "--rewrite-traces") > 0) {
+    if (std::ranges::contains(::testing::internal::GetArgvs(), "--rewrite-traces")) {
         rewrite_trace(GetParam(), *actual);
         return;
     }

@@ -70,7 +70,7 @@ TEST(ReportedDeaths, WaitAfterASuspectHasAnsweredButNotAfterItsAccusationHasExpi
         rig.run_until_connected(rig.peer("p00"), 30s);
         const auto subjects = rig.engine.subjects();
         int number = 10;
-        while (std::ranges::count(subjects, "p" + std::to_string(number)) > 0) {
+        while (std::ranges::contains(subjects, "p" + std::to_string(number))) {
             ++number;
         }
         Peer& accused = rig.peer("p" + std::to_string(number));
@@ -197,7 +197,7 @@ TEST(ReportedDeaths, WaitIfTheSenderHasOnlyJustConnected) {
         std::vector<std::string> others;
         for (int number = 10; others.size() < 2; ++number) {
             const std::string name = "p" + std::to_string(number);
-            if (std::ranges::count(subjects, name) == 0) {
+            if (!std::ranges::contains(subjects, name)) {
                 others.push_back(name);
             }
         }

@@ -175,7 +175,7 @@ TEST_F(EvidenceCase, IsRequestedFromAccusersTheSubjectTheReporterAndTheObservers
 
 TEST_F(EvidenceCase, IsNotRequestedFromDeadMembersExceptTheSubject) {
     const auto has = [](const std::vector<std::string>& names, std::string_view name) {
-        return std::ranges::find(names, name) != names.end();
+        return std::ranges::contains(names, name);
     };
     rig.hear_gossip(rig.peer("p01"), {dead(rig.peer("p00"), {"p02", "p03"})});
     ASSERT_TRUE(has(ask("p00", 1), "p03"));

@@ -163,9 +163,8 @@ TEST(RingPreference, WithUnusedZonesLeftARemovalKeepsTheOrderOfTheOthers) {
             const auto kept = without_name(preference_names(before, hash, 4), member.name);
             auto list = preference_names(after, hash, 4);
             in_the_middle += std::equal(kept.begin(), kept.end(), list.begin()) ? 0 : 1;
-            std::erase_if(list, [&](const auto& name) {
-                return std::ranges::find(kept, name) == kept.end();
-            });
+            std::erase_if(list,
+                          [&](const auto& name) { return !std::ranges::contains(kept, name); });
             ASSERT_EQ(list, kept);
         }
     }

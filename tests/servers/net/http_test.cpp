@@ -109,7 +109,7 @@ class Lines {
 
   private:
     std::string line() {
-        while (text_.find('\n') == std::string::npos) {
+        while (!text_.contains('\n')) {
             std::vector<char> buffer(65536);
             const ssize_t count = recv(fd_.get(), buffer.data(), buffer.size(), 0);
             if (count <= 0) {

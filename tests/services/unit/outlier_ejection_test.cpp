@@ -131,7 +131,7 @@ Trial try_out(std::uint64_t seed,
         const Instant now(std::chrono::seconds(1000 + second));
         changes.clear();
         failing.advance(now, changes);
-        if (second <= told_until || std::ranges::count(rests, true) > 0) {
+        if (second <= told_until || std::ranges::contains(rests, true)) {
             failing.count(now, "web", answers, changes);
         }
         for (const auto& [kind, instance, ejection] : changes) {

@@ -82,7 +82,7 @@ bool may_be_ejected(const std::string& sick, char which, const std::string& tag 
     std::vector<MemberInfo> members;
     for (char name = 'a'; name < 'k'; ++name) {
         ServiceInstance instance = sample_instance(1);
-        if (sick.find(name) != std::string::npos) {
+        if (sick.contains(name)) {
             // It is shown in one of two ways.
             (name % 2 == 0 ? instance.reason : instance.problem) = "requests from x fail";
         }
@@ -92,7 +92,7 @@ bool may_be_ejected(const std::string& sick, char which, const std::string& tag 
         members.push_back(sample_member(std::string(1, name), {instance}));
     }
     return memberd::may_be_ejected(sample_view(members), std::string(1, which), sample_instance(1),
-                                   sick.find(which) != std::string::npos);
+                                   sick.contains(which));
 }
 
 TEST(MayBeSick, AtMostAFifthOfAServiceButAtLeastOne) {

@@ -27,7 +27,7 @@ class Lines {
 
     std::optional<nlohmann::json> read() {
         std::array<char, 65536> part{};
-        while (text_.find('\n') == std::string::npos) {
+        while (!text_.contains('\n')) {
             const ssize_t size = ::recv(connection_, part.data(), part.size(), 0);
             if (size <= 0) {
                 return std::nullopt;

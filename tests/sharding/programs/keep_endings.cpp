@@ -72,7 +72,7 @@ void keep_failing() {
     };
     auto cluster = memberd::connect();
     const auto me = cluster.keep("failing", 0, {.take = fetch, .may_lose_writes = true});
-    wait_until([&] { return me.problem().find("take() of") != std::string::npos; });
+    wait_until([&] { return me.problem().contains("take() of"); });
     say(cluster.service("failing").owner("key") ? "owner" : "no owner");
     fails = false;
     wait_until([&] { return me.problem().empty() && me.hold("key"); });
@@ -98,7 +98,7 @@ void be_slow_and_stuck() {
 
     hangs = true;
     held = {};
-    wait_until([&] { return old_owner.problem().find("give() of") != std::string::npos; });
+    wait_until([&] { return old_owner.problem().contains("give() of"); });
     wait_until([&] { return static_cast<bool>(new_owner.hold("slow", 0ms)); });
     hangs = false;
     wait_until([&] { return old_owner.problem().empty(); });

@@ -56,7 +56,7 @@ TEST(SimulatedWhy, IsAnsweredByTheAccusersWhoeverIsAsked) {
     std::set<std::string> who_pinged;
     for (const EvidenceReply& reply : cluster.world().evidence_replies(asker)) {
         EXPECT_EQ(reply.cookie, 42U);
-        EXPECT_TRUE(std::ranges::find(asked, reply.source) != asked.end());
+        EXPECT_TRUE(std::ranges::contains(asked, reply.source));
         EXPECT_TRUE(sources.insert(reply.source).second) << reply.source << " answered twice";
         for (const EvidenceEntry& entry : reply.entries) {
             EXPECT_LE(entry.at, cluster.now());
@@ -94,7 +94,7 @@ TEST(SimulatedWhy, AMemberThatWasCutOffKnowsThat) {
         CheckedCluster cluster(recorded(size));
         const auto knows = [&cluster] {
             const auto evidence = cluster.engine(1).flight_recorder().about(cluster.name(1));
-            return std::ranges::count(evidence, EvidenceKind::CutOff, &EvidenceEntry::kind) > 0;
+            return std::ranges::contains(evidence, EvidenceKind::CutOff, &EvidenceEntry::kind);
         };
         cluster.run_for(20s);
         EXPECT_FALSE(knows()) << size;

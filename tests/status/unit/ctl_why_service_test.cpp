@@ -133,7 +133,7 @@ TEST(CtlWhyService, WithoutALeaseAnEndAndADeathAreToldButNoRestartOfAnAgent) {
     std::string words;
     std::istringstream lines(text);
     for (std::string line; std::getline(lines, line);) {
-        words += line.substr(line.find("  ") == std::string::npos ? 0 : line.find("  ") + 2) + '\n';
+        words += line.substr(!line.contains("  ") ? 0 : line.find("  ") + 2) + '\n';
     }
     EXPECT_EQ(words,
               "db has no ready instance.\n\n"
@@ -210,8 +210,7 @@ std::string timeline(const std::string& holder, const Document& history) {
     std::istringstream lines(why_service_text(about, *parse_time(at_second(59)), Look{false, 100}));
     std::string words;
     for (std::string line; std::getline(lines, line);) {
-        words +=
-            line.find("  ") == std::string::npos ? "" : line.substr(line.find("  ") + 2) + '\n';
+        words += !line.contains("  ") ? "" : line.substr(line.find("  ") + 2) + '\n';
     }
     return words;
 }

@@ -253,7 +253,7 @@ TEST_F(CtlWhy, NamesTheObserversThatWereLeftAtALowerThreshold) {
         std::ranges::replace(all, '\n', ' ');
         const auto are_blanks = [](char a, char b) { return a == ' ' && b == ' '; };
         all.erase(std::unique(all.begin(), all.end(), are_blanks), all.end());
-        return all.find(words) != std::string::npos;
+        return all.contains(words);
     };
     EXPECT_FALSE(says(32, "lower threshold")) << "no observer has answered";
 

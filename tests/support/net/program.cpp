@@ -176,9 +176,9 @@ bool Program::read_some() {
 
 bool Program::wait_for(const std::string& text, Seconds limit) {
     const auto deadline = Clock::now() + limit;
-    while (out_.find(text) == std::string::npos) {
+    while (!out_.contains(text)) {
         if (!read_some() || Clock::now() > deadline) {
-            return out_.find(text) != std::string::npos;
+            return out_.contains(text);
         }
     }
     return true;

@@ -93,7 +93,7 @@ void TransportNode::send(const Endpoint& to, std::string_view text, bool fresh) 
 }
 
 bool TransportNode::has_answer(std::string_view text) const {
-    return std::ranges::find(answers, text) != answers.end();
+    return std::ranges::contains(answers, text);
 }
 
 std::size_t TransportNode::event_count(const Endpoint& peer, LinkState state) const {

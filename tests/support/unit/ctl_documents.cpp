@@ -53,7 +53,7 @@ std::size_t widest_line(const std::string& text) {
 }
 
 bool has_trailing_blanks(const std::string& text) {
-    return text.find(" \n") != std::string::npos || text.ends_with(' ');
+    return text.contains(" \n") || text.ends_with(' ');
 }
 
 }  // namespace memberd::ctl

@@ -197,7 +197,7 @@ failover::Reply MadeUpStore::answer(const std::string& endpoint,
         return good(is_full ? Document{{"alarms", {{{"memberID", "1"}, {"alarm", "NOSPACE"}}}}}
                             : Document::object());
     }
-    if (is_full && body.find("request_put") != std::string::npos) {
+    if (is_full && body.contains("request_put")) {
         return error("database space exceeded");
     }
     return good({{"header", {{"cluster_id", "7"}}},

@@ -375,7 +375,7 @@ std::vector<pid_t> Watchdog::programs() const {
     std::vector<pid_t> all = descendants_of(::getpid());
     if (processes_.group) {
         for (const pid_t pid : processes_.group->processes()) {
-            if (std::ranges::find(all, pid) == all.end()) {
+            if (!std::ranges::contains(all, pid)) {
                 all.push_back(pid);
             }
         }

@@ -280,9 +280,8 @@ void Endpoints::follow(std::vector<std::string> found) {
     const auto same = std::ranges::find(found, present());
     present_ = same == found.end() ? 0 : static_cast<std::size_t>(same - found.begin());
     all_ = std::move(found);
-    std::erase_if(store_, [this](const auto& each) {
-        return std::ranges::find(all_, each.first) == all_.end();
-    });
+    std::erase_if(store_,
+                  [this](const auto& each) { return !std::ranges::contains(all_, each.first); });
     answered();
 }
 

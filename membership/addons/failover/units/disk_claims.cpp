@@ -46,8 +46,8 @@ std::string clearance_file(const std::string& permission) {
 bool is_still_used(const WritableDisk& disk) {
     const std::string path = mount_of(disk.unit);
     return path.empty() ? disk.is_in_use
-                        : std::ranges::count(failover::read_mount_table("/proc/1/mountinfo"), path,
-                                             &failover::Mount::path) > 0;
+                        : std::ranges::contains(failover::read_mount_table("/proc/1/mountinfo"),
+                                                path, &failover::Mount::path);
 }
 
 // The newest revision of the leases' records. Nothing: a lease has a holder, or the service is off.
@@ -121,7 +121,7 @@ const Unit* find_unread(const UnitState& state,
                         const std::string& name) {
     for (const Unit* const unit : state.with_own_parts(name)) {
         for (const Unit* const disk : state.all_own()) {
-            if ((disk == unit || std::ranges::count(unit->pulls, disk->id) > 0) &&
+            if ((disk == unit || std::ranges::contains(unit->pulls, disk->id)) &&
                 read_clearance(permission, disk->id).kind == Clearance::Kind::Unread) {
                 return disk;
             }
@@ -136,7 +136,7 @@ std::vector<std::string> providers_of(const Unit& disk) {
         const bool is_helper =
             name.starts_with("systemd-") && !name.starts_with("systemd-cryptsetup@");
         return !name.ends_with(".device") &&
-               (is_helper || std::ranges::count(disk.needs, name) == 0);
+               (is_helper || !std::ranges::contains(disk.needs, name));
     });
     return result;
 }

@@ -67,7 +67,7 @@ std::string claim_guard(const std::string& name,
     std::string result = fmt::format("ConditionPathExists={}\n", cleared_file(permission_of(name)));
     for (const std::string& disk : ids) {
         const auto pulls_disk = [&](const Unit* unit) {
-            return unit->id == id && std::ranges::count(unit->pulls, disk) > 0;
+            return unit->id == id && std::ranges::contains(unit->pulls, disk);
         };
         if (is_disk_unit(disk) &&
             (disk == id || std::ranges::any_of(unit_state.all_own(), pulls_disk))) {
@@ -85,12 +85,12 @@ std::string mount_guard(const UnitState& unit_state,
     std::string result;
     for (const std::string& name : named) {
         const std::vector<const Unit*> own = unit_state.with_own_parts(name);
-        if (name == id || std::ranges::count(own, id, &Unit::id) > 0) {
+        if (name == id || std::ranges::contains(own, id, &Unit::id)) {
             break;
         }
         const std::string path = mount_of(name);
         if (!path.empty() && !path.contains('%') &&
-            (own.empty() || std::ranges::count(own.front()->pulls, id) == 0)) {
+            (own.empty() || !std::ranges::contains(own.front()->pulls, id))) {
             result += "ConditionPathIsMountPoint=" + path + '\n';
         }
     }
@@ -302,7 +302,7 @@ bool remove_obsolete(const DropIns& wanted,
                 "an ordinary unit, remove {} and run `systemctl daemon-reload`",
                 name, unit, path));
         }
-        if (std::ranges::count(wanted.names, name) == 0) {
+        if (!std::ranges::contains(wanted.names, name)) {
             ended.insert(name);
         }
     }

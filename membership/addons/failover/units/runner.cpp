@@ -125,7 +125,7 @@ void Runner::on_term_started() {
     // With the real names, `units end` finds the control groups without systemd's answer.
     std::vector<std::string> units = names_.units;
     std::ranges::copy_if(names_.ids, std::back_inserter(units), [this](const std::string& id) {
-        return std::ranges::count(names_.units, id) == 0;
+        return !std::ranges::contains(names_.units, id);
     });
     const Status written =
         replace_file(names_.permission, fmt::format("{}\n", fmt::join(units, "\n")));
@@ -228,7 +228,7 @@ void Runner::begin_stop(Instant now, int status) {
     std::vector<std::string> started = starting ? order_ : names_.units;
     started.resize(starting ? std::min(starting->unit + 1, started.size()) : 1);
     order_ = order_for_stop(names_.units, early_mounts_, systemd_->unit_state());
-    std::erase_if(order_, [&](const auto& name) { return std::ranges::count(started, name) == 0; });
+    std::erase_if(order_, [&](const auto& name) { return !std::ranges::contains(started, name); });
     const std::size_t last = order_.size() - 1;
     systemd_->bypass_silent_bus();  // Otherwise a shutdown would hang with the lease.
     note_living();

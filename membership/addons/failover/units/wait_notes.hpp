@@ -25,7 +25,7 @@ struct WaitNote {
 
     [[nodiscard]] std::string text() const {
         const std::string whole = log_line.empty() ? failure : failure + ": " + log_line;
-        const bool is_new = reason.find(whole) == std::string::npos;
+        const bool is_new = !reason.contains(whole);
         return is_new ? reason + ". " + whole : reason;
     }
 

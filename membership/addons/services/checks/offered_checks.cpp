@@ -78,7 +78,7 @@ void OfferedChecks::work(Instant now) {
 
 void OfferedChecks::take_over(Instant now, const Document& wanted) {
     std::erase_if(all_, [&](const auto& known) {
-        const bool is_over = std::ranges::find(wanted, known.second.entry) == wanted.end();
+        const bool is_over = !std::ranges::contains(wanted, known.second.entry);
         if (is_over) {
             network_.forget(known.first);
         }

@@ -81,7 +81,7 @@ PortUse PortWatch::find(Duration since_start) {
         for (const ListeningSocket& socket : sockets_) {
             if (search.has_found(socket)) {
                 own_.push_back(socket.address);
-            } else if (std::ranges::find(earlier_, socket) == earlier_.end()) {
+            } else if (!std::ranges::contains(earlier_, socket)) {
                 others_.push_back(socket);
             } else if (socket.is_tcp) {
                 strangers_.push_back(socket.address);

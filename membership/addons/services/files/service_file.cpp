@@ -206,7 +206,7 @@ class ServiceFileReader {
             if (!is_registration_ && ServiceFileReader("").setting(setting_name(name), name,
                                                                    toml::value<std::string>())) {
                 warn(misplaced_setting(tag));
-                if (std::ranges::find(kNoTags, setting_name(name)) != kNoTags.end()) {
+                if (std::ranges::contains(kNoTags, setting_name(name))) {
                     file_.flaw = fmt::format("{} stands below [tags], so it is only a tag", tag);
                 }
             }

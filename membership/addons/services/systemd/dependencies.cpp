@@ -90,7 +90,7 @@ DependencyQuery::~DependencyQuery() {
 void DependencyQuery::work(Instant now) {
     const std::vector<std::string> names = list_dependencies(unit_state_);
     const auto is_obsolete = [&names](const auto& one) {
-        return std::ranges::find(names, one.first) == names.end();
+        return !std::ranges::contains(names, one.first);
     };
     std::erase_if(unit_state_.dependencies, is_obsolete);
     std::erase_if(calls_,

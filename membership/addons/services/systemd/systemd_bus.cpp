@@ -23,7 +23,7 @@ constexpr std::array<std::string_view, 4> kEnds{"ConsistsOf", "PropagatesStopTo"
 constexpr std::array<std::string_view, 4> kStarts{"Wants", "Requires", "BindsTo", "Upholds"};
 
 bool is_one_of(const std::array<std::string_view, 4>& relations, std::string_view key) {
-    return std::ranges::find(relations, key) != relations.end();
+    return std::ranges::contains(relations, key);
 }
 
 // Whether to watch a dependency for failure: not targets, slices or /, which nearly all units need.

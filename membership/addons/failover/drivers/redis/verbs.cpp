@@ -121,7 +121,7 @@ bool is_link_stuck(Server& own, const Setting& setting) {
     const Result<Server> primary = reach(setting.primary, setting.login, kPeerTimeout);
     const Address listed = listed_address(own.redis, setting.primary);
     return primary && primary->state.is_primary() &&
-           std::ranges::count(primary->state.replicas, listed) == 0;
+           !std::ranges::contains(primary->state.replicas, listed);
 }
 
 // Records the final size of a demoted primary's append-only file. An error doesn't fail the
