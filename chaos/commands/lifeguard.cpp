@@ -239,8 +239,8 @@ int run(LifeguardArguments& arguments) {
                            cell.block / 1ms, cell.run / 1ms, cell.seed, one.failure);
                 holds = false;
             }
-            all.first.insert(all.first.end(), one.first.begin(), one.first.end());
-            all.full.insert(all.full.end(), one.full.begin(), one.full.end());
+            all.first.append_range(one.first);
+            all.full.append_range(one.full);
             all.blocked += one.blocked;
             all.false_positives += one.false_positives;
             all.false_positives_at_healthy += one.false_positives_at_healthy;

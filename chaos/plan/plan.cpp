@@ -84,7 +84,7 @@ Status check_operations(const Plan& plan) {
         };
         std::vector<Member> all{of.member, of.other};
         for (const std::vector<Member>& group : of.groups) {
-            all.insert(all.end(), group.begin(), group.end());
+            all.append_range(group);
         }
         if (of.at < before || of.at > plan.faults_end) {
             return wrong("the times must be in ascending order and not after faults_end");

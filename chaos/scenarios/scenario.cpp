@@ -19,7 +19,7 @@ std::vector<Scenario> all_scenarios() {
     std::vector<Scenario> all;
     for (const auto some : {key_scenarios(), link_scenarios(), load_scenarios(), member_scenarios(),
                             network_scenarios(), rapid_scenarios()}) {
-        all.insert(all.end(), some.begin(), some.end());
+        all.append_range(some);
     }
     std::ranges::sort(all, [](const Scenario& a, const Scenario& b) { return a.name < b.name; });
     return all;

@@ -43,7 +43,7 @@ PacketId PacketPool::make(Bytes bytes) {
         free_.pop_back();
     }
     std::vector<std::uint8_t> buffer = std::move(packets_[id].bytes);
-    buffer.assign(bytes.begin(), bytes.end());
+    buffer.assign_range(bytes);
     packets_[id] = Packet{};
     packets_[id].bytes = std::move(buffer);
     return id;

@@ -40,7 +40,7 @@ class GroupSearch {
         Processes found;
         for (const std::size_t each : all) {
             if (can_grow(twins_[each].members.size(), peers_among(each, all), size)) {
-                found.insert(found.end(), twins_[each].members.begin(), twins_[each].members.end());
+                found.append_range(twins_[each].members);
             }
         }
         return found;

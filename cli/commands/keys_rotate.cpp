@@ -44,7 +44,7 @@ std::vector<Document> key_holders(const Document& answer) {
     std::vector<Document> all;
     for (const char* const list : {"members", "unlisted"}) {
         const Document& members = array_at(answer, list);
-        all.insert(all.end(), members.begin(), members.end());
+        all.append_range(members);
     }
     std::ranges::sort(all, [](const Document& a, const Document& b) {
         return text_at(a, "name") < text_at(b, "name");
@@ -90,7 +90,7 @@ KeyUsers users_of(const Document& answer, const std::string& id) {
             (accepts_any(member, retired) ? progress.behind : progress.late).push_back(name);
         }
     }
-    progress.missing.assign(missing.begin(), missing.end());
+    progress.missing.assign_range(missing);
     return progress;
 }
 

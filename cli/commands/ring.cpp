@@ -60,7 +60,7 @@ Result<std::vector<std::string>> wanted_keys(const std::vector<std::string>& wor
             return Error{ErrorCode::System, "stdin can't be read: " + text.error().text};
         }
         const std::vector<std::string> lines = keys_of_lines(*text);
-        keys.insert(keys.end(), lines.begin(), lines.end());
+        keys.append_range(lines);
     }
     return keys;
 }

@@ -136,7 +136,7 @@ std::vector<Endpoint> resolve_seeds(const std::vector<std::string>& seeds) {
     std::vector<Endpoint> addresses;
     for (const std::string& seed : seeds) {
         if (const Addresses found = resolve_by_system(split_host_port(seed).value_or(HostPort()))) {
-            addresses.insert(addresses.end(), found->begin(), found->end());
+            addresses.append_range(*found);
         }
     }
     return addresses;

@@ -146,7 +146,7 @@ Status measure(const Measuring& how,
             continue;
         }
         Position position = survey.positions[i];
-        position.insert(position.end(), found[i]->begin(), found[i]->end());
+        position.append_range(*found[i]);
         answering.add(survey.members[i], survey.zones[i], std::move(position));
     }
     survey = std::move(answering);
@@ -199,7 +199,7 @@ std::pair<ZoneSurvey, ZoneSurvey> sample_and_rest(const MemberList& members,
 // Both have the same landmarks. The result is sorted by name.
 ZoneSurvey merged(const ZoneSurvey& sample, const ZoneSurvey& rest) {
     ZoneSurvey whole{{}, {}, {}, sample.landmarks, sample.silent};
-    whole.silent.insert(whole.silent.end(), rest.silent.begin(), rest.silent.end());
+    whole.silent.append_range(rest.silent);
     std::map<std::string, std::pair<std::string, Position>> by_name;
     for (const ZoneSurvey* const part : {&sample, &rest}) {
         for (std::size_t i = 0; i < part->members.size(); ++i) {

@@ -56,7 +56,7 @@ LinePeers find_peers(const View& view,
     }
     const int own_count = counts.extract(digest).mapped();
     if (std::ranges::any_of(counts, [&](const auto& each) { return each.second >= own_count; })) {
-        peers.differing.assign(differing.begin(), differing.end());
+        peers.differing.assign_range(differing);
     }
     return peers;
 }

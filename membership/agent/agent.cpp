@@ -310,7 +310,7 @@ void Agent::serve_lifeline() {
 void Agent::serve_names() {
     std::vector<HostPort> names = member_.bootstrap.names_due();
     const std::vector<HostPort> servers = snapshots_.names_due();
-    names.insert(names.end(), servers.begin(), servers.end());
+    names.append_range(servers);
     for (const HostPort& name : names) {
         if (!machine_.resolver->request(name)) {
             core_.log->warn("too many names wait to be resolved: {} is tried later", name.host);

@@ -311,7 +311,7 @@ LocalFacts StatusAnnouncer::local_facts() const {
     for (const Document& sentence : parts_.snapshots.missing_servers()) {
         findings.push_back({finding::kServer, "", sentence.get<std::string>()});
     }
-    findings.insert(findings.end(), failed_jobs_.findings().begin(), failed_jobs_.findings().end());
+    findings.append_range(failed_jobs_.findings());
     if (!core_.config.has_service_files) {
         local.declared.emplace();
     } else if (const Document* const files = parts_.services.declared()) {
@@ -324,7 +324,7 @@ LocalFacts StatusAnnouncer::local_facts() const {
         }
         if (const Document* const list = value_of(*files, "findings")) {
             const std::vector<MemberFinding> of_files = findings_in(*list);
-            findings.insert(findings.end(), of_files.begin(), of_files.end());
+            findings.append_range(of_files);
         }
     }
     return local;

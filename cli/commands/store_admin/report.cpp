@@ -73,7 +73,7 @@ struct Missing {
 
     [[nodiscard]] std::string text() const {
         std::vector<std::string> all = off;
-        all.insert(all.end(), broken.begin(), broken.end());
+        all.append_range(broken);
         std::ranges::sort(all);
         return enumeration(all);
     }

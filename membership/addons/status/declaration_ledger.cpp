@@ -71,8 +71,8 @@ void DeclarationLedger::restore(const Saved& saved, const IsOwnAddress& is_own_a
             superseded_.set(member, *version);
         }
     }
-    accounted_.insert(saved.accounted.begin(), saved.accounted.end());
-    unlisted_.insert(saved.accounted.begin(), saved.accounted.end());
+    accounted_.insert_range(saved.accounted);
+    unlisted_.insert_range(saved.accounted);
     const Declaration* const former = find(saved.name);
     const auto address = saved.address_of_other_name(self_);
     if (former != nullptr && !former->is_empty() && address && is_own_address(*address)) {

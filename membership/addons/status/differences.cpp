@@ -137,7 +137,7 @@ std::string stem_of(const std::string& path) {
 
 std::string declared_text(const Declaration& declaration) {
     std::set<std::string> names(declaration.services.begin(), declaration.services.end());
-    names.insert(declaration.failover.begin(), declaration.failover.end());
+    names.insert_range(declaration.failover);
     std::vector<std::string> words(names.begin(), names.end());
     if (!declaration.store.empty()) {
         words.emplace_back("a place in the lease store");
@@ -204,7 +204,7 @@ void find_absent_members(const StatusSources& sources, std::vector<Fault>& fault
             "that is gone for good.",
             names.size(), few_of(names, kNamesInFault));
     }
-    faults.insert(faults.end(), found.begin(), found.end());
+    faults.append_range(found);
     if (const std::vector<std::string> left = left_undeclared(sources); !left.empty()) {
         faults.push_back(
             {FaultLevel::Warning,

@@ -26,7 +26,7 @@ std::vector<KeyMismatch> KeyGroups::mismatches() const {
         std::vector<std::string> names;
         for (const auto& [keys, members] : groups_) {
             if (is_wanted(keys.first, keys.second)) {
-                names.insert(names.end(), members.begin(), members.end());
+                names.append_range(members);
             }
         }
         std::ranges::sort(names);

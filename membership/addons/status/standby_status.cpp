@@ -215,7 +215,7 @@ void note_blocked_standbys(const ServiceStatuses& services, std::vector<std::str
         }
     }
     keep_first_obstacles(sentences);
-    notes.insert(notes.end(), sentences.begin(), sentences.end());
+    notes.append_range(sentences);
 }
 
 void find_silent_systemd(const std::string& service,

@@ -374,7 +374,7 @@ Faults all_faults(const StatusSources& sources,
             faults.push_back(*std::move(outage));
         }
     }
-    faults.insert(faults.end(), store_faults.begin(), store_faults.end());
+    faults.append_range(store_faults);
     for (const auto& [service, service_status] : services) {
         for (Fault& weakness : find_degradation(service, service_status, sources.now.wall)) {
             faults.push_back(std::move(weakness));

@@ -302,7 +302,7 @@ std::vector<TagList> StatusKeeper::tags(LocalFacts facts, const Moment& now) {
     std::vector<MemberFinding> findings;
     declare(facts, now.wall, findings);
     find_holders(facts, now.at, findings);
-    findings.insert(findings.end(), facts.findings.begin(), facts.findings.end());
+    findings.append_range(facts.findings);
     find_missing(facts, now.at, findings);
     drop_outlived(facts.programs.failures, now.wall);
     std::vector<MemberFinding>& obstacles = facts.programs.obstacles;
@@ -323,7 +323,7 @@ std::vector<TagList> StatusKeeper::tags(LocalFacts facts, const Moment& now) {
     }
     const auto with = [&facts](TagList tags, const std::vector<MemberFinding>& named) {
         const TagList programs = tags_of(facts.programs);
-        tags.insert(tags.end(), programs.begin(), programs.end());
+        tags.append_range(programs);
         add_findings(named, tags);
         return tags;
     };

@@ -62,8 +62,8 @@ void DeployFilter::note_leases(const MemberInfo& member) {
         leased_.clear();
     }
     const StatusTags tags = status_tags_in(member.tags);
-    leased_.insert(tags.held_leases.begin(), tags.held_leases.end());
-    leased_.insert(tags.waits.begin(), tags.waits.end());
+    leased_.insert_range(tags.held_leases);
+    leased_.insert_range(tags.waits);
 }
 
 // Returns true if a service has started that the member's latest lasting event doesn't list.

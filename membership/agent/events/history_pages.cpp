@@ -41,7 +41,7 @@ local::MessageBytes HistoryPages::operator[](std::size_t index) const {
     local::append_header(page, kArray32, bounds_[index + 1] - bounds_[index], 4);
     for (std::size_t i = bounds_[index]; i < bounds_[index + 1]; ++i) {
         const local::MessageBytes event = events_[i].bytes();
-        page.insert(page.end(), event.begin(), event.end());
+        page.append_range(event);
     }
     return page;
 }

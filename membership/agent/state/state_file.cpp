@@ -364,7 +364,7 @@ void StateFile::load_side_files(SavedState& state) {
     });
     files_->load_lines(corrections_.file, [&state](std::string_view line) {
         const WeightCorrections found = corrections_in(line);
-        state.corrections.insert(found.begin(), found.end());
+        state.corrections.insert_range(found);
         return !found.empty();
     });
     const auto cordon_in = [](const TextLine& line) { return decode_cordon(line.untrimmed); };

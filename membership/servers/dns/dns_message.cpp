@@ -110,7 +110,7 @@ std::optional<DnsName> dns_name(std::string_view text) {
 
 DnsName server_of_zone(const DnsName& zone) {
     DnsName server{"ns"};
-    server.insert(server.end(), zone.begin(), zone.end());
+    server.append_range(zone);
     return server;
 }
 
@@ -119,7 +119,7 @@ DnsAnswer::DnsAnswer(const DnsQuery& query, std::size_t bytes_max)
       bytes_max_(bytes_max),
       bytes_(kHeaderBytes),
       code_(query.code) {
-    bytes_.insert(bytes_.end(), query.question.begin(), query.question.end());
+    bytes_.append_range(query.question);
     if (query.udp_length) {
         bytes_max_ -= kOptBytes;
     }
@@ -138,7 +138,7 @@ void DnsAnswer::put32(std::uint32_t number) {
 void DnsAnswer::put_name(const DnsName& name) {
     for (const std::string& label : name) {
         bytes_.push_back(static_cast<std::uint8_t>(label.size()));
-        bytes_.insert(bytes_.end(), label.begin(), label.end());
+        bytes_.append_range(label);
     }
     bytes_.push_back(0);
 }
@@ -199,7 +199,7 @@ void DnsAnswer::add_name(std::uint16_t type, const DnsName& target) {
 
 void DnsAnswer::put_authority(const DnsName& zone, std::uint32_t serial) {
     DnsName person{"hostmaster"};
-    person.insert(person.end(), zone.begin(), zone.end());
+    person.append_range(zone);
     put_name(server_of_zone(zone));
     put_name(person);
     put32(serial);

@@ -73,7 +73,7 @@ bool is_protocol(const std::string& label) {
 std::optional<DnsName> name_in(const DnsName& zone, std::string_view kind, const DnsName& member) {
     DnsName name = member;
     name.emplace_back(kind);
-    name.insert(name.end(), zone.begin(), zone.end());
+    name.append_range(zone);
     const std::size_t size =
         std::accumulate(name.begin(), name.end(), std::size_t{1},
                         [](std::size_t sum, const auto& label) { return sum + label.size() + 1; });

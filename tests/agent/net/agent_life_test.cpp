@@ -26,7 +26,7 @@ class AgentLife : public ::testing::Test {
     // Starts memberd without waiting until it is ready.
     std::unique_ptr<ChildProcess> launch(const std::vector<std::string>& more) {
         std::vector<std::string> command{program_path("memberd"), "--name", "x"};
-        command.insert(command.end(), more.begin(), more.end());
+        command.append_range(more);
         return std::make_unique<ChildProcess>(command, path("run"));
     }
 

@@ -201,11 +201,11 @@ auto results_of(const StatusKeeper& keeper) {
 std::set<std::string> wanted_and_unserved(const View& view, const Declarations& declared) {
     std::set<std::string> wanted;
     for (const auto& [name, declaration] : declared) {
-        wanted.insert(declaration.services.begin(), declaration.services.end());
+        wanted.insert_range(declaration.services);
     }
     for (const auto& [name, member] : view.members()) {
         const std::vector<std::string> waits = status_tags_in(member.tags).waits;
-        wanted.insert(waits.begin(), waits.end());
+        wanted.insert_range(waits);
     }
     for (const auto& [name, member] : view.members()) {
         for (const ServiceInstance& instance : member.services) {
@@ -288,7 +288,7 @@ DnsBytes answer_to(const DnsZone& zone, const std::vector<std::string>& labels, 
     DnsBytes query{0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0};
     for (const std::string& label : labels) {
         query.push_back(static_cast<std::uint8_t>(label.size()));
-        query.insert(query.end(), label.begin(), label.end());
+        query.append_range(label);
     }
     query.insert(query.end(), {4, 'p', 'r', 'o', 'd', 0, 0, type, 0, 1});
     Random order(1);

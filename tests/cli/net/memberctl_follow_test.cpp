@@ -122,9 +122,9 @@ class MemberctlWatch : public Memberctl {
   protected:
     [[nodiscard]] ProgramSetup watch(const Words& command, const Words& options = {}) const {
         Words words{"watch"};
-        words.insert(words.end(), options.begin(), options.end());
+        words.append_range(options);
         words.emplace_back("--");
-        words.insert(words.end(), command.begin(), command.end());
+        words.append_range(command);
         return setup(words);
     }
 };

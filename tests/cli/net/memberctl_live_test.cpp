@@ -51,7 +51,7 @@ class LivePair : public testing::Test {
                          folder_ + '/' + name,
                          "--zone",
                          "z-" + name};
-        setup.command.insert(setup.command.end(), more.begin(), more.end());
+        setup.command.append_range(more);
         auto program = std::make_unique<Program>(setup);
         EXPECT_TRUE(program->wait_for("memberd ready")) << program->err();
         return program;

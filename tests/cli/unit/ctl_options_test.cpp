@@ -331,7 +331,7 @@ TEST(CtlOptions, AProcessForEachLineNeedsAPlaceForTheLineAndHasNoPort) {
     const Words start{"run", "--each", "x.txt", "--service"};
     const auto with = [&start](const Words& rest) {
         Words words = start;
-        words.insert(words.end(), rest.begin(), rest.end());
+        words.append_range(rest);
         return parse_command_line(words);
     };
     const auto line = with({"cam", "--", "./record", "--url={}"});

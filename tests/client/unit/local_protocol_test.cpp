@@ -94,7 +94,7 @@ TEST(MsgpackScan, RefusesBinariesExtensionsAndTheUnusedByte) {
 TEST(MsgpackScan, RefusesTextThatIsNotUtf8) {
     const auto text = [](std::string_view bytes) {
         MessageBytes packed{static_cast<std::uint8_t>(0xa0 + bytes.size())};
-        packed.insert(packed.end(), bytes.begin(), bytes.end());
+        packed.append_range(bytes);
         return is_acceptable(packed);
     };
     EXPECT_TRUE(text("\xf0\x9f\x98\x80"));

@@ -373,7 +373,7 @@ bool is_alone_if_refused_by(const std::vector<int>& refusing,
                                    {0, "watch 2", ""},
                                    {1, "answer 1 0", ""},
                                    {1, "answer 2 0", ""}};
-    events.insert(events.end(), before.begin(), before.end());
+    events.append_range(before);
     for (int at = 1000; at <= 6000; at += 400) {
         for (const int member : refusing) {
             events.push_back({at, "refused " + std::to_string(member), ""});

@@ -162,7 +162,7 @@ TEST_F(MergingEngines, AgreeIfMessagesAreRepeatedAndReordered) {
             one.hear_gossip(one.peer("p06"), {each});
         }
         const std::vector<Said> once = said;
-        said.insert(said.end(), once.begin(), once.end());
+        said.append_range(once);
         for (std::size_t i = said.size(); i > 1; --i) {
             std::swap(said[i - 1], said[random.below(i)]);
         }

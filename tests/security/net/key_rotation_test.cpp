@@ -77,7 +77,7 @@ class KeyRotationTest : public ::testing::Test {
         ProgramSetup setup;
         setup.command = {program_path("memberctl"), "--runtime-dir", cluster_[at].runtime_dir(),
                          "keys", "rotate"};
-        setup.command.insert(setup.command.end(), more.begin(), more.end());
+        setup.command.append_range(more);
         setup.input = typed;
         return run_program(setup);
     }

@@ -172,8 +172,8 @@ class StatusRig {
             }
             const std::set<std::string> runs =
                 is_connected(member) ? machine.runs : std::set<std::string>();
-            wanted.insert(machine.files.begin(), machine.files.end());
-            served.insert(runs.begin(), runs.end());
+            wanted.insert_range(machine.files);
+            served.insert_range(runs);
             differs = differs || machine.is_dead || isolated_ == member ||
                       !std::ranges::includes(runs, machine.files);
         }

@@ -376,7 +376,7 @@ TEST_F(CtlWhy, ListsEarlierIncidentsApartFromTheLatest) {
                                {"02.000", "elm", "suspected"},
                                {"02.000", "ash", "declared-dead", "elm"},
                                {"05.000", "ash", "returned"}};
-    rows.insert(rows.end(), killed_.begin(), killed_.end());
+    rows.append_range(killed_);
 
     const std::string said = text(oak("dead", rows));
 
@@ -550,7 +550,7 @@ TEST_F(CtlWhy, LeavesOpenWhoWasAtFaultIfOnlyOneHadNoAnswer) {
 
 TEST_F(CtlWhy, AlsoListsEarlierIncidentsWithoutAKnownCause) {
     std::vector<EventRow> rows{{"01.000", "ash", "heard-dead"}, {"05.000", "ash", "returned"}};
-    rows.insert(rows.end(), killed_.begin(), killed_.end());
+    rows.append_range(killed_);
     EXPECT_NE(text(oak("dead", rows)).find("\nEarlier\n2026-01-02 02:59:01  cause unknown\n"),
               std::string::npos);
 }

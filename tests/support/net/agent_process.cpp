@@ -178,7 +178,7 @@ bool TestAgent::start() {
     for (const std::string& seed : seeds) {
         command.insert(command.end(), {"--join", seed});
     }
-    command.insert(command.end(), more_arguments.begin(), more_arguments.end());
+    command.append_range(more_arguments);
     if (!before.empty()) {
         command.insert(command.begin(), {"/bin/sh", "-c", before + R"(; exec "$0" "$@")"});
     }

@@ -138,7 +138,7 @@ class Memberctl : public testing::Test, public SampleMembers {
     [[nodiscard]] ProgramSetup setup(const Words& words) const {
         ProgramSetup result;
         result.command = {tests::program_path("memberctl"), "--runtime-dir", agent_.directory()};
-        result.command.insert(result.command.end(), words.begin(), words.end());
+        result.command.append_range(words);
         result.environment = {{"TZ", "UTC"}, {"NO_COLOR", std::nullopt}};
         return result;
     }

@@ -167,7 +167,7 @@ void LinkRelay::forward(Relayed& relayed, int from, int to) {
     }
     const auto bytes = std::span<const std::uint8_t>(chunk).first(static_cast<std::size_t>(size));
     if (from == relayed.client && relayed.speaker.empty()) {
-        relayed.beginning.insert(relayed.beginning.end(), bytes.begin(), bytes.end());
+        relayed.beginning.append_range(bytes);
         relayed.speaker = first_speaker(relayed.beginning);
     }
     const std::lock_guard lock(mutex_);

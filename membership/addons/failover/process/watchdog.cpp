@@ -389,7 +389,7 @@ Survivors Watchdog::survivors() {
     std::vector<pid_t> left = programs();
     if (const OutsideCommand* const command = outside()) {
         const std::vector<pid_t> others = command->processes();
-        left.insert(left.end(), others.begin(), others.end());
+        left.append_range(others);
     }
     const Survivors others = find_survivors(left);
     // The watchdog and the reaper end last. The text names them only if a disk blocks them.

@@ -503,7 +503,7 @@ void Disks::forget_gone() {
 bool Disks::free(Instant now, const Say& say) {
     if (const auto eviction = eviction_.next()) {
         is_evicting_ = false;
-        killed_.insert(eviction->killed.begin(), eviction->killed.end());
+        killed_.insert_range(eviction->killed);
         for (const std::string& sentence : eviction->news) {
             say_once(sentence, say);
         }

@@ -255,7 +255,7 @@ Status enable_supervisors(Systemctl& systemctl, const std::vector<std::string>& 
     // One call for all units, because systemd reads all its files each time. One masked unit fails
     // that call, so then each gets its own.
     std::vector<std::string> all{"enable", "--now", "--no-block"};
-    all.insert(all.end(), missing.begin(), missing.end());
+    all.append_range(missing);
     Status result;
     if (!missing.empty() && !systemctl.run(all)) {
         for (const std::string& unit : missing) {
@@ -367,7 +367,7 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
                 result.unsure.insert(name_of(file));
                 known = {unit};
             }
-            ids.insert(ids.end(), known.begin(), known.end());
+            ids.append_range(known);
         }
         return ids;
     };
@@ -420,7 +420,7 @@ Status apply(const std::string& files,
     std::vector<std::string> units;
     for (const services::ServiceFile& file : read_files.files) {
         if (file.policy.active > 0) {
-            units.insert(units.end(), file.policy.units.begin(), file.policy.units.end());
+            units.append_range(file.policy.units);
         }
     }
     // Without an answer, a unit gets its drop-in by the name in its service file.

@@ -596,7 +596,7 @@ std::string Runner::spared() const {
 std::vector<pid_t> Runner::processes() const {
     std::vector<pid_t> left = disks_->users();
     const std::vector<pid_t> in_groups = groups_.processes(systemd_->unit_state());
-    left.insert(left.end(), in_groups.begin(), in_groups.end());
+    left.append_range(in_groups);
     return left;
 }
 

@@ -153,7 +153,7 @@ std::vector<pid_t> UnitGroups::processes(const UnitState& state) const {
     for (const auto& [id, path] : paths_of(state, [](const std::string& /*id*/) { return true; })) {
         if (const auto group = failover::ControlGroup::open(root_ + path)) {
             const std::vector<pid_t> processes = group->processes();
-            left.insert(left.end(), processes.begin(), processes.end());
+            left.append_range(processes);
         }
     }
     return left;

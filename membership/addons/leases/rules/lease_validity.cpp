@@ -86,7 +86,7 @@ void LeaseValidity::check_expiry(Instant now) {
 Witnesses LeaseValidity::required_witnesses() const {
     Witnesses result;
     for (const auto& [sequence, write] : writes_) {
-        result.insert(write.witnesses.begin(), write.witnesses.end());
+        result.insert_range(write.witnesses);
     }
     return result;
 }

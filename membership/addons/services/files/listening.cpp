@@ -40,7 +40,7 @@ std::vector<ListeningSocket> sockets_on(std::uint16_t port) {
     for (const char* const name : {"tcp", "tcp6", "udp", "udp6"}) {
         std::ifstream file(std::string("/proc/self/net/") + name);
         const auto found = sockets_in_table(file, {port}, name[0] == 't');
-        sockets.insert(sockets.end(), found.begin(), found.end());
+        sockets.append_range(found);
     }
     return sockets;
 }

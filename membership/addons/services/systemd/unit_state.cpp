@@ -20,7 +20,7 @@ Units follow(const UnitState& unit_state, std::vector<std::string> wanted, Relat
         if (unit != unit_state.units.end() && seen.insert(unit->second.id).second) {
             result.push_back(&unit->second);
             const std::vector<std::string>& more = unit->second.*relation;
-            wanted.insert(wanted.end(), more.begin(), more.end());
+            wanted.append_range(more);
         }
     }
     return result;
