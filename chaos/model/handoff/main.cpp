@@ -293,10 +293,6 @@ Words words_of(const std::string& text) {
     return {std::istream_iterator<std::string>(stream), {}};
 }
 
-bool has_word(const Words& words, const char* word) {
-    return std::ranges::contains(words, word);
-}
-
 Words all_events() {
     Words events;
     for (Action event{Act::Start}; event.is_event();
@@ -318,21 +314,21 @@ std::optional<Setup> setup_of(const Words& words) {
     }
     Setup setup{.program = static_cast<Program>(name - kProgramNames.begin()),
                 .running = std::stoul(words[1]),
-                .delays_each_report = has_word(words, "delayed"),
-                .has_odd_one = has_word(words, "odd"),
-                .starts_apart = has_word(words, "apart"),
-                .do_seeds_refuse = has_word(words, "refusing"),
-                .is_ordered = has_word(words, "ordered"),
-                .is_coarse = has_word(words, "coarse"),
-                .is_reduced = !has_word(words, "unreduced")};
+                .delays_each_report = std::ranges::contains(words, "delayed"),
+                .has_odd_one = std::ranges::contains(words, "odd"),
+                .starts_apart = std::ranges::contains(words, "apart"),
+                .do_seeds_refuse = std::ranges::contains(words, "refusing"),
+                .is_ordered = std::ranges::contains(words, "ordered"),
+                .is_coarse = std::ranges::contains(words, "coarse"),
+                .is_reduced = !std::ranges::contains(words, "unreduced")};
     const Words events = all_events();
     const bool has_count = is_digit(words[2], '9');
     for (std::size_t i = has_count ? 3 : 2; i < words.size(); ++i) {
-        if (has_word(events, words[i].c_str())) {
+        if (std::ranges::contains(events, words[i])) {
             setup.script.push_back(words[i]);
-        } else if (!has_word({"ordered", "delayed", "coarse", "odd", "sample", "unreduced", "apart",
-                              "refusing"},
-                             words[i].c_str())) {
+        } else if (!std::ranges::contains(Words{"ordered", "delayed", "coarse", "odd", "sample",
+                                                "unreduced", "apart", "refusing"},
+                                          words[i].c_str())) {
             return std::nullopt;
         }
     }
@@ -351,7 +347,7 @@ bool run_search(const Words& words, Checks& checks) {
         std::cout << word << ' ';
     }
     std::cout << "-> ";
-    checks.search(*setup, has_word(words, "sample") ? 5000 : 0);
+    checks.search(*setup, std::ranges::contains(words, "sample") ? 5000 : 0);
     return true;
 }
 

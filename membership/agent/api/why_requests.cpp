@@ -18,10 +18,6 @@ constexpr Duration kSubjectTimeout = 250ms;
 // At most this many `memberctl why` requests may wait for other members' evidence at once.
 constexpr std::size_t kWhysMax = 16;
 
-bool contains(const std::vector<std::string>& names, const std::string& name) {
-    return std::ranges::contains(names, name);
-}
-
 }  // namespace
 
 WhyRequests::WhyRequests(AgentCore& core, LongRequests& long_requests)
@@ -53,8 +49,8 @@ void WhyRequests::serve(const Requester& requester, const local::Request& reques
 
 void WhyRequests::on_evidence(EvidenceReply reply) {
     Question* const question = questions_.find(reply.cookie);
-    if (question == nullptr || !contains(question->asked, reply.source) ||
-        contains(question->answered, reply.source)) {
+    if (question == nullptr || !std::ranges::contains(question->asked, reply.source) ||
+        std::ranges::contains(question->answered, reply.source)) {
         return;  // The answer is too late, or was never asked for.
     }
     for (EvidenceEntry& entry : reply.entries) {
@@ -64,8 +60,8 @@ void WhyRequests::on_evidence(EvidenceReply reply) {
     question->answered.push_back(reply.source);
     question->required[reply.source] = reply.required;
     const auto left = question->asked.size() - question->answered.size();
-    const bool is_subject_left =
-        contains(question->asked, question->name) && !contains(question->answered, question->name);
+    const bool is_subject_left = std::ranges::contains(question->asked, question->name) &&
+                                 !std::ranges::contains(question->answered, question->name);
     if (left == 0) {
         questions_.shorten(reply.cookie, core_.now);
     } else if (left == 1 && is_subject_left) {

@@ -81,9 +81,7 @@ TEST(Datagrams, OfOnePairHaveTheSameFateWhateverOthersSend) {
         }
         rig.run_for(1s);
         std::vector<std::uint32_t> numbers = rig.numbers(1);
-        numbers.erase(std::remove_if(numbers.begin(), numbers.end(),
-                                     [](std::uint32_t number) { return number >= 1000; }),
-                      numbers.end());
+        std::erase_if(numbers, [](std::uint32_t number) { return number >= 1000; });
         return numbers;
     };
 

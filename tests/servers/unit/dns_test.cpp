@@ -95,7 +95,7 @@ DnsReply ask(const DnsZone& zone, const DnsBytes& query, std::size_t bytes_max =
 }
 
 bool contains(const DnsBytes& bytes, const DnsBytes& part) {
-    return std::search(bytes.begin(), bytes.end(), part.begin(), part.end()) != bytes.end();
+    return std::ranges::contains_subrange(bytes, part);
 }
 
 TEST(Dns, NearNamesHaveOnlyInstancesOfTheOwnZone) {

@@ -22,10 +22,6 @@ constexpr std::array<std::string_view, 4> kEnds{"ConsistsOf", "PropagatesStopTo"
                                                 "RequiredBy"};
 constexpr std::array<std::string_view, 4> kStarts{"Wants", "Requires", "BindsTo", "Upholds"};
 
-bool is_one_of(const std::array<std::string_view, 4>& relations, std::string_view key) {
-    return std::ranges::contains(relations, key);
-}
-
 // Whether to watch a dependency for failure: not targets, slices or /, which nearly all units need.
 bool may_fail(std::string_view unit) {
     return !unit.ends_with(".target") && !unit.ends_with(".slice") && unit != "-.mount";
@@ -187,11 +183,11 @@ Unit read_unit(sd_bus_message* reply) {
             sd_bus_message_read(reply, "v", "u", number->second);
         } else if (const auto time = times.find(key); time != times.end()) {
             sd_bus_message_read(reply, "v", "t", time->second);
-        } else if (is_one_of(kStarts, key) || key == "Triggers") {
+        } else if (std::ranges::contains(kStarts, key) || key == "Triggers") {
             const std::vector<std::string> names = read_names(reply);
             add_started(key, names, result);
             started.insert(key == "Triggers" ? names.end() : names.begin(), names.end());
-        } else if (is_one_of(kEnds, key)) {
+        } else if (std::ranges::contains(kEnds, key)) {
             ended[key] = read_names(reply);
         } else if (key == "RootDirectory" || key == "RootImage" || key == "TemporaryFileSystem") {
             result.has_own_root = read_has_path(reply, key) || result.has_own_root;
