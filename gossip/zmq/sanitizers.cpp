@@ -3,7 +3,6 @@
 #include <array>
 #include <cstdio>
 #include <cstring>
-#include <ctime>
 #include <dlfcn.h>
 #include <memory>
 #include <pthread.h>
@@ -91,22 +90,6 @@ extern "C" int pthread_create(pthread_t* thread,
     }
     // libzmq aborts the process if this fails, so nothing leaks.
     return create(thread, attributes, run_ignored, new ThreadStart{routine, argument});
-}
-
-// std::timed_mutex locks with pthread_mutex_clocklock(), which ThreadSanitizer of GCC 12 and clang
-// 14 doesn't see. This replacement calls pthread_mutex_timedlock(), which it does see.
-extern "C" int pthread_mutex_clocklock(pthread_mutex_t* mutex,
-                                       clockid_t clock,
-                                       const timespec* deadline) noexcept {
-    constexpr long long kSecond = 1'000'000'000;
-    const auto ns = [](const timespec& time) { return time.tv_sec * kSecond + time.tv_nsec; };
-    timespec now{};
-    timespec wall{};
-    clock_gettime(clock, &now);
-    clock_gettime(CLOCK_REALTIME, &wall);
-    const long long end = ns(wall) + (ns(*deadline) - ns(now));
-    wall = {static_cast<time_t>(end / kSecond), static_cast<long>(end % kSecond)};
-    return pthread_mutex_timedlock(mutex, &wall);
 }
 
 #endif
