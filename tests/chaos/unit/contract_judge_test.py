@@ -300,10 +300,20 @@ class OverdueRestart(Story):
         self.assertEqual(self.verdict(dead_at=39.9), {"rule 7"})
         self.assertEqual(self.verdict((15, "e", "start"), (20, "e", "announce_restart")), {"rule 7"})
 
-    def test_excuses_nothing_unless_all_peers_are_restarting(self):
+    def test_excuses_nothing_while_a_peer_answers(self):
         self.assertEqual(self.verdict(restarting="cd"), {"rule 7"})
         self.assertEqual(self.verdict((30, "b", "start")), {"rule 7"})
-        self.assertEqual(self.verdict((20, "b", "kill"), restarting="cd"), {"rule 7"})
+
+    def test_an_unreachable_peer_counts_like_an_overdue_one_until_two_members_have_declared_it_dead(self):
+        """The seed 740000128. After e has lost its link, a has company only briefly."""
+        for back_for_s, broken in (3, set()), (8, {"rule 7"}):
+            self.setUp()
+            self.do(5, "bcd", "announce_restart")
+            self.do(10, "e", "link_down")
+            self.do(20 - back_for_s, "bcd", "start")
+            self.do(20, "bcd", "announce_restart")
+            self.see(40, "a", "d", "dead")
+            self.assertEqual(self.broken(41), broken, back_for_s)
 
     def test_excuses_only_the_death_of_a_peer(self):
         self.assertEqual(self.verdict(dead="a"), {"rule 7"})
