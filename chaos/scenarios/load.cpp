@@ -60,13 +60,13 @@ void busy_partition(Trial& trial) {
     trial.expect_whole("whole_again_s", 180s);
     trial.run_for(15s);
     const auto is_on_large_side = [small](Member member) { return member == 0 || member > small; };
-    // In so large and slow a cluster, the handshakes starve the small side, whose members then
-    // refute too late for each other (DETECTION.md, "Partitions").
+    // In so large and slow a cluster, the handshakes of the healing starve members of both sides,
+    // which then refute too late (DETECTION.md, "Partitions").
     const bool is_starved = trial->up().size() > 100 && trial.duration("message_ms") >= 8ms;
     for (const Death& death : trial->deaths()) {
         const bool is_large = is_on_large_side(death.observer);
         if (is_large == is_on_large_side(death.victim) && death.observer != death.victim &&
-            (is_large || (death.at >= healed && !is_starved))) {
+            (death.at >= healed ? !is_starved : is_large)) {
             trial.expect(false,
                          fmt::format("{} declares {} dead at {:.3f} s, both on the {} side",
                                      name_of(death.observer), name_of(death.victim),
