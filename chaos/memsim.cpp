@@ -34,6 +34,11 @@ void show_progress(const std::string& text) {
     }
 }
 
+void show_elapsed(double seconds) {
+    std::fflush(stdout);
+    fmt::print(stderr, "took {:.1f} s\n", seconds);
+}
+
 void LogOptions::add_to(CLI::App& command) {
     command.add_option("--log-of", members_,
                        "log what these members receive, send and change, such as m0003, or all");

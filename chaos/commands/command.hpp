@@ -45,6 +45,9 @@ std::string brief(std::string text);
 // Shows progress if stderr is a terminal. An empty text clears the line.
 void show_progress(const std::string& text);
 
+// Prints the real time on stderr, so that the same seeds always give the same stdout.
+void show_elapsed(double seconds);
+
 // The commit from which memsim was built, with `-dirty` if files had changed. The build generates
 // this function.
 const char* built_commit();

@@ -85,8 +85,8 @@ int swarm(const PlanArguments& arguments) {
     for (const auto& [kind, count] : took_hold) {
         fmt::print("{:<17} {}\n", kind, count);
     }
-    fmt::print("{}: {} of {} seeds failed, {:.1f} s\n", failed == 0 ? "PASS" : "FAIL", failed, done,
-               seconds_since(begin));
+    fmt::print("{}: {} of {} seeds failed\n", failed == 0 ? "PASS" : "FAIL", failed, done);
+    show_elapsed(seconds_since(begin));
     return failed == 0 ? 0 : kFailed;
 }
 

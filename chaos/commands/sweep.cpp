@@ -121,8 +121,8 @@ int sweep(const SweepArguments& arguments) {
         fmt::print("{:<17} {} runs, {} failed\n", name, count.first, count.second);
     }
     fmt::print("{} needless returns\n", needless_returns);
-    fmt::print("{}: {} of {} seeds failed, {:.1f} s\n", failed == 0 ? "PASS" : "FAIL", failed, done,
-               elapsed());
+    fmt::print("{}: {} of {} seeds failed\n", failed == 0 ? "PASS" : "FAIL", failed, done);
+    show_elapsed(elapsed());
     return failed == 0 ? 0 : kFailed;
 }
 
