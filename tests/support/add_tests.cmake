@@ -24,60 +24,89 @@ function(memberd_add_program name)
   target_link_libraries(${name} PRIVATE ${MEMBERD_TESTED} memberd_guards memberd_test_paths nlohmann_json::nlohmann_json cppzmq)
 endfunction()
 
-# Every test passes here. It gets its subject as a second label, and can import the package `tests`. Exit code 77 is a skip.
-function(memberd_add_test test label timeout)
-  add_test(NAME ${test} COMMAND ${ARGN})
-  set_tests_properties(${test} PROPERTIES LABELS "${label};${subject}" TIMEOUT ${timeout} SKIP_RETURN_CODE 77
-                                          ENVIRONMENT_MODIFICATION PYTHONPATH=path_list_prepend:${PROJECT_SOURCE_DIR})
-  if(MEMBERD_PYTHON IN_LIST ARGN)
-    memberd_needs_packages(${test} python)
-  endif()
-  if(label MATCHES "^(unit|sim|net)$")
-    string(REGEX MATCHALL "TARGET_FILE:[^>]+" needed "${ARGN}")
-    list(TRANSFORM needed REPLACE "TARGET_FILE:" "")
-    if(label STREQUAL "net")
-      list(APPEND needed memberd memberctl)
-    endif()
-    set_property(TEST ${test} PROPERTY MEMBERD_PROGRAMS ${needed})
-    foreach(target ${needed})
-      add_dependencies(subject_${subject} ${target})
-    endforeach()
-  endif()
-endfunction()
-
-function(memberd_add_command label name)
-  memberd_add_test(${label}:${name} ${label} 900 ${ARGN})
-endfunction()
-
-function(memberd_add_script label name script)
-  memberd_add_command(${label} ${name} ${MEMBERD_PYTHON} ${here}/${script} ${ARGN})
-endfunction()
-
-# A background test only computes, so load can't change its result. With a low priority, it uses the time in which other tests wait.
-# Background tests begin first, but at most one per core runs at a time: the other slots of ctest stay free.
+# A test that only computes gives the same result under load. With a low priority, it uses the time in which other tests wait.
+# At most one runs for each core, so that the other slots of ctest stay free.
 cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
 set(CTEST_RESOURCE_SPEC_FILE ${CMAKE_BINARY_DIR}/test-resources.json CACHE INTERNAL "")
 file(CONFIGURE OUTPUT ${CTEST_RESOURCE_SPEC_FILE}
      CONTENT [[{"version": {"major": 1, "minor": 0}, "local": [{"cores": [{"id": "all", "slots": @cores@}]}]}]])
-function(memberd_run_in_background test)
-  set_tests_properties(${test} PROPERTIES TIMEOUT 3600 COST 200 RESOURCE_GROUPS cores:1)
-  # AddressSanitizer finds the same faults with fewer frames of each allocation. To see more, run the program by hand.
-  set_property(TEST ${test} APPEND PROPERTY ENVIRONMENT_MODIFICATION "ASAN_OPTIONS=string_append::malloc_context_size=3")
+set(deterministic_labels unit sim model)
+
+# memberd_declare(TEST LABEL SECONDS LOAD): every test passes here. LOAD is WAITS, COMPUTES or ALONE. selection.cmake lists the declarations.
+function(memberd_declare test label seconds load)
+  if(NOT seconds MATCHES "^[0-9]+$")
+    message(FATAL_ERROR "${test} must declare its seconds, not '${seconds}'.")
+  endif()
+  math(EXPR timeout "1800 + 8 * ${seconds}")  # It only ends a test that hangs, also beside others or under a sanitizer.
+  set_tests_properties(${test} PROPERTIES LABELS ${label} COST ${seconds} TIMEOUT ${timeout} MEMBERD_LOAD ${load} MEMBERD_SUBJECT "${subject}")
+  if(load STREQUAL "ALONE")
+    set_property(TEST ${test} PROPERTY RUN_SERIAL ON)
+  elseif(load STREQUAL "COMPUTES")
+    set_property(TEST ${test} PROPERTY RESOURCE_GROUPS cores:1)
+    # AddressSanitizer finds the same faults with fewer frames of each allocation. To see more, run the program by hand.
+    set_property(TEST ${test} APPEND PROPERTY ENVIRONMENT_MODIFICATION "ASAN_OPTIONS=string_append::malloc_context_size=3")
+  endif()
 endfunction()
 
-function(memberd_add_background_test label name)
-  memberd_add_command(${label} ${name} nice ${ARGN})
-  memberd_run_in_background(${label}:${name})
+# memberd_add_command(LABEL NAME SECONDS COMMAND... [COMPUTES | ALONE]): tests/README.md, "Add a test", explains the declaration.
+#
+# The test gets its subject as a second label, and can import the package `tests`. Exit code 77 is a skip.
+function(memberd_add_command label name seconds)
+  cmake_parse_arguments(PARSE_ARGV 3 its "COMPUTES;ALONE" "" "")
+  set(command ${its_UNPARSED_ARGUMENTS})
+  set(load WAITS)
+  set(short_s 45)
+  if(its_ALONE)
+    set(load ALONE)
+    set(short_s 0)
+  elseif(its_COMPUTES OR label IN_LIST deterministic_labels)
+    set(load COMPUTES)
+    set(short_s 5)
+  endif()
+  if(label IN_LIST deterministic_labels AND seconds GREATER short_s)
+    list(PREPEND command nice)
+  endif()
+  string(REGEX REPLACE "^(slow|model):" "system:" test ${label}:${name})
+  add_test(NAME ${test} COMMAND ${command})
+  memberd_declare(${test} ${label} ${seconds} ${load})
+  set_property(TEST ${test} PROPERTY SKIP_RETURN_CODE 77)
+  set_property(TEST ${test} APPEND PROPERTY LABELS ${subject})
+  set_property(TEST ${test} APPEND PROPERTY ENVIRONMENT_MODIFICATION PYTHONPATH=path_list_prepend:${PROJECT_SOURCE_DIR})
+  if(MEMBERD_PYTHON IN_LIST command)
+    memberd_needs_packages(${test} python)
+  endif()
+  set(files "")
+  foreach(word ${command})
+    cmake_path(IS_PREFIX PROJECT_SOURCE_DIR ${word} is_ours)
+    cmake_path(IS_PREFIX PROJECT_BINARY_DIR ${word} is_built)
+    if(is_ours AND NOT is_built AND NOT word STREQUAL MEMBERD_PYTHON)
+      list(APPEND files ${word})
+    endif()
+  endforeach()
+  set_property(TEST ${test} PROPERTY MEMBERD_FILES ${files})
+  if(label MATCHES "^(unit|sim|net)$")
+    if(NOT seconds GREATER short_s)
+      set_property(TEST ${test} APPEND PROPERTY LABELS short)
+    endif()
+    string(REGEX MATCHALL "TARGET_FILE:[^>]+" needed "${command}")
+    list(TRANSFORM needed REPLACE "TARGET_FILE:" "")
+    if(label STREQUAL "net")
+      list(APPEND needed memberd memberctl)
+    endif()
+    memberd_needs_programs(${test} ${needed})
+  endif()
 endfunction()
 
-# Plain `tests/run` leaves these tests out, and the CI runs them.
-function(memberd_mark_long)
-  set_property(TEST ${ARGN} APPEND PROPERTY LABELS long)
+function(memberd_add_script label name seconds script)
+  memberd_add_command(${label} ${name} ${seconds} ${MEMBERD_PYTHON} ${here}/${script} ${ARGN})
 endfunction()
 
-# The CI leaves these tests out too, and `tests/release` runs them. Keep a short case of each as another test.
-function(memberd_mark_release)
-  set_property(TEST ${ARGN} APPEND PROPERTY LABELS release)
+# Names further targets that a unit, sim or net test needs, besides those in its command.
+function(memberd_needs_programs test)
+  set_property(TEST ${test} APPEND PROPERTY MEMBERD_PROGRAMS ${ARGN})
+  foreach(target ${ARGN})
+    add_dependencies(subject_${subject} ${target})
+  endforeach()
 endfunction()
 
 # Names further Debian packages that a test needs. packages.cmake must look for them.
@@ -85,26 +114,7 @@ function(memberd_needs_packages test)
   set_property(TEST ${test} APPEND PROPERTY MEMBERD_PACKAGES ${ARGN})
 endfunction()
 
-# A system test that the CI runs. `seconds` is about how long it takes. The longest begin first.
-function(memberd_add_ci_system_test name seconds script)
-  memberd_add_test(system:${name} system 1200 ${MEMBERD_PYTHON} ${here}/${script} ${ARGN})
-  set_tests_properties(system:${name} PROPERTIES COST ${seconds})
-endfunction()
-
-# The same for the release check.
-function(memberd_add_system_test name)
-  memberd_add_ci_system_test(${name} ${ARGN})
-  memberd_mark_release(system:${name})
-endfunction()
-
-function(memberd_add_slow_test name timeout)
-  memberd_add_test(system:${name} slow ${timeout} ${ARGN})
-endfunction()
-
-function(memberd_add_slow_script name timeout script)
-  memberd_add_slow_test(${name} ${timeout} ${MEMBERD_PYTHON} ${here}/${script} ${ARGN})
-endfunction()
-
-function(memberd_add_model name)
-  memberd_add_test(system:${name} model 14400 ${ARGN})
+# For tests that run beside the last release. The test that builds it runs once, before them.
+function(memberd_needs_last_release)
+  set_property(TEST ${ARGN} PROPERTY FIXTURES_REQUIRED system:last-release)
 endfunction()

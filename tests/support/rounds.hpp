@@ -9,7 +9,7 @@ namespace memberd::tests {
 bool is_sanitized();
 
 // `usual`, or with a sanitizer a quarter of it: the first rounds show its faults, and the release
-// check runs all rounds without it too.
+// check runs all rounds in its part `dev`.
 std::uint64_t rounds(std::uint64_t usual);
 
 // The number in this variable of the environment, or else `usual`.

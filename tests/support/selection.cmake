@@ -1,4 +1,5 @@
-# Decides which tests ctest runs, and which programs the target `all` builds for them. Included after the last test.
+# Decides which tests ctest runs, and which programs the target `all` builds for them. Included after the last test. It also lists the
+# tests' declarations for declared_tests.py.
 #
 # Without MEMBERD_DEVELOPER_MODE, only the short tests are wanted. A wanted test is left out if it needs a missing package.
 
@@ -29,22 +30,32 @@ endforeach()
 set(unwanted_tests "")
 set(left_out_tests "")
 set(wanted_packages "")
+set(declarations "")
 get_directory_property(tests TESTS)
 foreach(test ${tests})
   get_property(labels TEST ${test} PROPERTY LABELS)
   get_property(its_programs TEST ${test} PROPERTY MEMBERD_PROGRAMS)
   get_property(its_packages TEST ${test} PROPERTY MEMBERD_PACKAGES)
   memberd_find_missing(missing "${its_packages}" "${its_programs}")
-  string(REGEX MATCH ";(long|release|system|slow|model);" is_long ";${labels};")
-  if(is_long AND NOT MEMBERD_DEVELOPER_MODE)
+  set(row ${test})
+  foreach(property MEMBERD_LOAD LABELS MEMBERD_SUBJECT COST MEMBERD_PROGRAMS MEMBERD_FILES FIXTURES_REQUIRED)
+    get_property(value TEST ${test} PROPERTY ${property})
+    string(APPEND row "\t${value}")
+  endforeach()
+  if(NOT row MATCHES "^[^\t]*\t\t")
+    string(APPEND declarations "${row}\n")
+  endif()
+  if(NOT short IN_LIST labels AND NOT MEMBERD_DEVELOPER_MODE)
     list(APPEND unwanted_tests ${test})
   elseif(missing)
     list(APPEND left_out_tests ${test})
     list(APPEND wanted_packages ${missing})
-  elseif(its_programs AND NOT is_long)
+  elseif(its_programs AND short IN_LIST labels)
     add_dependencies(short_test_programs ${its_programs})
   endif()
 endforeach()
+
+file(WRITE ${PROJECT_BINARY_DIR}/declared-tests.tsv "${declarations}")
 
 # ctest reads this file in the folder in which it starts.
 foreach(folder ${PROJECT_BINARY_DIR} ${CMAKE_CURRENT_BINARY_DIR})

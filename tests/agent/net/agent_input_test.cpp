@@ -357,6 +357,7 @@ TEST_F(AgentInput, TheServiceManagerIsToldWhenTheAgentIsReadyReloadsAndStops) {
 }
 
 // The boot and apt wait for the service manager.
+// Takes 10 s.
 TEST_F(AgentInput, AnAgentThatCannotStartYetKeepsNobodyWaitingAndStopsAtOnce) {
     TestAgent first(directory_.path(), "first");
     ASSERT_TRUE(first.start());

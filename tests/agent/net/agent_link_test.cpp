@@ -13,6 +13,7 @@ namespace {
 using namespace std::chrono_literals;
 
 // a1 can't reach a3. a3 can reach a1, and all others can reach both.
+// Takes 17 s.
 TEST(AgentLink, ABrokenLinkIsReportedByItsAgentAndCausesNoDeath) {
     TestCluster cluster(4);
     LinkRelay relay(cluster[3].port);

@@ -56,6 +56,7 @@ TEST(AgentPause, AMemberThatDiesOfItReturnsAndAccusesNobody) {
 }
 
 // Three of five agents run only a twentieth of the time, so the death needs one of them as accuser.
+// Takes 36 s.
 TEST(AgentPause, AnAgentThatKeepsStallingDetectsAFrozenMemberAndSaysWhyItTakesLonger) {
     TestCluster cluster(5);
     ASSERT_TRUE(cluster.start_all());
@@ -87,6 +88,7 @@ TEST(AgentPause, AnAgentThatKeepsStallingDetectsAFrozenMemberAndSaysWhyItTakesLo
 }
 
 // It freezes twice, and would move keys each time.
+// Takes 9 s.
 TEST(AgentPause, AMemberThatWasRemovedTwiceReturnsAtOnceWithoutKeys) {
     TestCluster cluster(5);
     for (int i = 0; i < cluster.size(); ++i) {

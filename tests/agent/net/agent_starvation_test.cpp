@@ -29,6 +29,7 @@ void collect_for(std::chrono::seconds time, const std::vector<EventLog*>& logs) 
     }
 }
 
+// Takes 9 s.
 TEST(AgentStarvation, AMemberWithAFiftiethOfACoreAccusesNobodyAndIsSoonBack) {
     TestCluster cluster(6);
     // This profile has shorter timeouts than that of the others, so a mistake would show sooner.
@@ -65,6 +66,7 @@ TEST(AgentStarvation, AMemberWithAFiftiethOfACoreAccusesNobodyAndIsSoonBack) {
 }
 
 // Runs alone: see tests/CMakeLists.txt.
+// Takes 6 s, alone.
 TEST(BusyMachine, EightBusyProcessesForEachCoreCauseNoDeath) {
     TestCluster cluster(6);
     ASSERT_TRUE(cluster.start_all());

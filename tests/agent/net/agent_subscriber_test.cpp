@@ -40,6 +40,7 @@ void change_tags(TestAgent& agent, int first, int count) {
     }
 }
 
+// Takes 2 s.
 TEST(AgentSubscriber, AfterAPauseWithThousandsOfChangesItHasTheAgentsView) {
     TestCluster cluster(2);
     cluster[0].has_data_dir = false;  // Else each change would wait for the disk.

@@ -26,6 +26,7 @@ TEST(Growth, ASquareIsFound) {
 
 // Even growth is 10, and the square 100. On a busy machine, some measurements are much too high, so
 // the lowest of several counts.
+// Takes 6 s.
 TEST(Growth, NothingThatOthersMakeGrowCostsTheSquareOfIt) {
     if (tests::is_sanitized()) {
         GTEST_SKIP() << "it would measure the sanitizer";

@@ -315,6 +315,7 @@ TEST_P(Incremental, TheDnsZone) {
     }
 }
 
+// Takes 2 s.
 TEST_P(Incremental, TheAnswersOverHttp) {
     EventStream stream;
     consul::Answers answers("prod", "me");

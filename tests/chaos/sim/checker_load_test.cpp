@@ -82,6 +82,7 @@ class Busy : public Sizes {};
 INSTANTIATE_TEST_SUITE_P(Of, Busy, ::testing::Values(4, 20));
 
 // A cluster with many events and faults must break no invariant and release all its memory.
+// Takes 1 s with the parameter 1.
 TEST_P(Busy, ClusterBreaksNoInvariantAndReleasesItsMemory) {
     ClusterOptions options = options_of(GetParam());
     options.start = StartMode::AllAtOnce;

@@ -31,6 +31,7 @@ std::uint64_t eventful_run(std::uint64_t seed, TransportKind transport) {
     return cluster.world().trace_hash();
 }
 
+// Takes 1 s.
 TEST(World, EqualSeedsGiveEqualRuns) {
     for (const TransportKind transport : {TransportKind::Datagram, TransportKind::Stream}) {
         const std::uint64_t first = eventful_run(5, transport);

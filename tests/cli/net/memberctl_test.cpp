@@ -56,6 +56,7 @@ std::vector<Case> every_command() {
             {{"version"}, "agent: memberd 0.13.0, protocol 1, local api 1, ring 1", "version"}};
 }
 
+// Takes 28 s.
 TEST_F(Memberctl, AnswersEveryCommandAsATableAndAsJson) {
     for (const Case& command : every_command()) {
         const Finished table = run(command.words);
@@ -203,6 +204,7 @@ TEST_F(Memberctl, SendsTheArgumentsOfTheCommandLineToTheAgent) {
         Document({{"keys", Document::array({"first", "second", "third key"})}, {"replicas", 2}}));
 }
 
+// Takes 23 s.
 TEST_F(Memberctl, PrintsOneSentenceAndExitsWithOneIfTheAgentRefuses) {
     agent_.refuse("why", "unknown_member", "no member nobody is listed here");
     const Finished unknown = run({"why", "nobody"});
@@ -357,6 +359,7 @@ void run_all_with(local::ReplyStatus status, const Document& garbage) {
 }
 
 // All at the same time, because there are more than 200 runs.
+// Takes 15 s.
 TEST_F(Memberctl, DoesNotCrashOnGarbageFromTheAgent) {
     std::vector<std::thread> threads;
     for (const Document& garbage : {Document(), Document(1), Document("x"), Document::array(),
@@ -407,6 +410,7 @@ TEST_F(Memberctl, UsesColoursOnlyOnATerminalAndNeverWithNoColor) {
     EXPECT_EQ(run_program(terminal).out.find("\x1b[1;31m"), std::string::npos);
 }
 
+// Takes 16 s.
 TEST_F(Memberctl, FitsTheTerminalAndNeverCutsWhatGoesToAProgram) {
     const std::string name(300, 'n');
     MemberInfo wide = member(name, MemberState::Suspect);

@@ -84,6 +84,7 @@ TEST_F(CtlOptionTable, EveryOptionIsInTheManualForEachOfItsCommands) {
     EXPECT_EQ(found, expected);
 }
 
+// Takes 2 s.
 TEST_F(CtlOptionTable, TheShellCompletesEveryOption) {
     std::map<std::string_view, std::set<std::string>> offered;
     for (const OptionRow& row : table_) {

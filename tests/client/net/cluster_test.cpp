@@ -58,6 +58,7 @@ TEST(Cluster, AnInstanceWhoseCheckFailsLosesItsKeysUntilItAnswers) {
                  ClusterError);
 }
 
+// Takes 7 s.
 TEST(Cluster, WhatFailsForOneProgramIsAvoidedByAllOnItsMachine) {
     TestCluster agents(2);
     ASSERT_TRUE(agents.start_all());

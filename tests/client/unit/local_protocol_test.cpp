@@ -186,6 +186,7 @@ Document reassembled(const std::vector<MessageBytes>& pages) {
     return whole;
 }
 
+// Takes 1 s.
 TEST(LocalProtocol, PagesKeepTheLimitAndMakeUpTheDocument) {
     Document elements = Document::array();
     for (int i = 0; i < 10'000; ++i) {
@@ -258,6 +259,7 @@ Document overview_with(std::size_t count) {
             {"members", std::vector<std::string>(1000, std::string(1500, 'm'))}};
 }
 
+// Takes 1 s.
 TEST(LocalProtocol, AValueOfAnySizeArrivesWhole) {
     // Around 2,975, the status just fills a page.
     for (const std::size_t count : {100U, 1000U, 2970U, 2975U, 2977U, 2980U, 10'000U}) {

@@ -220,6 +220,7 @@ TEST(MemberMoves, AddUpToTheOwnersUnderRandomChanges) {
     }
 }
 
+// Takes 1 s.
 TEST(MemberMoves, GoStraightToASurvivorWhenHalfOfALargeClusterFails) {
     MemberFollower follower;
     ScriptedCluster rig(1000);

@@ -104,6 +104,7 @@ std::vector<std::pair<std::string, std::string>> instance_change_names(const Ser
     return names;
 }
 
+// Takes 1 s.
 TEST(ServiceTableVersions, AnswerAsATableThatIsMadeFromNothing) {
     RandomViewChanges changes(1);
     ServiceTable table;

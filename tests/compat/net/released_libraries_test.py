@@ -1,10 +1,10 @@
 """Programs with the libraries of the last release behave on today's agent as they did on their own.
 
-    released_libraries_test.py MEMBERD COMPILER FOLDER [--short]      --short checks only the Python module
+    released_libraries_test.py MEMBERD COMPILER FOLDER
 
 Takes the release's Python module and C++ client from the git history, and builds the latter in FOLDER, unless
 it is in the cache. In a clone without that history, the test fails: a skipped test would let a break through.
-`git fetch --unshallow` gets the history. Only --short skips itself, because it also runs in a source archive.
+`git fetch --unshallow` gets the history.
 """
 
 import collections
@@ -23,13 +23,12 @@ import tempfile
 from tests.support import CACHE, LIBRARY, SOURCES
 from tests.support.agents import free_ports, start_agent
 from tests.support.commands import expect
-from tests.support.releases import RELEASES, absence_of, extract, is_in_history
+from tests.support.releases import RELEASES, extract
 from tests.support.waits import wait_until
 
 PROGRAMS = SOURCES / "tests/compat/programs"
 RELEASE = list(RELEASES)[-1]
 PATIENCE_S = 60
-SKIPPED = 77
 BEFORE_COMPILER = ["nice", "env", "GLIBC_TUNABLES=glibc.malloc.hugetlb=1"]  # See the build preset `whole`.
 FLAGS = ["-std=c++23", "-O0", "-w", "-pthread"]
 
@@ -179,14 +178,10 @@ def check_handoff(module, root):
 def main():
     memberd, compiler, folder = sys.argv[1], sys.argv[2], pathlib.Path(sys.argv[3]).resolve()
     sys.dont_write_bytecode = True
-    is_short, sources = "--short" in sys.argv[4:], folder / RELEASE
-    if is_short and not is_in_history(RELEASE):
-        print(absence_of(RELEASE))
-        sys.exit(SKIPPED)
+    sources = folder / RELEASE
     extract(RELEASE, sources, "membership", "gossip", "detector")
     module, programs = sources / "membership/python", {"Python": [sys.executable, PROGRAMS / "old_library.py"]}
-    if not is_short:
-        programs["C++"] = [build(compiler, sources)]
+    programs["C++"] = [build(compiler, sources)]
     with tempfile.TemporaryDirectory(prefix="memberd-test-") as root, contextlib.ExitStack() as stack:
         ash, birch, *ports = free_ports(4)
         for name, port in ("ash", ash), ("birch", birch):

@@ -1,7 +1,6 @@
 """Builds a release from the repository's history, once for all tests that need it."""
 
 import fcntl
-import os
 import pathlib
 
 from tests.support import CACHE
@@ -29,8 +28,11 @@ def build_release(release: str = RELEASE) -> pathlib.Path:
             options = "-DCMAKE_CXX_COMPILER=clang++-22", *flags
             must("cmake", "--preset", "release", *options, cwd=folder)
         if not (build / "complete").exists():
-            jobs = max(1, (os.cpu_count() or 1) // 4)
             quickly = "nice", "env", "GLIBC_TUNABLES=glibc.malloc.hugetlb=1"  # See the build preset `whole`.
-            must(*quickly, "cmake", "--build", build, "--parallel", jobs, "--target", "memberd", "memberctl")
+            must(*quickly, "cmake", "--build", build, "--target", "memberd", "memberctl")
             (build / "complete").touch()
     return build
+
+
+if __name__ == "__main__":
+    build_release()

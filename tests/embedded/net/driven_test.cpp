@@ -96,6 +96,7 @@ TEST_F(DrivenTest, TheLoopOfTheApplicationIsEnough) {
     EXPECT_LT(turns, 1000) << "the loop wakes for nothing";
 }
 
+// Takes 9 s.
 TEST_F(DrivenTest, AMemberWhoseLoopStandsStillIsDeadUntilItGoesOn) {
     Cluster cluster = join(options());
     ASSERT_TRUE(drive(cluster, 10s, [&] { return state() == "alive"; }));

@@ -221,6 +221,7 @@ TEST_F(JoinTest, OneStringMayListSeveralSeeds) {
     EXPECT_THROW(join(listed), ClusterError);
 }
 
+// Takes 10 s.
 TEST_F(JoinTest, AgentsSeeHowAProgramEnds) {
     const std::uint16_t port = free_port();
     auto program = start("program", port);
@@ -283,6 +284,7 @@ TEST_F(JoinTest, WorkersDoEachJobOnce) {
 
 // hazelcast-wm: a server that was out of reach returns with its old sessions
 // (hazelcast/hazelcast-wm#50). Here only its agent dies, and the program goes on.
+// Takes 6 s.
 TEST_F(JoinTest, AProgramWhoseAgentDiesServesNoKeyThatAnotherHas) {
     Cluster left = connect(agents[0].runtime_dir());
     Cluster right = connect(agents[1].runtime_dir());
@@ -436,6 +438,7 @@ TEST_F(JoinTest, AChildKeepsTheAnswersAndIsNoMember) {
 }
 
 // The lines of the log come in a function that is slow, and calls the library.
+// Takes 6 s.
 TEST_F(JoinTest, SlowFunctionsDelayNoPing) {
     std::atomic<int> lines = 0;
     std::atomic<int> batches = 0;

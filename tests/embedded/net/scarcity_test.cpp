@@ -80,6 +80,7 @@ class ScarcityTest : public ::testing::Test {
     const std::uint16_t port = free_port();
 };
 
+// Takes 8 s.
 TEST_F(ScarcityTest, WithoutAFreeDescriptorAMemberStays) {
     Cluster program = join_as_program();
     ASSERT_TRUE(eventually(5s, [&] { return is_alive(); }));
@@ -214,6 +215,7 @@ TEST_F(ScarcityTest, TheProgramsOwnZeroMqSocketAcceptsOnlyThatShareToo) {
 }
 
 // zyre: with 50 members on two machines, some leave and return all the time (zeromq/zyre#677).
+// Takes 22 s.
 TEST_F(ScarcityTest, FiftyMembersInOneProcess) {
     // With a sanitizer, so many would take all cores, and other tests would fail too.
     const int count = is_sanitized() ? 15 : 50;

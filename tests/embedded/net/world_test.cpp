@@ -167,6 +167,7 @@ TEST_F(WorldTest, AMemberThatWasAloneForLongFindsTheOthersAgain) {
 }
 
 // memberlist: members that have left stay in the list for ever (hashicorp/memberlist#253).
+// Takes 4 s.
 TEST_F(WorldTest, ThoseThatHaveLeftAreForgotten) {
     add_many(3);
     for (int i = 0; i < 30; ++i) {

@@ -42,6 +42,7 @@ class BucketFailover : public testing::Test {
     FakeMachine& elm = cluster.add("elm");
 };
 
+// Takes 1 s.
 TEST_F(BucketFailover, NeedsFewRequestsWhileBothAreWell) {
     const int before = cluster.request_count;
     cluster.pass(minutes(20));
@@ -95,6 +96,7 @@ TEST_F(BucketFailover, TakesOverWithinASecondFromASupervisorThatIsToldToEnd) {
     EXPECT_LT(gap(), seconds(1));
 }
 
+// Takes 1 s.
 TEST_F(BucketFailover, StopsNothingWhileTheBucketIsAway) {
     FakeMachine& before = active();
     ash.is_cut_off = elm.is_cut_off = true;

@@ -133,6 +133,7 @@ TEST_F(DriverFailover, AnUnhealthyHolderTriesADrainAndYieldsEvenIfThatFails) {
     EXPECT_TRUE(oak_.serves());
 }
 
+// Takes 1 s.
 TEST_F(DriverFailover, AnUnfitStandbyIsDemotedAgainWithABackoffOnlyBesideAHealthyPrimary) {
     elm_.unfit = "it is no replica";
     cluster_.pass(seconds(2));

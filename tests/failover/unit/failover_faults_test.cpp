@@ -310,6 +310,7 @@ TEST_F(FailoverFault, TheLastKnownPreferenceCountsWhenNobodyCanFindItOut) {
     EXPECT_TRUE(oak.serves());
 }
 
+// Takes 1 s.
 TEST(SlowBucket, StartsTheCommandAndTakesOver) {
     for (const int takes_ms : {300, 1000, 1300, 1600, 2500}) {
         SCOPED_TRACE(takes_ms);

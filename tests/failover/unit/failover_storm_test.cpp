@@ -204,10 +204,12 @@ void expect_neither_too_many_nor_too_few(const StoreProperties& properties, std:
               << memberd::seconds(served) / static_cast<double>(clusters) << " s served in each\n";
 }
 
+// Takes 4 s.
 TEST(FailoverStorm, EndsWithAsManyAsMayServe) {
     expect_neither_too_many_nor_too_few(kEtcdProperties, 8);
 }
 
+// Takes 1 s.
 TEST(FailoverStorm, EndsWithOneThatServesWithABucket) {
     expect_neither_too_many_nor_too_few(kS3Properties, 4);
 }

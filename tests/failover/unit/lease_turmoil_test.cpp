@@ -343,10 +343,12 @@ void expect_never_too_many(const StoreProperties& properties) {
               << memberd::seconds(served) / memberd::seconds(worlds * kWorld) << " of the time\n";
 }
 
+// Takes 2 s.
 TEST(LeaseTurmoil, NeverLetsMoreThanTheCountRun) {
     expect_never_too_many(kEtcdProperties);
 }
 
+// Takes 2 s.
 TEST(LeaseTurmoil, NeverLetsMoreThanTheCountRunWithABucket) {
     expect_never_too_many(kS3Properties);
 }

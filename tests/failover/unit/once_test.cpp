@@ -97,6 +97,7 @@ Night run_night(Random& random, Instant& now, MemoryStore& store) {
     return night;
 }
 
+// Takes 1 s.
 TEST(Once, ExactlyOneMachineFinishesEachJob) {
     const auto nights =
         static_cast<int>(tests::number_from("MEMBERD_DUE_TIMES", tests::rounds(80)));

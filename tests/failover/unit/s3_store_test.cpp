@@ -114,6 +114,7 @@ TEST_F(S3StoreTest, LeavesObjectsOfOthersAlone) {
     EXPECT_EQ(storage.objects[kObject], "holiday pictures");
 }
 
+// Takes 1 s.
 TEST_F(S3StoreTest, IsRefusedIfItCantKeepOutASecondWriter) {
     const auto prove = [this] {
         return store::check_conditional_writes(storage.address(), [](int) {});
@@ -138,6 +139,7 @@ TEST_F(S3StoreTest, IsRefusedIfItCantKeepOutASecondWriter) {
 }
 
 // Cloudflare's R2 takes one write a second for each object.
+// Takes 1 s.
 TEST_F(S3StoreTest, MayTakeFewWritesASecond) {
     using std::chrono::milliseconds;
     storage.pause = milliseconds(100);
@@ -148,6 +150,7 @@ TEST_F(S3StoreTest, MayTakeFewWritesASecond) {
     EXPECT_LT(std::chrono::steady_clock::now() - begin, std::chrono::seconds(15));
 }
 
+// Takes 6 s.
 TEST_F(S3StoreTest, IsRefusedIfTwoMachinesGetInThroughDifferentServers) {
     const auto prove_twice = [this] {
         std::mutex first;

@@ -153,6 +153,7 @@ TEST(Standbys, AFailingCheckMovesTheServiceUnlessItFailsOnTheStandbyToo) {
     EXPECT_TRUE(pair.elm.serves());
 }
 
+// Takes 1 s.
 TEST(Standbys, AMachineThatMissedATermWaitsForTheLastHolder) {
     for (const StoreProperties& store : {kEtcdProperties, kS3Properties}) {
         ReplicaPair pair(replica_options(), store);
@@ -227,6 +228,7 @@ TEST(Standbys, TheFormerHolderTakesOverAgainIfThePromotionFails) {
 
 // The supervisor of a cold service keeps no set, and the records of any service before 0.5 lack
 // one.
+// Takes 1 s.
 TEST(Standbys, ShareAServiceWithASupervisorThatKeepsNoSet) {
     SupervisorOptions without_set;
     without_set.is_hot = true;
@@ -527,6 +529,7 @@ int count_fresh_takeovers(std::uint64_t seed, const StoreProperties& store) {
     return takeovers;
 }
 
+// Takes 2 s.
 TEST(Standbys, NoStaleMachineLeadsWhateverFails) {
     const std::uint64_t clusters = tests::number_from("MEMBERD_TURMOILS", tests::rounds(8));
     int takeovers = 0;

@@ -158,6 +158,7 @@ TEST_F(KeptEncryptedConnection, BringsARestartedPeerOnlyNewGossip) {
 }
 
 // The kernel's timeout ends the connection, so this test takes five real seconds.
+// Takes 6 s.
 TEST_F(KeptConnection, DropsItsFullQueueIfThePeerStopsReading) {
     ASSERT_TRUE(deliver(gossip_with("first")));
     const std::string padding(std::size_t{32} * 1024, '.');

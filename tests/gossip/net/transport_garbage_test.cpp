@@ -137,6 +137,7 @@ std::vector<std::string> garbage() {
     };
 }
 
+// Takes 9 s.
 TEST(TransportGarbage, IsNotDeliveredAndItsSenderIsDisconnected) {
     TransportNode node = make_node();
     std::mt19937_64 random{1};
@@ -160,6 +161,7 @@ TEST(TransportGarbage, IsNotDeliveredAndItsSenderIsDisconnected) {
     EXPECT_TRUE(is_served(node, "after"));
 }
 
+// Takes 9 s.
 TEST(TransportGarbage, SilentProgramsDelayNobodyAndAreDisconnected) {
     TransportNode node = make_node();
     std::vector<RejectedPeer> strangers;
@@ -310,6 +312,7 @@ TEST(TransportGarbage, AFloodOfMessagesDoesNotBlockReceive) {
         run_until({&node}, [&] { return node.transport().counters().protocol_violations == 500; }));
 }
 
+// Takes 9 s.
 TEST(TransportGarbage, ProgramsThatWouldUseUpTheDescriptorsAreTurnedAway) {
     const Endpoint peer = loopback(free_port());
     PeerProcess process(peer.port, 128);

@@ -89,6 +89,7 @@ TEST(Transport, NeverExceedsItsLimitOfConnections) {
     EXPECT_FALSE(node.transport().is_connected(with_host(crowd.endpoint(), 1)));
 }
 
+// Takes 10 s.
 TEST(Transport, HundredsOfConnectionsLeaveNothingBehind) {
     TransportNode crowd = make_crowd();
     TransportNode node = make_node();

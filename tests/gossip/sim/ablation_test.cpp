@@ -24,6 +24,7 @@ void bridge_halves(Cluster& cluster) {
 }
 
 // Without gossip, most members would wait for a sync.
+// Takes 1 s.
 TEST(Ablation, AllOfAHundredMembersKnowOfAKilledOneWithinTwoSeconds) {
     CheckedCluster cluster(options_of(100));
     cluster.run_for(15s);
@@ -44,6 +45,7 @@ TEST(Ablation, NoMemberDiesIfTwoOfTenReachBothHalves) {
 
 // Random helpers seldom are bridges, so observers recruit further accusers. If these asked no
 // helpers themselves, they would complete the quorum in most seeds.
+// Takes 2 s.
 TEST(Ablation, NoMemberDiesIfTwoOfEightyReachBothHalves) {
     for (std::uint64_t seed = 1; seed <= 3; ++seed) {
         ClusterOptions options = options_of(80);
@@ -94,6 +96,7 @@ TEST(Ablation, MembersThatStallFindAPowerLossWithinTheLongestSilence) {
 // Each new helper costs the member a handshake, which makes it slower still. So its observers learn
 // from late indirect acks that it is slow, and then ask few helpers. The cluster opens about 90
 // connections on average, and over a fifth more without either rule.
+// Takes 4 s.
 TEST(Ablation, AThrottledMemberCostsFewConnections) {
     constexpr std::uint64_t kSeedCount = 60;
     std::uint64_t connections = 0;
@@ -114,6 +117,7 @@ TEST(Ablation, AThrottledMemberCostsFewConnections) {
 }
 
 // With the usual rounds of helpers during the whole pause, there would be 10 for each member.
+// Takes 1 s.
 TEST(Ablation, AToleratedPauseOfTenSecondsCostsUnderSevenConnectionsForEachMember) {
     ClusterOptions options = options_of(100);
     options.timing.phi_threshold = 32;

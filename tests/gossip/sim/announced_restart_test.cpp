@@ -40,6 +40,7 @@ class AnnouncedRestart : public Sizes {};
 
 INSTANTIATE_TEST_SUITE_P(Of, AnnouncedRestart, ::testing::Values(2, 3, 8, 24));
 
+// Takes 5 s.
 TEST_P(AnnouncedRestart, OfAnyMembersAtAnyTimesChangesNoOwner) {
     ClusterOptions options = options_of(GetParam());
     options.has_services = true;
@@ -76,6 +77,7 @@ TEST_P(AnnouncedRestart, OfAnyMembersAtAnyTimesChangesNoOwner) {
     EXPECT_TRUE(cluster.deaths().empty()) << cluster.explain();
 }
 
+// Takes 1 s with the parameter 3.
 TEST_P(AnnouncedRestart, OfAllItsPeersStartsNoDoubtSoAMemberAnnouncesItsOwn) {
     for (const TimingProfile profile : {TimingProfile::Lan, TimingProfile::Pair}) {
         ClusterOptions options = options_of(GetParam());
@@ -121,6 +123,7 @@ TEST_P(AnnouncedRestart, OfOneObserverDelaysNoDeath) {
     EXPECT_TRUE(cluster.expect_everywhere(2, MemberState::Dead, 6s)) << cluster.explain();
 }
 
+// Takes 1 s with the parameter 3.
 TEST_P(AnnouncedRestart, OfItsObserversDoesNotRenewTheGraceOfAMember) {
     CheckedCluster cluster(options_of(GetParam() + 1), TestFaults::None);
     cluster.run_for(15s);

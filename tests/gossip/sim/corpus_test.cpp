@@ -35,6 +35,7 @@ class Corpus : public ::testing::TestWithParam<std::string> {};
 
 INSTANTIATE_TEST_SUITE_P(Plans, Corpus, ::testing::ValuesIn(corpus()), name_of);
 
+// Takes 35 s.
 TEST_P(Corpus, PassesNow) {
     const Result<Plan> plan = read_plan(GetParam());
     ASSERT_TRUE(plan) << plan.error().text;

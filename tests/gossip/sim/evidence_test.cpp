@@ -36,6 +36,7 @@ TEST(Evidence, IgnoresSlowFirstContacts) {
     EXPECT_EQ(missed_probes(cluster), before);
 }
 
+// Takes 1 s.
 TEST(Evidence, OfManyLostPingsDoesNotStopDetection) {
     ClusterOptions options = options_of(2);
     options.transport = TransportKind::Datagram;

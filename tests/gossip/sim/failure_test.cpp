@@ -27,6 +27,7 @@ TEST_P(SingleFailure, OfAKilledMemberIsShownByAllAndNobodyElseIsDead) {
     EXPECT_EQ(cluster.deaths().size(), GetParam() - 1) << cluster.explain();
 }
 
+// Takes 1 s with the parameter 4.
 TEST_P(SingleFailure, OfAMachineWithoutPowerIsShownByAll) {
     CheckedCluster cluster(options_of(GetParam()));
     cluster.run_for(15s);
@@ -37,6 +38,7 @@ TEST_P(SingleFailure, OfAMachineWithoutPowerIsShownByAll) {
     EXPECT_EQ(cluster.deaths_except(std::array<Member, 1>{1}), 0U) << cluster.explain();
 }
 
+// Takes 1 s with the parameter 4.
 TEST_P(SingleFailure, IsNotDeclaredForAPauseOfTwoSeconds) {
     CheckedCluster cluster(options_of(GetParam()));
     cluster.run_for(15s);
@@ -71,6 +73,7 @@ TEST(Pauses, ThatAProfileCallsHarmlessCauseNoDeath) {
     }
 }
 
+// Takes 1 s with the parameter 4.
 TEST_P(SingleFailure, IsDeclaredForALongPauseAndEndsAfterIt) {
     CheckedCluster cluster(options_of(GetParam()));
     cluster.run_for(15s);
@@ -83,6 +86,7 @@ TEST_P(SingleFailure, IsDeclaredForALongPauseAndEndsAfterIt) {
     EXPECT_EQ(cluster.deaths_except(std::array<Member, 1>{1}), 0U) << cluster.explain();
 }
 
+// Takes 1 s with the parameter 4.
 TEST_P(SingleFailure, IsNotDeclaredForALeave) {
     CheckedCluster cluster(options_of(GetParam()), TestFaults::None);
     cluster.run_for(15s);
@@ -123,6 +127,7 @@ TEST(Loss, OfAThirdOfAllPacketsAboutDoublesTheMessages) {
 }
 
 // They started one after the other, like the machines of a room.
+// Takes 1 s.
 TEST(MassFailure, OfHalfTheClusterIsKnownToAllAsSoonAsOneDeath) {
     constexpr Member kVictims = 50;
     for (const bool has_power : {true, false}) {

@@ -65,6 +65,7 @@ class ForgetInAMinority : public Sizes {};
 
 INSTANTIATE_TEST_SUITE_P(Members, ForgetInAMinority, testing::Values(2, 3, 5, 24));
 
+// Takes 1 s with the parameter 3.
 TEST_P(ForgetInAMinority, RemovesNoHealthyMemberAtTheMerge) {
     ForgottenSide(options_of(GetParam()), GetParam() < 5 ? 1 : 2).expect_merge_without_loss();
 }

@@ -14,6 +14,7 @@ class Joining : public Sizes {};
 
 INSTANTIATE_TEST_SUITE_P(Of, Joining, ::testing::Values(2, 3, 5, 16, 100));
 
+// Takes 1 s with the parameter 4.
 TEST_P(Joining, AllAtOnceWorks) {
     ClusterOptions options = options_of(GetParam());
     options.start = StartMode::AllAtOnce;
@@ -24,6 +25,7 @@ TEST_P(Joining, AllAtOnceWorks) {
     EXPECT_TRUE(cluster.deaths().empty()) << cluster.explain();
 }
 
+// Takes 1 s with the parameter 4.
 TEST_P(Joining, OneAfterTheOtherWorks) {
     ClusterOptions options = options_of(GetParam());
     options.start = StartMode::OneByOne;
@@ -71,6 +73,7 @@ class Storm : public Sizes {};
 
 INSTANTIATE_TEST_SUITE_P(Of, Storm, ::testing::Values(16, 50));
 
+// Takes 1 s with the parameter 1.
 TEST_P(Storm, OfJoinsIntoARunningClusterCausesNoDeath) {
     CheckedCluster cluster(options_of(GetParam()), TestFaults::None);
     cluster.run_for(10s);

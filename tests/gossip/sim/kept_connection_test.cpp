@@ -161,11 +161,13 @@ class KeptConnections : public Sizes {
 
 INSTANTIATE_TEST_SUITE_P(Of, KeptConnections, ::testing::Values(2, 3, 30));
 
+// Takes 1 s with the parameter 2.
 TEST_P(KeptConnections, SpareAChangeItsHandshakes) {
     EXPECT_LT(connections_opened_with(GetParam(), 10), connections_opened_with(GetParam(), 0) + 30);
 }
 
 // The partitions end during TCP's backoff, after its timeout, and after the deaths.
+// Takes 2 s with the parameter 2.
 TEST_P(KeptConnections, LetChangesReachAllMembersAfterAPartition) {
     for (const Duration length : {2s, 4s, 6s, 9s, 40s}) {
         SCOPED_TRACE(seconds(length));
@@ -193,6 +195,7 @@ TEST_P(KeptConnections, LetChangesReachAllMembersAfterAPartition) {
     }
 }
 
+// Takes 1 s with the parameter 2.
 TEST_P(KeptConnections, LetChangesReachAMemberThatHasLostPowerAndRebooted) {
     for (const Duration length : {1s, 20s}) {
         SCOPED_TRACE(seconds(length));
@@ -210,6 +213,7 @@ TEST_P(KeptConnections, LetChangesReachAMemberThatHasLostPowerAndRebooted) {
 }
 
 // With a round trip of 0.4 s, a new connection takes 2 s to open.
+// Takes 1 s with the parameter 2.
 TEST_P(KeptConnections, CarryChangesOverASlowLinkSoonerThanAHandshakeTakes) {
     ClusterOptions options = wan_options_of(GetParam());
     options.network.delay = 200ms;

@@ -134,6 +134,7 @@ TEST(Links, NoneIsCalledBrokenAfterAMachinesPause) {
     }
 }
 
+// Takes 2 s.
 TEST(Links, AreStillProbedAfterAPeerHasDiedAndReturnedWithinASecond) {
     for (Member peer = 1; peer < 20; peer += 2) {  // Each dies at another moment of the second.
         CheckedCluster cluster(serving_options(20));
@@ -167,6 +168,7 @@ TEST(Links, OnlyAMemberWhoseProgramsUseAServiceSendsMorePingsAndAtMostTwoASecond
     EXPECT_NEAR(static_cast<double>(probes(1) - before[1]) / 40, regular(1), 0.2);
 }
 
+// Takes 2 s.
 TEST(Links, AUsedPeerIsProbedMoreRarelyAsMembersWithoutItsServiceJoin) {
     CheckedCluster cluster(options_of(6), TestFaults::None);
     ServiceInstance instance;

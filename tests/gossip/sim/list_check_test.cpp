@@ -59,6 +59,7 @@ void expect_no_page_missing_in_the_end(Cluster& cluster, Member newcomer) {
     EXPECT_EQ(cluster.engine(newcomer).members().size(), 31U);
 }
 
+// Takes 1 s.
 TEST(WholeList, IsKnownToBePartialThroughAnOutageAlsoAfterTheStartIsOver) {
     CheckedCluster cluster(options_of(30));
     lengthen_list(cluster);
@@ -79,6 +80,7 @@ TEST(WholeList, IsKnownToBePartialThroughAnOutageAlsoAfterTheStartIsOver) {
 }
 
 // A sync that loses a message brings no news either.
+// Takes 2 s.
 TEST(WholeList, IsNeverAPartOfItOnALinkThatLosesMessages) {
     for (std::uint64_t run = 0; run < 4; ++run) {
         ClusterOptions options = options_of(30);
@@ -97,6 +99,7 @@ TEST(WholeList, IsNeverAPartOfItOnALinkThatLosesMessages) {
     }
 }
 
+// Takes 1 s.
 TEST(WholeList, ArrivesAlthoughTheSeedLosesPowerBetweenTwoPages) {
     CheckedCluster cluster(options_of(30));
     lengthen_list(cluster);

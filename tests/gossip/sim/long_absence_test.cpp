@@ -13,6 +13,7 @@ class LongAbsence : public testing::TestWithParam<int> {};
 INSTANTIATE_TEST_SUITE_P(Seed, LongAbsence, testing::Values(1, 2));
 
 // With one member away, it lists the removed ones as alive. Two declare them dead.
+// Takes 3 s.
 TEST_P(LongAbsence, BringsBackNoMemberThatHasLeftOrWasForgotten) {
     ClusterOptions options = options_of(7);
     CheckedCluster cluster(options);
@@ -67,6 +68,7 @@ TEST_P(LongAbsence, MissesNoForgetThoughItMissesTheDeathOrLeave) {
     EXPECT_EQ(cluster.state(2, 7), std::nullopt);
 }
 
+// Takes 2 s.
 TEST_P(LongAbsence, OfAForgottenMemberEndsWithItsReturn) {
     CheckedCluster cluster(options_of(5));
     cluster.run_for(15s);
@@ -82,6 +84,7 @@ TEST_P(LongAbsence, OfAForgottenMemberEndsWithItsReturn) {
     EXPECT_TRUE(cluster.run_until([&] { return cluster.all_see_all(); }, 10s)) << cluster.explain();
 }
 
+// Takes 1 s.
 TEST_P(LongAbsence, OfManyDeadMembersDoesntDelayAHealing) {
     ClusterOptions options = options_of(66);
     options.seed = static_cast<std::uint64_t>(GetParam());

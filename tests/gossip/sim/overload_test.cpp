@@ -23,6 +23,7 @@ std::uint64_t ping_reqs_of_all(const Cluster& cluster) {
     return count;
 }
 
+// Takes 2 s.
 TEST(Overload, SurvivorsOfAMassFailureAskFewHelpersAboutEachVictim) {
     CheckedCluster cluster(options_of(200));
     cluster.run_for(15s);
@@ -35,6 +36,7 @@ TEST(Overload, SurvivorsOfAMassFailureAskFewHelpersAboutEachVictim) {
     EXPECT_LT(ping_reqs_of_all(cluster) / 100, 60U);
 }
 
+// Takes 1 s.
 TEST(Overload, ChecksOfTheLinkToASilentMemberDoNotSpreadToItsOtherUsers) {
     ClusterOptions options = options_of(50);
     options.has_services = true;
@@ -51,6 +53,7 @@ TEST(Overload, ChecksOfTheLinkToASilentMemberDoNotSpreadToItsOtherUsers) {
     EXPECT_LT(ping_reqs_of_all(cluster), 400U);
 }
 
+// Takes 1 s.
 TEST(Overload, OnlyAFewMembersOfALargeClusterContactADeadOne) {
     CheckedCluster cluster(options_of(200));
     cluster.run_for(15s);
@@ -64,6 +67,7 @@ TEST(Overload, OnlyAFewMembersOfALargeClusterContactADeadOne) {
 }
 
 // The longer delay looks like load, under which observers begin with fewer helpers.
+// Takes 1 s.
 TEST(Overload, LoadedObserversFindTheTwoMembersThatBridgeAPartition) {
     for (int run = 0; run < 4; ++run) {
         CheckedCluster cluster(options_of(32));

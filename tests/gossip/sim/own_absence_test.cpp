@@ -129,6 +129,7 @@ TEST_P(OwnAbsenceBy, CountsOneReturnOnEachSideOfAPairThatLostItsKeys) {
     }
 }
 
+// Takes 2 s.
 TEST_P(OwnAbsenceBy, CountsAReturnThoughThePeersHaveForgottenTheDeath) {
     const auto finish = [](Cluster& cluster) {
         make_peers_forget(cluster, 1);

@@ -14,6 +14,7 @@ class Partition : public Sizes {};
 
 INSTANTIATE_TEST_SUITE_P(Of, Partition, ::testing::Values(2, 3, 5, 16, 50));
 
+// Takes 2 s.
 TEST_P(Partition, IntoHalvesHealsToOneCluster) {
     CheckedCluster cluster(options_of(GetParam()));
     cluster.run_for(15s);
@@ -51,6 +52,7 @@ class Cut : public Sizes {
 
 INSTANTIATE_TEST_SUITE_P(Of, Cut, ::testing::Values(5, 16, 50));
 
+// Takes 1 s with the parameter 2.
 TEST_P(Cut, BetweenTwoMembersCausesNoDeath) {
     CheckedCluster cluster(options_of(GetParam()));
     cluster.run_for(15s);
@@ -133,6 +135,7 @@ TEST(CutOff, AMachineTellsItsProgramsWhenTheOthersActOnIt) {
     EXPECT_LE(late, kRuns * 500ms);
 }
 
+// Takes 4 s.
 TEST(Loss, OfAFifthOfAllDatagramsCausesNoDeath) {
     ClusterOptions options = options_of(50);
     options.transport = TransportKind::Datagram;
@@ -143,6 +146,7 @@ TEST(Loss, OfAFifthOfAllDatagramsCausesNoDeath) {
     EXPECT_TRUE(cluster.deaths().empty()) << cluster.explain();
 }
 
+// Takes 1 s.
 TEST(Loss, OfATwentiethOfAllSegmentsCausesNoDeath) {
     CheckedCluster cluster(options_of(50));
     cluster.lose(0.05);

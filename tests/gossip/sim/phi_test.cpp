@@ -62,6 +62,7 @@ class ErraticMember : public Sizes {
 
 INSTANTIATE_TEST_SUITE_P(Phi, ErraticMember, ::testing::Values(2U, 3U, 12U));
 
+// Takes 1 s with the parameter 2.
 TEST_P(ErraticMember, DiesOnlyInItsFirstPauseAndDelaysNoOtherDeath) {
     EXPECT_EQ(deaths_in_pauses(cluster_, 5, 4s), "D....");
     EXPECT_EQ(deaths_in_pauses(cluster_, 5, 5s), ".....");
@@ -69,6 +70,7 @@ TEST_P(ErraticMember, DiesOnlyInItsFirstPauseAndDelaysNoOtherDeath) {
     EXPECT_LE(seconds_to_find_lost(cluster_, 0), kSteadyFoundS);
 }
 
+// Takes 7 s.
 TEST_P(ErraticMember, IsRememberedWhileItPausesEveryFiveMinutesAndForgottenWithinAnHour) {
     EXPECT_EQ(deaths_in_pauses(cluster_, 11, 5s, 5min), "D..........");
 
@@ -137,6 +139,7 @@ TEST_P(ErraticMember, IsLearnedAlsoWhileItIsDamped) {
     EXPECT_EQ(deaths_in_pauses(cluster_, 4, 4s, 25s), "D...");
 }
 
+// Takes 1 s.
 TEST(PhiLearning, HoldsAmongAHundredMembers) {
     CheckedCluster cluster(phi_options(100));
     cluster.run_for(15s);
@@ -306,6 +309,7 @@ class HighThreshold : public Sizes {};
 
 INSTANTIATE_TEST_SUITE_P(Phi, HighThreshold, ::testing::Values(2U, 3U, 20U));
 
+// Takes 1 s with the parameter 2.
 TEST_P(HighThreshold, CarriesAMemberThroughThePauseThatInfoNames) {
     for (const TimingProfile profile :
          {TimingProfile::Lan, TimingProfile::Pair, TimingProfile::Local, TimingProfile::Wan}) {

@@ -29,6 +29,7 @@ class Restart : public Sizes {};
 
 INSTANTIATE_TEST_SUITE_P(Of, Restart, ::testing::Values(3, 10, 50));
 
+// Takes 1 s with the parameter 2.
 TEST_P(Restart, AtTheSameAddressIsAnUpdateAndNoDeath) {
     CheckedCluster cluster(options_of(GetParam()));
     cluster.run_for(15s);
@@ -75,6 +76,7 @@ TEST_P(Restart, AtANewAddressIsKnownToAll) {
     }
 }
 
+// Takes 1 s with the parameter 2.
 TEST_P(Restart, OfAllMembersGivesOneClusterAgain) {
     CheckedCluster cluster(options_of(GetParam()));
     cluster.run_for(15s);
@@ -154,6 +156,7 @@ TEST_P(Restart, IsNotNeededToForgetADeadMember) {
         << cluster.explain();
 }
 
+// Takes 1 s with the parameter 2.
 TEST_P(Restart, AsACloneIsRefusedWhileTheOriginalRuns) {
     CheckedCluster cluster(options_of(GetParam()), TestFaults::None);
     cluster.run_for(15s);
@@ -169,6 +172,7 @@ TEST_P(Restart, AsACloneIsRefusedWhileTheOriginalRuns) {
 
 // Members contact the address of a missing seed (0) or of a dead member (2), so no seed checks the
 // name of a clone that boots there.
+// Takes 1 s with the parameter 2.
 TEST_P(Restart, AsACloneAtAKnownAddressNeverDisplacesTheOriginal) {
     for (const Member gone : std::array<Member, 2>{0, 2}) {
         CheckedCluster cluster(options_of(GetParam()));
@@ -197,6 +201,7 @@ TEST_P(Restart, AsACloneAtAKnownAddressNeverDisplacesTheOriginal) {
     }
 }
 
+// Takes 1 s with the parameter 2.
 TEST_P(Restart, AsACloneBehindAPartitionLeavesOneOfTheTwo) {
     ClusterOptions options = options_of(GetParam());
     options.seed_count = 2;  // one on each side

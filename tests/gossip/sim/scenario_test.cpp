@@ -86,6 +86,7 @@ class QuickScenario : public ::testing::TestWithParam<Quick> {};
 
 INSTANTIATE_TEST_SUITE_P(Each, QuickScenario, ::testing::ValuesIn(quick_runs()), test_name);
 
+// Takes 12 s.
 TEST_P(QuickScenario, Passes) {
     const Report report = run(GetParam());
     std::string text;

@@ -51,6 +51,7 @@ class SmallGroup : public ::testing::Test {
     CheckedCluster cluster;
 };
 
+// Takes 1 s.
 TEST_F(SmallGroup, ShowsTheOthersAsDeadWithoutDeclaringTheirDeaths) {
     cut_off({1, 2, 3});
     cluster.run_for(10s);
@@ -66,6 +67,7 @@ TEST_F(SmallGroup, ShowsTheOthersAsDeadWithoutDeclaringTheirDeaths) {
     EXPECT_TRUE(sees_all(cluster, 30s)) << cluster.explain();
 }
 
+// Takes 1 s.
 TEST_F(SmallGroup, LearnsOfDeathsAsSoonAsTheOthersJustAfterTheHealing) {
     cut_off({1, 2, 3});
     cluster.run_for(20s);
@@ -88,6 +90,7 @@ TEST_F(SmallGroup, LearnsOfDeathsAsSoonAsTheOthersJustAfterTheHealing) {
     EXPECT_LT(rack_knew - others_knew, 500ms) << cluster.explain();
 }
 
+// Takes 1 s.
 TEST_F(SmallGroup, KeepsAMemberThatAnswersOnlyAnotherOfTheGroup) {
     cut_off({1, 2, 3});
     cluster.cut(1, 2);
@@ -100,6 +103,7 @@ TEST_F(SmallGroup, KeepsAMemberThatAnswersOnlyAnotherOfTheGroup) {
     })) << cluster.explain();
 }
 
+// Takes 1 s.
 TEST_F(SmallGroup, HidesNoMemberWhileOneOfTheGroupReachesThem) {
     cut_off({1, 2});
 
@@ -195,6 +199,7 @@ TEST_F(SmallGroup, ShowsAMemberThatItHasLostDuringTheWaitAsDeadWithTheOthers) {
     EXPECT_EQ(cluster.state(1, 2), MemberState::Dead) << cluster.explain();
 }
 
+// Takes 1 s.
 TEST(SmallGroups, FindEachOtherByASeedWhileAllOthersStayAway) {
     constexpr Member kCount = 200;
     CheckedCluster cluster(options_of(kCount));
@@ -217,6 +222,7 @@ TEST(SmallGroups, FindEachOtherByASeedWhileAllOthersStayAway) {
     }
 }
 
+// Takes 1 s.
 TEST(SmallGroups, TakeBackAMemberThatStillWaitsForAllOthers) {
     constexpr Member kCount = 200;
     CheckedCluster cluster(options_of(kCount));

@@ -70,6 +70,7 @@ INSTANTIATE_TEST_SUITE_P(
                     LongAbsenceCase{"PausedTogetherDuringReboots", 3, 3, 3, true, true}),
     [](const auto& each) { return each.param.name; });
 
+// Takes 3 s with the parameter SmallGroupDuringReboots.
 TEST_P(OldKnowledge, RevivesNoMemberAndKeepsNoLiveOneOut) {
     const LongAbsenceCase& way = GetParam();
     const Member n = way.staying + way.away + way.departing;

@@ -108,6 +108,7 @@ Buffer neighbours(std::uint8_t byte) {
     return values;
 }
 
+// Takes 1 s.
 TEST(CodecLimits, AMessageWithOneChangedByteIsRefusedOrCanonical) {
     for (const auto& sample : tests::message_samples()) {
         Buffer bytes = sample.bytes;

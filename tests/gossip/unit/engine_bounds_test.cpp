@@ -80,6 +80,7 @@ TEST_F(Bounds, MessagesOfTenThousandUnknownProcessesLeaveNothingBehind) {
     EXPECT_LE(pool.size(), 1U);
 }
 
+// Takes 1 s.
 TEST_F(Bounds, ClaimsAboutAHundredThousandUnknownNamesDontExceedTheTableLimit) {
     for (int i = 0; i < 100'000; ++i) {
         Peer peer;

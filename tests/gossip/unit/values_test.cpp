@@ -344,6 +344,7 @@ class WireValues : public testing::TestWithParam<Numbers> {
     Given given{GetParam()};
 };
 
+// Takes 4 s.
 TEST_P(WireValues, EachSizeIsRefusedOrArrives) {
     for (const Dimension& dimension : kDimensions) {
         for (std::size_t size = 0; size <= dimension.last; ++size) {

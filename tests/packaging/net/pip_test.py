@@ -2,7 +2,6 @@
 
     pip_test.py VERSION               takes the libraries that it needs from the tests' own environment
     pip_test.py VERSION --online      takes them from PyPI, and makes a wheel too
-    pip_test.py VERSION --short       checks neither the types nor an upgrade
 
 VERSION is that of CMakeLists.txt.
 """
@@ -105,8 +104,6 @@ def main():
         if "memberd" in missing:
             sys.exit(f"FAILED: {missing}")
         must("env/bin/memberd-chaos", "--help", cwd=folder)
-        if "--short" in sys.argv:
-            return
         check_types(folder)
 
         commit(folder / "memberd", "2026-01-02T13:04:05Z")

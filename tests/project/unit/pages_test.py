@@ -116,10 +116,8 @@ def tests_of_promises():
     `member`, stands for all its groups."""
     tests, sources = SOURCES / "tests", {}
     for cmake in tests.glob("*/tests.cmake"):
-        scripts = re.findall(
-            r"(?m)^ *memberd_add_(?:script\((net) |(?:ci_)?(system)_test\()(\S+) .*?(\w+/\w+\.py)", cmake.read_text()
-        )
-        sources |= {f"{net or system}:{name}": (cmake.parent / file).read_text() for net, system, name, file in scripts}
+        scripts = re.findall(r"(?m)^ *memberd_add_script\((net|system) (\S+) .*?(\w+/\w+\.py)", cmake.read_text())
+        sources |= {f"{label}:{name}": (cmake.parent / file).read_text() for label, name, file in scripts}
     members = re.search(r"set\(subjects_of_members (.*)\)", (tests / "support/googletest.cmake").read_text())[1].split()
     for file in tests.glob("*/net/*_test.cpp"):
         program = "member" if file.parents[1].name in members else "net"
@@ -145,13 +143,6 @@ class Pages(unittest.TestCase):
     def test_the_end_of_a_path_is_not_the_path(self):
         page = "In `membership/`:\n\n| to |\n|---|\n| `client/handoff/` |\n| `handoff/` |\n| `balancer/choice.cpp` |\n"
         self.assertEqual(missing_paths(page, SOURCES, source_tree()), ["handoff/", "balancer/choice.cpp"])
-
-    def test_each_long_googletest_exists(self):
-        """After a change of its name, plain tests/run would run it again."""
-        defined = tests_in("".join(file.read_text() for file in files("tests/*_test.cpp")))
-        listed = re.findall(r"(?m)^(?:\w+/)?(\w+\.\w+)", (SOURCES / "tests/long_googletests").read_text())
-        self.assertTrue(listed)
-        self.assertEqual(set(listed) - defined, set())
 
     def test_links_in_the_package_lead_somewhere(self):
         pages = sorted(INSTALLED.glob("*.md"))

@@ -7,12 +7,14 @@ import sys
 import tempfile
 import unittest
 
+from tests.support import SOURCES
 from tests.support.commands import must
-from tests.support.release_check.parts import mutants, sweep
+from tests.support.release_check.parts import MUTANT_SECONDS, mutants, sweep
 from tests.support.waits import wait_until
 
 RELEASE = """
 import pathlib, sys
+from tests.support.declared_tests import Load
 from tests.support.release_check.command import main
 from tests.support.release_check.parts import Part
 from tests.support.release_check.runner import Step
@@ -20,7 +22,8 @@ top = pathlib.Path.cwd()
 def steps(folder):
     for path in sorted(top.glob(f"{folder.name}.*")):
         name = path.suffix[1:]
-        yield Step(name, ["env", f"--chdir={top}", "sh", path], {9}, name == "quiet")
+        load = Load.ALONE if name == "quiet" else Load.WAITS
+        yield Step(name, ["env", f"--chdir={top}", "sh", path], {9}, load, 3000)
 sys.exit(main({"one": Part(steps, 1), "two": Part(steps, 3)}, top / "results"))
 """
 COMMAND = sys.executable, "-c", RELEASE, "--no-install"
@@ -129,11 +132,22 @@ class Release(unittest.TestCase):
             self.assertEqual(self.release(word), (2, ""))
             self.assertIn("is none of the", self.said)
 
+    def test_a_part_that_would_take_over_two_hours_fails_the_plan(self):
+        self.define("one.b")
+        self.assertEqual(self.release("--plan"), (0, ""))
+        self.assertRegex(self.said, r"one +2 steps +100 minutes\n")
+        self.define("one.c")
+        self.assertEqual(self.release("--plan"), (1, ""))
+        self.assertRegex(self.said, r"one +3 steps +150 minutes: split it\n")
+
+    def test_each_group_of_mutants_has_a_step(self):
+        self.assertCountEqual(MUTANT_SECONDS, [*must(SOURCES / "chaos/mutants/run", "--groups").split(), "random"])
+
     def test_each_check_has_new_seeds_and_keeps_them(self):
         def seeds(part, name):
             return tuple(step.name for step in part(self.top / part.__name__ / name))
 
-        for part in sweep, mutants:
+        for part in sweep, mutants("random"):
             self.assertEqual(seeds(part, "x"), seeds(part, "x"))
             self.assertGreater(len({seeds(part, name) for name in "xyz"}), 1)
 

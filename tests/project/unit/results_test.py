@@ -18,7 +18,7 @@ PRESETS = {
     "testPresets": [{"name": "toy", "configurePreset": "toy"}],
 }
 RUN = """set -euo pipefail
-say() { :; }; fail() { echo "$*"; exit 1; }; contained() { "$@"; }; around=()
+say() { :; }; fail() { echo "$*"; exit 1; }; contained() { "$@"; }
 source "$0"; may_skip=$1; trap summarise_results EXIT
 forget_results toy; status=0; ctest --preset toy || status=$?; judge_results toy "$status"
 """

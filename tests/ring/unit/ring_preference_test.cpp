@@ -181,6 +181,7 @@ TEST(RingPick, WithoutLoadItIsTheOwner) {
     }
 }
 
+// Takes 1 s.
 TEST(RingPick, ItIsTheFirstMemberWhoseLoadIsBelowTheLimit) {
     Random random(20269);
     for (const double bound : {1.05, 1.25, 2.0}) {

@@ -108,6 +108,7 @@ void expect_same_answers(const Ring& changed, const Ring& built) {
     EXPECT_EQ(preference_names(changed, 1, 1000), preference_names(built, 1, 1000));
 }
 
+// Takes 2 s.
 TEST(RingVersions, AnswerAsARingThatIsBuiltFromNothing) {
     for (std::uint64_t seed = 1; seed <= 2; ++seed) {
         RandomRingChanges changes(seed);

@@ -121,6 +121,7 @@ TEST_F(KeyRotationTest, AMemberThatWasOffGetsTheNewKeyWhenItComesBack) {
     EXPECT_EQ(log.count(EventType::Dead), 0);
 }
 
+// Takes 7 s.
 TEST_F(KeyRotationTest, AMachineThatWasShutDownHoursBeforeIsNamedAndGetsTheNewKey) {
     const std::string sign = cluster_.directory() + "/two-hours-later";
     for (int i = 0; i < cluster_.size(); ++i) {
@@ -143,6 +144,7 @@ TEST_F(KeyRotationTest, AMachineThatWasShutDownHoursBeforeIsNamedAndGetsTheNewKe
     expect_new_key();
 }
 
+// Takes 7 s.
 TEST_F(KeyRotationTest, AReinstalledMachineDoesNotEndTheWaitForOneThatIsOff) {
     ASSERT_TRUE(cluster_.start_all());
     cluster_[3].kill();
@@ -167,6 +169,7 @@ TEST_F(KeyRotationTest, AReinstalledMachineDoesNotEndTheWaitForOneThatIsOff) {
     expect_new_key();
 }
 
+// Takes 11 s.
 TEST_F(KeyRotationTest, ALeakedKeyIsRetiredAlthoughATrustedMemberDies) {
     ASSERT_TRUE(cluster_[0].start() && cluster_[1].start());
     ASSERT_TRUE(cluster_.expect_everywhere({0}, "a1", "alive", 10s));
@@ -204,6 +207,7 @@ TEST_F(KeyRotationTest, ARetiredKeyStaysRetiredWhenItsFileIsRestored) {
     EXPECT_THAT(cluster_[0].ask("keys")["error"].dump(), HasSubstr(old_ + ".key"));
 }
 
+// Takes 7 s.
 TEST_F(KeyRotationTest, AForgetOnOneMemberEndsTheWaitOnAllAlsoAfterTheirRestart) {
     ASSERT_TRUE(cluster_.start_all());
     ASSERT_TRUE(have_saved_rosters({0, 1, 2}));
@@ -235,6 +239,7 @@ TEST_F(KeyRotationTest, AMachineWithACopiedFolderWaitsForTheMachineThatItIsFrom)
     EXPECT_TRUE(have_one_new_key({0, 1}));
 }
 
+// Takes 10 s.
 TEST_F(KeyRotationTest, AMemberDropsALeakedKeyThatAnotherHasRetiredInTheirCommonFolder) {
     cluster_[1].more_arguments = {"--keys", folder(0)};
     ASSERT_TRUE(cluster_[0].start() && cluster_[1].start());
@@ -245,6 +250,7 @@ TEST_F(KeyRotationTest, AMemberDropsALeakedKeyThatAnotherHasRetiredInTheirCommon
 }
 
 // The folder is one that 0.4.0 has saved while birch was missing.
+// Takes 10 s.
 TEST_F(KeyRotationTest, ARotationOf040GoesOnAndEndsWithItsGracePeriod) {
     const std::string saved = source_path("tests/compat/data/released/0.4.0/keys");
     ASSERT_TRUE(write_key_folder(folder(0), *read_key_folder(saved)));
@@ -301,6 +307,7 @@ TEST_F(KeyRotationTest, AfterALeakOnlyTrustedMembersStay) {
     EXPECT_TRUE(cluster_.expect_everywhere({0, 1}, "a2", "alive", 10s));
 }
 
+// Takes 20 s.
 TEST_F(KeyRotationTest, AnAgentSaysThatItCouldNotStartAgain) {
     ASSERT_TRUE(cluster_[0].start());
     const std::string file = folder(0) + "/" + old_ + ".key";

@@ -314,6 +314,7 @@ TEST_F(ConsulAnswers, KeepNothingOfAnOldCluster) {
     }
 }
 
+// Takes 1 s.
 TEST_F(ConsulAnswers, KeepOnlySoManyBytesOfThem) {
     const Snapshot snapshot = snapshot_of({offers("a", "web")});
     for (int i = 0; i < 40; ++i) {

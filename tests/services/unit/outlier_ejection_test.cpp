@@ -166,6 +166,7 @@ Trials try_often(std::uint64_t requests_a_second, const std::function<double(std
     return all;
 }
 
+// Takes 1 s.
 TEST(FailingInSimulation, ASickInstanceRestsSoonAndTheOthersNever) {
     const auto sick = [](double bad) {
         return [bad](std::size_t instance) { return instance == 0 ? bad : 0.001; };
@@ -180,6 +181,7 @@ TEST(FailingInSimulation, ASickInstanceRestsSoonAndTheOthersNever) {
     EXPECT_LE(half.bad_share, 0.02);  // 0.05 if nobody rests
 }
 
+// Takes 2 s.
 TEST(FailingInSimulation, CommonTroubleMakesNobodyRest) {
     const auto all = [](double bad) { return [bad](std::size_t) { return bad; }; };
     for (const double bad : {0.001, 0.01, 0.6, 1.0}) {

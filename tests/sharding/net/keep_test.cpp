@@ -190,6 +190,7 @@ class Stores {
     std::map<std::string, int> owed;  // the acknowledged value of each counter
 };
 
+// Takes 2 s.
 TEST(Keep, ANewcomerGetsItsKeysAtOnceAlsoWhenOthersHaveJustCome) {
     Stores cluster;
     for (int i = 0; i < 8; ++i) {

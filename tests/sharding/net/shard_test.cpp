@@ -381,6 +381,7 @@ TEST(ShardWithThreads, SavesWhenDueAndWhenTheLastHandleIsDestroyed) {
     EXPECT_EQ(db.lines("a").size(), 201U);
 }
 
+// Takes 10 s.
 TEST(ShardWithThreads, ANewWorkerWaitsForTheHandoffOfTheOldOneOnItsPort) {
     TestCluster agents{1};
     ASSERT_TRUE(agents.start_all());

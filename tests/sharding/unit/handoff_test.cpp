@@ -559,6 +559,7 @@ class Game {
 
 class Handoffs : public testing::TestWithParam<std::size_t> {};
 
+// Takes 20 s.
 TEST_P(Handoffs, LoseNoAcknowledgedWrite) {
     const std::uint64_t only = tests::number_from("MEMBERD_HANDOVER", 0);
     const std::uint64_t last = only != 0 ? only : tests::number_from("MEMBERD_HANDOVERS", 1);

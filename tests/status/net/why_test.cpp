@@ -81,6 +81,7 @@ class Why : public ::testing::Test {
     Document answer;
 };
 
+// Takes 10 s, alone.
 TEST_F(Why, ShowsAccusersAndPingsAtAnAgentThatObservedNothing) {
     ASSERT_TRUE(cluster.start_all());
     ASSERT_TRUE(stop_victim());

@@ -66,6 +66,7 @@ class UnsyncedRecords : public Sizes {};
 // With 20 members, most key ranges have at most one record, and so a sync has no listing.
 INSTANTIATE_TEST_SUITE_P(Sizes, UnsyncedRecords, ::testing::Values(2, 3, 20, 50));
 
+// Takes 1 s with the parameter 3.
 TEST_P(UnsyncedRecords, AreReportedByBothSidesAfterAMinuteUntilTheyArrive) {
     CheckedCluster cluster(options_of(GetParam()), TestFaults::Optional);
     curse(cluster, lose_cursed);

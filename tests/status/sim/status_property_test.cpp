@@ -403,6 +403,7 @@ ClusterOptions status_options(std::size_t n) {
     return options;
 }
 
+// Takes 4 s.
 TEST(StatusProperty, AllConnectedMembersGiveTheRightExitCode) {
     std::array<int, 3> seen{};
     const std::uint64_t runs = tests::number_from("MEMBERD_STATUS_RUNS", tests::rounds(4));

@@ -1,9 +1,10 @@
 """Checks a release with all that takes too long for the CI. It takes hours, and needs root and Debian 12.
 
   tests/release                      runs each step that hasn't passed yet, so it resumes after an interrupt
-  tests/release fuzz slow/readme     only these parts or steps; a step's name may contain *
+  tests/release fuzz 'slow*'         only these parts or steps; a name may contain *
   tests/release --again tsan sweep   after a repair: also repeats the steps that have passed
   tests/release --status             prints the results so far, and runs nothing
+  tests/release --plan               prints each part's expected time, and fails if one exceeds two hours
 
 Results, logs and seeds stay in build/release-check/VERSION. Delete that folder to begin anew. A step that has found a
 fault runs again only after a change of the sources, or with --again. tests/RELEASING.md describes the parts.
@@ -20,12 +21,16 @@ import pathlib
 import signal
 import subprocess
 import sys
+import tempfile
 from collections.abc import Mapping
 
 from tests.support import SOURCES
+from tests.support.declared_tests import machine_seconds
 from tests.support.release_check.ledger import Ledger, Outcome
 from tests.support.release_check.parts import Part
 from tests.support.release_check.runner import INTERRUPTS, end_sessions, run_steps
+
+PART_LIMIT_S = 2 * 3600  # so that a part can run whole on a new machine
 
 
 def commit_of(sources: pathlib.Path) -> str:
@@ -88,6 +93,7 @@ def parse(parts: Mapping[str, Part]) -> tuple[argparse.Namespace, dict[str, list
     action = parser.add_mutually_exclusive_group()
     action.add_argument("--again", action="store_true", help="run the chosen steps, whatever their results were")
     action.add_argument("--status", action="store_true", help="only print the results")
+    action.add_argument("--plan", action="store_true", help="only print the expected times")
     parser.add_argument("--jobs", type=int, metavar="N", help="how many steps run side by side; 1 for a repeat")
     parser.add_argument("--no-install", action="store_true", help="install no Debian package")
     options = parser.parse_intermixed_args()
@@ -95,12 +101,13 @@ def parse(parts: Mapping[str, Part]) -> tuple[argparse.Namespace, dict[str, list
         parser.error("--jobs needs 1 or more")
     chosen: dict[str, list[str]] = {}
     for word in options.names or parts:
-        name, _, pattern = word.partition("/")
-        if name not in parts:
-            parser.error(f"'{name}' is none of the parts: {', '.join(parts)}")
-        if parts[name].needs_root and os.geteuid() != 0 and not options.status:
-            parser.error(f"the part {name} needs root")
-        chosen.setdefault(name, []).append(pattern or "*")
+        wanted, _, pattern = word.partition("/")
+        if not (names := matching(list(parts), [wanted])):
+            parser.error(f"'{wanted}' is none of the parts: {', '.join(parts)}")
+        for name in names:
+            if parts[name].needs_root and os.geteuid() != 0 and not (options.status or options.plan):
+                parser.error(f"the part {name} needs root")
+            chosen.setdefault(name, []).append(pattern or "*")
     return options, chosen
 
 
@@ -120,9 +127,26 @@ def report(chosen: Mapping[str, list[str]], folder: pathlib.Path) -> int:
     return 0 if outcomes == {Outcome.PASSED} else 3 if outcomes <= {Outcome.PASSED, Outcome.SKIPPED} else 1
 
 
+def plan(parts: Mapping[str, Part]) -> int:
+    """Prints the time of each part on two cores, from cold caches, and returns the exit code."""
+    for preset in {part.presets[0] for part in parts.values() if part.presets}:
+        subprocess.run(bash(f"configure_preset {preset}"), cwd=SOURCES, check=True)
+    code = 0
+    for name, part in parts.items():
+        with tempfile.TemporaryDirectory() as folder:
+            steps = list(part.steps(pathlib.Path(folder, name)))
+        times = [step.seconds for step in steps]
+        seconds = part.preparation_s + max(machine_seconds(steps), sum(times) / part.jobs, *times)
+        code = max(code, int(seconds > PART_LIMIT_S))
+        print(f"{name:<18} {len(steps):3} steps {seconds / 60:4.0f} minutes" + ": split it" * (seconds > PART_LIMIT_S))
+    return code
+
+
 def main(parts: Mapping[str, Part], folder: pathlib.Path) -> int:
     """Checks the sources of the working directory, and keeps the results in the folder."""
     options, chosen = parse(parts)
+    if options.plan:
+        return plan({name: parts[name] for name in chosen})
     if options.status:
         return report(chosen, folder)
     for number in INTERRUPTS:

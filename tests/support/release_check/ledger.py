@@ -81,7 +81,7 @@ class Ledger:
         outcomes = [attempt.outcome for attempt in latest]
         counts = ", ".join(f"{outcomes.count(one)} {one}" for one in Outcome if one in outcomes) or Outcome.PENDING
         commits = " ".join(dict.fromkeys(attempt.commit for attempt in latest if attempt.commit))
-        lines = [f"{self.folder.name:<9} {counts}" + (f", at {commits}" if commits else "")]
+        lines = [f"{self.folder.name:<18} {counts}" + (f", at {commits}" if commits else "")]
         for step in self.steps():
             attempts = self.attempts(step)
             later = ", and passed later" if attempts and attempts[-1].outcome == Outcome.PASSED else ""

@@ -13,13 +13,14 @@ import tempfile
 import time
 from collections.abc import Container, Iterator, Sequence
 
+from tests.support.declared_tests import Load
 from tests.support.release_check.ledger import Attempt, Ledger, Outcome
 
 # `ctest --verbose` puts the test's number before each line of its output.
 SKIP = re.compile(r"(?m)^(\d+: )?(\[  SKIPPED \]|OK \(skipped=|\[  PASSED  \] 0 tests|Ran 0 tests)|\*\*\*Skipped")
 ANY_FAILURE = range(-signal.NSIG, 256)
 INTERRUPTS = signal.SIGINT, signal.SIGTERM, signal.SIGHUP
-KILL_AFTER_S = 2  # tests/run --all kills this program 3 s after an interrupt.
+KILL_AFTER_S = 2
 
 
 @dataclasses.dataclass(frozen=True)
@@ -27,11 +28,13 @@ class Step:
     name: str
     command: Sequence[object]  # It runs in the folder of its logs.
     fault_codes: Container[int] = ()  # the exit codes that an overloaded machine can't cause
-    needs_quiet: bool = False  # No other step may run beside it.
-    locks: frozenset[str] = frozenset()  # Steps that share one don't run at once.
+    load: Load = Load.WAITS
+    seconds: float = 0  # about how long it takes on two cores
+    is_first: bool = False  # It prepares what other steps need.
 
-    def fits_beside(self, other: "Step") -> bool:
-        return not (self.needs_quiet or other.needs_quiet or self.locks & other.locks)
+    def fits_beside(self, others: Sequence["Step"]) -> bool:
+        loads = [step.load for step in (self, *others)]
+        return not others or (Load.ALONE not in loads and loads.count(Load.COMPUTES) <= os.process_cpu_count())
 
 
 @contextlib.contextmanager
@@ -117,7 +120,8 @@ class Run:
 
 def run_steps(steps: Sequence[Step], ledger: Ledger, commit: str, jobs: int) -> None:
     """Runs those that are due. A step that is interrupted stays due, unless a sanitizer has reported a fault."""
-    waiting = sorted(steps, key=lambda step: step.needs_quiet)
+    # The longest begin first, so that none runs alone at the end.
+    waiting = sorted(steps, key=lambda step: (not step.is_first, step.load == Load.ALONE, -step.seconds))
     running: list[Run] = []
 
     def say(step: Step, text: str) -> None:
@@ -145,7 +149,7 @@ def run_steps(steps: Sequence[Step], ledger: Ledger, commit: str, jobs: int) -> 
         stack.callback(end_all)
         while (waiting or running) and not interrupts:
             for step in list(waiting):
-                if len(running) < jobs and all(step.fits_beside(run.step) for run in running):
+                if len(running) < jobs and step.fits_beside([run.step for run in running]):
                     waiting.remove(step)
                     if ledger.is_due(step.name, commit):
                         start(step)
