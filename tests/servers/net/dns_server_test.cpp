@@ -11,6 +11,7 @@
 
 #include "gossip/zmq/socket_address.hpp"
 #include "membership/os/os_clock.hpp"
+#include "tests/support/net/ports.hpp"
 
 namespace memberd::tests {
 namespace {
@@ -35,9 +36,9 @@ class DnsServerTest : public testing::Test {
         snapshot->view = std::make_shared<SharedView>(View(1, 1, "", std::move(members)));
         snapshot->initial_sync = InitialSyncState::Done;
         EXPECT_TRUE(board_.post(snapshot));
-        Endpoint any = parse_endpoint("127.0.0.1:1").value();
-        any.port = 0;
-        server_ = *DnsServer::start({any, "t"}, board_);
+        Endpoint address = parse_endpoint("127.0.0.1:1").value();
+        address.port = tests::free_port();  // A port that the system chooses may be taken for TCP.
+        server_ = *DnsServer::start({address, "t"}, board_);
     }
 
     [[nodiscard]] OwnedFd connected(int type) const {
