@@ -2,17 +2,17 @@ add_executable(size_follower EXCLUDE_FROM_ALL ${PROJECT_SOURCE_DIR}/chaos/size/f
 target_link_libraries(size_follower PRIVATE memberd::client memberd_options)
 add_dependencies(system_test_programs size_follower)
 
-memberd_add_script(net read-only-sockets 1 net/read_only_sockets_test.py ${memberd} ${memberctl})
-memberd_add_script(net zmtp-greeting 1 net/zmtp_greeting_test.py ${memberd})
-memberd_add_script(net boot 1 net/boot_test.py ${memberd} ${memberctl})
-memberd_add_script(net restart 1 net/restart_test.py ${memberd} ${memberctl})
+memberd_add_script(net read-only-sockets 13 net/read_only_sockets_test.py ${memberd} ${memberctl})
+memberd_add_script(net zmtp-greeting 6 net/zmtp_greeting_test.py ${memberd})
+memberd_add_script(net boot 25 net/boot_test.py ${memberd} ${memberctl})
+memberd_add_script(net restart 45 net/restart_test.py ${memberd} ${memberctl})
 # A sanitizer has its own `new`, which the library can't refuse.
 set(scarcity net/scarcity_test.py ${memberd} $<TARGET_FILE:failing_calls>)
 if(MEMBERD_SANITIZE)
   list(APPEND scarcity --kinds thread,process,descriptor,disk)
 endif()
 if(NOT MEMBERD_SANITIZE STREQUAL "thread")
-  memberd_add_script(net scarcity 1 ${scarcity} --passes 3)
+  memberd_add_script(net scarcity 30 ${scarcity} --passes 3 COMPUTES)
 endif()
 
 memberd_add_script(system large-inputs 60 system/large_inputs_test.py ${programs})

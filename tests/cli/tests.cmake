@@ -2,12 +2,12 @@ memberd_add_command(unit reference-pages 1 ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DI
 add_dependencies(subject_cli memberctl)
 memberd_add_script(unit memberd-help 1 unit/memberd_help_test.py ${memberd})
 
-memberd_add_script(net members-at-start 1 net/members_at_start_test.py ${memberd} ${memberctl})
-memberd_add_script(net setup 1 net/setup_test.py ${memberd} ${memberctl})
+memberd_add_script(net members-at-start 6 net/members_at_start_test.py ${memberd} ${memberctl})
+memberd_add_script(net setup 15 net/setup_test.py ${memberd} ${memberctl})
 memberd_add_script(net ignored-signals 1 net/ignored_signals_test.py ${memberd} ${memberctl})
-memberd_add_script(net run-each 1 net/run_each_test.py ${memberd} ${memberctl})
-memberd_add_script(net item-moves 1 net/item_moves_test.py ${memberd} ${memberctl} Moves)
-memberd_add_script(net item-faults 1 net/item_moves_test.py ${memberd} ${memberctl} Stops Orphans Faults)
+memberd_add_script(net run-each 15 net/run_each_test.py ${memberd} ${memberctl})
+memberd_add_script(net item-moves 55 net/item_moves_test.py ${memberd} ${memberctl} Moves)
+memberd_add_script(net item-faults 65 net/item_moves_test.py ${memberd} ${memberctl} Stops Orphans Faults)
 
 memberd_add_script(system first-half-hour 300 system/first_half_hour_test.py ${PROJECT_BINARY_DIR} ${go})
 memberd_add_script(system quickstart 200 system/quickstart_test.py ${PROJECT_BINARY_DIR})

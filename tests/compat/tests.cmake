@@ -1,4 +1,4 @@
-memberd_add_script(net released-libraries 1 net/released_libraries_test.py ${memberd} ${compiler} ${CMAKE_BINARY_DIR}/released-libraries COMPUTES)
+memberd_add_script(net released-libraries 40 net/released_libraries_test.py ${memberd} ${compiler} ${CMAKE_BINARY_DIR}/released-libraries COMPUTES)
 
 if(TARGET memberd::member)
   # The examples of the last release.
@@ -13,19 +13,19 @@ if(TARGET memberd::member)
     list(APPEND released_programs ${program})
     if(program STREQUAL "released_http_cache")
       target_link_libraries(${program} PRIVATE memberd::client ${LIBEVENT_EXTRA} ${LIBEVENT_CORE} ${LIBEVENT_PTHREADS})
-      memberd_add_command(net ${program} 1 ${MEMBERD_PYTHON} ${here}/../client/net/http_cache_test.py ${memberd} $<TARGET_FILE:${program}>)
+      memberd_add_command(net ${program} 4 ${MEMBERD_PYTHON} ${here}/../client/net/http_cache_test.py ${memberd} $<TARGET_FILE:${program}>)
     else()
       target_link_libraries(${program} PRIVATE memberd::testing)
     endif()
   endforeach()
-  memberd_add_script(net released 1 net/released_test.py ${memberd} ${programs})
+  memberd_add_script(net released 7 net/released_test.py ${memberd} ${programs})
   memberd_needs_programs(net:released ${released_programs})
 
   if(MEMBERD_SANITIZE)
     set(sanitize_flag -fsanitize=${MEMBERD_SANITIZE})
   endif()
   # Builds an application with the installed client package.
-  memberd_add_command(net find_package 1 ${here}/programs/find_package_example/run ${CMAKE_COMMAND} ${CMAKE_BINARY_DIR} ${compiler}
+  memberd_add_command(net find_package 30 ${here}/programs/find_package_example/run ${CMAKE_COMMAND} ${CMAKE_BINARY_DIR} ${compiler}
                       ${sanitize_flag} ALONE)
   memberd_needs_programs(net:find_package memberd_join memberd_testing)
 endif()

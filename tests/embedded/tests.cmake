@@ -1,4 +1,4 @@
-memberd_add_script(net join 1 net/join_test.py ${memberd})
+memberd_add_script(net join 50 net/join_test.py ${memberd})
 memberd_add_script(system join-deploy 50 system/join_deploy_test.py ${memberd})
 
 if(NOT TARGET memberd::member)
@@ -15,7 +15,7 @@ add_dependencies(subject_embedded example_cache example_workers)
 # The tests of embedded members again, under a locale with separators. ThreadSanitizer leaves members without a limit on messages.
 if(NOT MEMBERD_SANITIZE STREQUAL "thread")
   set(with_separators ${CMAKE_COMMAND} -E env MEMBERD_TEST_SEPARATORS=1 $<TARGET_FILE:member_tests>)
-  memberd_add_command(net locale 1 ${with_separators} --gtest_filter=-*DeathTest.*)  # GoogleTest's own flag for these would get separators.
+  memberd_add_command(net locale 210 ${with_separators} --gtest_filter=-*DeathTest.*)  # GoogleTest's own flag for these would get separators.
 endif()
 
 # The program of MEMBER.md, and the driven one of CPP.md. The test says where the cluster is, and where its keys are.
@@ -34,4 +34,4 @@ foreach(number 1 2)
   target_link_libraries(member_example_${number} PRIVATE memberd::member)
 endforeach()
 
-memberd_add_script(net member-page 1 net/member_page_test.py ${memberd} ${memberctl} $<TARGET_FILE:member_example_1> $<TARGET_FILE:member_example_2>)
+memberd_add_script(net member-page 2 net/member_page_test.py ${memberd} ${memberctl} $<TARGET_FILE:member_example_1> $<TARGET_FILE:member_example_2>)

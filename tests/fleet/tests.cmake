@@ -1,7 +1,7 @@
-memberd_add_script(net maintenance 1 net/maintenance_test.py ${memberctl} ${memberd})
-memberd_add_script(net can-go 1 net/can_go_test.py ${memberctl} ${memberd})
-memberd_add_script(net cordons 1 net/cordons_test.py ${memberctl} ${memberd})
-memberd_add_script(net ephemeral 1 net/ephemeral_test.py ${memberd} ${memberctl})
+memberd_add_script(net maintenance 20 net/maintenance_test.py ${memberctl} ${memberd})
+memberd_add_script(net can-go 180 net/can_go_test.py ${memberctl} ${memberd})
+memberd_add_script(net cordons 35 net/cordons_test.py ${memberctl} ${memberd})
+memberd_add_script(net ephemeral 55 net/ephemeral_test.py ${memberd} ${memberctl})
 
 memberd_add_script(system cordons 20 system/cordons_test.py ${programs})
 memberd_add_script(system life-cycle 60 system/life_cycle_test.py ${memberd} ${memberctl} --seed 1 --changes 16)

@@ -6,17 +6,17 @@ memberd_add_command(sim too-few-members 1 $<TARGET_FILE:memsim> run --scenario o
 set_tests_properties(sim:too-few-members PROPERTIES PASS_REGULAR_EXPRESSION "needs --n from 6 to 64")
 # Sanitizers make a sweep over five times as slow, so these seeds run without one.
 if(NOT MEMBERD_SANITIZE)
-  memberd_add_command(sim sweep-from-1 1 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 48)
-  memberd_add_command(sim sweep-from-151 1 $<TARGET_FILE:memsim> sweep --first-seed 151 --seeds 75)
+  memberd_add_command(sim sweep-from-1 25 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 48)
+  memberd_add_command(sim sweep-from-151 75 $<TARGET_FILE:memsim> sweep --first-seed 151 --seeds 75)
   # The corpus of the sweep: seeds of a scenario that have found a fault. chaos/corpus holds only plans, which can't judge
   # overloaded members. The mutant `no-notification-after-healing` shows whether the second seed still needs its rule.
   foreach(seed 586210115 586210119)
-    memberd_add_command(sim busy-partition-${seed} 1 $<TARGET_FILE:memsim> run --scenario busy-partition --n 197 --seed ${seed} --set small=40 --set message_ms=8)
+    memberd_add_command(sim busy-partition-${seed} 25 $<TARGET_FILE:memsim> run --scenario busy-partition --n 197 --seed ${seed} --set small=40 --set message_ms=8)
   endforeach()
 endif()
 
-memberd_add_script(net silent-peer 1 net/silent_peer_test.py ${memberd})
-memberd_add_script(net phi 1 net/phi_test.py ${memberd} ${memberctl})
+memberd_add_script(net silent-peer 20 net/silent_peer_test.py ${memberd})
+memberd_add_script(net phi 60 net/phi_test.py ${memberd} ${memberctl})
 memberd_add_script(net malformed-watch 1 net/malformed_watch_test.py ${memberd})
 
 memberd_add_script(system links 40 system/links_test.py ${memberd} ${memberctl})

@@ -2,11 +2,11 @@ add_executable(pod_server ${here}/programs/pod_server.cpp)
 target_link_libraries(pod_server PRIVATE memberd::client memberd_options)
 add_dependencies(system_test_programs pod_server)
 
-memberd_add_script(unit maintainer-scripts 1 unit/maintainer_scripts_test.py ${PROJECT_BINARY_DIR}/maintainer-scripts)
+memberd_add_script(unit maintainer-scripts 2 unit/maintainer_scripts_test.py ${PROJECT_BINARY_DIR}/maintainer-scripts)
 memberd_add_script(unit package-documents 1 unit/package_documents_test.py ${PROJECT_VERSION})
 memberd_needs_packages(unit:maintainer-scripts adduser)
 
-memberd_add_script(net pip 1 net/pip_test.py ${PROJECT_VERSION})
+memberd_add_script(net pip 50 net/pip_test.py ${PROJECT_VERSION} COMPUTES)
 memberd_needs_packages(net:pip git)
 
 memberd_add_script(system pods 65 system/pods_test.py ${programs} $<TARGET_FILE:pod_server>)

@@ -5,8 +5,8 @@ add_dependencies(system_test_programs print_owners)
 # A second implementation in Python, written from RING.md alone, must agree on the ring.
 memberd_add_script(unit ring-vectors 1 unit/ring_reference.py ${here}/data/ring_vectors.json)
 
-memberd_add_script(net share 1 net/share_test.py ${memberd} ${memberctl})
-memberd_add_script(net holds 1 net/holds_test.py ${memberd} ${memberctl})
-memberd_add_script(net owners 1 net/owners_test.py ${memberd} ${memberctl})
+memberd_add_script(net share 4 net/share_test.py ${memberd} ${memberctl})
+memberd_add_script(net holds 40 net/holds_test.py ${memberd} ${memberctl})
+memberd_add_script(net owners 130 net/owners_test.py ${memberd} ${memberctl})
 
 memberd_add_script(system same-owners 45 system/same_owners_test.py ${programs} $<TARGET_FILE:print_owners> ${go})

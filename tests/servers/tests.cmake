@@ -1,4 +1,4 @@
-memberd_add_script(net consul-register 1 net/consul_register_test.py ${memberd})
+memberd_add_script(net consul-register 9 net/consul_register_test.py ${memberd})
 memberd_needs_packages(net:consul-register openssl)
 
 memberd_add_script(system web 170 system/web_test.py ${memberd})

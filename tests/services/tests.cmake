@@ -1,8 +1,8 @@
-memberd_add_script(net run-service 1 net/run_service_test.py ${memberd} ${memberctl})
-memberd_add_script(net work 1 net/work_test.py ${memberd} ${memberctl})
-memberd_add_script(net outlier-ejection 1 net/outlier_ejection_test.py ${memberd})
-memberd_add_script(net outlier-votes 1 net/outlier_votes_test.py ${memberd} ${memberctl})
-memberd_add_script(net service-files 1 net/service_files_test.py ${memberd} ${memberctl})
+memberd_add_script(net run-service 2 net/run_service_test.py ${memberd} ${memberctl})
+memberd_add_script(net work 60 net/work_test.py ${memberd} ${memberctl})
+memberd_add_script(net outlier-ejection 7 net/outlier_ejection_test.py ${memberd})
+memberd_add_script(net outlier-votes 6 net/outlier_votes_test.py ${memberd} ${memberctl})
+memberd_add_script(net service-files 11 net/service_files_test.py ${memberd} ${memberctl})
 memberd_needs_packages(net:service-files procps)
 
 add_executable(idle_shard EXCLUDE_FROM_ALL ${here}/programs/idle_shard.cpp)

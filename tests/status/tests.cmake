@@ -1,12 +1,12 @@
-memberd_add_script(net status 1 net/status_test.py ${memberctl} ${memberd})
-memberd_add_script(net screens 1 net/screens_test.py ${memberctl} ${memberd})
+memberd_add_script(net status 40 net/status_test.py ${memberctl} ${memberd})
+memberd_add_script(net screens 20 net/screens_test.py ${memberctl} ${memberd})
 if(TARGET memberd::member)  # keep_endings needs it.
-  memberd_add_script(net declared-services 1 net/declared_services_test.py ${memberd} ${memberctl} $<TARGET_FILE:service_example>
+  memberd_add_script(net declared-services 60 net/declared_services_test.py ${memberd} ${memberctl} $<TARGET_FILE:service_example>
                      $<TARGET_FILE:keep_endings>)
 endif()
-memberd_add_script(net repeated-kills 1 net/repeated_kills_test.py ${memberd} ${memberctl})
-memberd_add_script(net silent-split 1 net/peer_faults_test.py ${memberd} ${memberctl} Split)
-memberd_add_script(net refused-copy 1 net/peer_faults_test.py ${memberd} ${memberctl} Copy)
+memberd_add_script(net repeated-kills 25 net/repeated_kills_test.py ${memberd} ${memberctl})
+memberd_add_script(net silent-split 65 net/peer_faults_test.py ${memberd} ${memberctl} Split)
+memberd_add_script(net refused-copy 65 net/peer_faults_test.py ${memberd} ${memberctl} Copy)
 
 memberd_add_script(system connections 70 system/connections_test.py ${programs})
 memberd_add_script(system declared-units 150 system/declared_units_test.py ${programs})

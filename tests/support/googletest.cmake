@@ -139,10 +139,10 @@ function(memberd_add_cases test program kind seconds)
 endfunction()
 
 # The cases that declare no seconds are short, and run in a few groups, such as unit:1-of-2.
-set(short_groups_of_unit 2 20)  # how many, and the seconds of each
-set(short_groups_of_sim 2 30)
-set(short_groups_of_net 4 50)
-set(short_groups_of_member 2 80)
+set(short_groups_of_unit 2 15)  # how many, and the seconds of each
+set(short_groups_of_sim 2 25)
+set(short_groups_of_net 4 40)
+set(short_groups_of_member 2 60)
 function(memberd_add_short_cases kind)
   list(POP_FRONT short_groups_of_${kind} count seconds)
   # Network tests mostly wait. tests/run starts many tests at once, but a plain ctest only one, or one for each core.
