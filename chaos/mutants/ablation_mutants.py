@@ -64,11 +64,4 @@ ABLATION = (
         "is_waiting = is_in_extra_time(peer);",
         "is_waiting = false;",
     ),
-    without(
-        "no-notification-after-healing",
-        "a member tells the accused once more if a partition has healed since it last did",
-        "gossip/claims/pending_deaths.cpp",
-        "found->notifications_left = 1;",
-        "found->notifications_left = 0;",
-    ),
 )

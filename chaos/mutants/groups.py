@@ -21,10 +21,7 @@ SUITES = {
     "gossip": googletest("gossip_unit_tests", "-Bounds.*:CodecLimits.*:Sizes/*", "Bounds.*:Sizes/*"),
     "gossip-sim": googletest("gossip_sim_tests", "-*/*:SmallGroup*", "*/*-Plans/*", "Plans/*"),
     "cut-off": googletest("gossip_unit_tests", "Isolated*") + googletest("gossip_sim_tests", "SmallGroup*"),
-    "ablation": [
-        *googletest("gossip_sim_tests", "Ablation.*"),
-        "memsim run --scenario busy-partition --n 197 --seed 586210119 --set small=40 --set message_ms=8",
-    ],
+    "ablation": googletest("gossip_sim_tests", "Ablation.*"),
     "witness": googletest("failover_unit_tests", "Witness*:FailoverRequests*")
     + googletest("agent_unit_tests", "SavingTest.*"),
     "lease": googletest("failover_unit_tests", "*LeaseMachine*:LeaseValidity.*:Witness*:Survivors.*:SwitchedOff.*"),

@@ -47,6 +47,8 @@ MEMBERSHIP = (
     mutant("report-outlasts-pause", "after a pause, a doubtful death needs a new report",
            ("gossip/claims/pending_deaths.cpp",
             "may_apply && !found->is_suspended &&", "may_apply &&")),
+    mutant("no-notification-after-healing", "a member tells the accused once more after a partition has healed",
+           ("gossip/claims/pending_deaths.cpp", "found->notifications_left = 1;", "found->notifications_left = 0;")),
     mutant("later-death-keeps-accusers", "a death is passed on with its own accusers",
            ("gossip/claims/claims.cpp",
             "    core_.table.set_accusers(row, keys_of_accusers(update));\n    const bool was_listed",

@@ -9,8 +9,8 @@ if(NOT MEMBERD_SANITIZE)
   memberd_add_command(sim sweep-from-1 25 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 48)
   memberd_add_command(sim sweep-from-151 75 $<TARGET_FILE:memsim> sweep --first-seed 151 --seeds 75)
   # The corpus of the sweep: seeds of a scenario that have found a fault. chaos/corpus holds only plans, which can't judge
-  # overloaded members. The mutant `no-notification-after-healing` shows whether the second seed still needs its rule.
-  foreach(seed 586210115 586210119)
+  # overloaded members.
+  foreach(seed 586210115 586210119 586210126 586210127)
     memberd_add_command(sim busy-partition-${seed} 25 $<TARGET_FILE:memsim> run --scenario busy-partition --n 197 --seed ${seed} --set small=40 --set message_ms=8)
   endforeach()
 endif()
