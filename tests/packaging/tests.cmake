@@ -27,7 +27,7 @@ memberd_add_script(system old-glibc 130 system/old_glibc_test.py ${CMAKE_BINARY_
 
 memberd_add_script(slow wheel-debians 600 system/wheel_test.py ${programs} --debians ${CMAKE_BINARY_DIR}/system/wheel)
 memberd_add_script(slow cmake-project 300 slow/cmake_project_test.py ${debian_tools} ALONE)
-memberd_add_script(slow readme 2400 slow/readme_test.py ${CMAKE_BINARY_DIR} ALONE)
+memberd_add_script(slow readme 1200 slow/readme_test.py ${CMAKE_BINARY_DIR} ALONE)
 memberd_add_script(slow debian13 1200 system/plain_debian_test.py ${CMAKE_BINARY_DIR} trixie --quickstart ALONE)
 memberd_add_script(slow image 400 slow/image_test.py ${CMAKE_BINARY_DIR} ALONE)
 memberd_add_script(slow arm64 1200 slow/arm64_test.py ${CMAKE_BINARY_DIR} ALONE)

@@ -9,7 +9,7 @@ import unittest
 
 from tests.support import SOURCES
 from tests.support.commands import must
-from tests.support.release_check.parts import MUTANT_SECONDS, mutants, sweep
+from tests.support.release_check.parts import PARTS, mutants, sweep
 from tests.support.waits import wait_until
 
 RELEASE = """
@@ -141,13 +141,17 @@ class Release(unittest.TestCase):
         self.assertRegex(self.said, r"one +3 steps +150 minutes: split it\n")
 
     def test_each_group_of_mutants_has_a_step(self):
-        self.assertCountEqual(MUTANT_SECONDS, [*must(SOURCES / "chaos/mutants/run", "--groups").split(), "random"])
+        with tempfile.TemporaryDirectory() as folder:
+            parts = [PARTS[name] for name in PARTS if name.startswith("mutants")]
+            steps = [step.name for part in parts for step in part.steps(pathlib.Path(folder))]
+        groups = must(SOURCES / "chaos/mutants/run", "--groups").split()
+        self.assertCountEqual([name for name in steps if not name.startswith("random-")], groups)
 
     def test_each_check_has_new_seeds_and_keeps_them(self):
         def seeds(part, name):
             return tuple(step.name for step in part(self.top / part.__name__ / name))
 
-        for part in sweep, mutants("random"):
+        for part in sweep, mutants("random").steps:
             self.assertEqual(seeds(part, "x"), seeds(part, "x"))
             self.assertGreater(len({seeds(part, name) for name in "xyz"}), 1)
 

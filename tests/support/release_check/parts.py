@@ -21,9 +21,7 @@ SWEEP_SEEDS, SWEEP_SEEDS_PER_STEP = 2000, 250
 CONTRACT_SEEDS, CONTRACT_SEEDS_PER_STEP = 30, 6
 SWEEP_SEED_S = 4
 RANDOM_MUTANTS = 40
-MUTANT_SECONDS = dict.fromkeys(
-    "membership detection cut-off ablation witnesses failover supervisor rotation handoff random".split(), 600
-)
+MUTANT_GROUP_S = 1200
 SYSTEM = SOURCES / "build/system"
 # For a step that only computes: it leaves the processor to a part that runs in another terminal. Where the kernel
 # schedules by session (sched(7), "autogroup"), the session needs the nice value too.
@@ -83,8 +81,8 @@ def containers(_: pathlib.Path) -> Iterator[Step]:
     yield Step("dockerfile", [python, scripts / "dockerfile_test.py"], (), Load.ALONE, 900)
 
 
-def mutants(*groups: str) -> Callable:
-    """The steps for these groups of MUTANT_SECONDS. `random` stands for the random mutants."""
+def mutants(*groups: str) -> Part:
+    """These groups of chaos/mutants/groups.py. `random` stands for the random mutants."""
 
     def steps(folder: pathlib.Path) -> Iterator[Step]:
         for group in groups:
@@ -92,9 +90,9 @@ def mutants(*groups: str) -> Callable:
             if group == "random":
                 [(seed, _)] = new_seeds(folder, 1, 1)
                 name, options = f"random-{seed}", ("--random", RANDOM_MUTANTS, "--seed", seed)
-            yield Step(name, [*YIELD, SOURCES / "chaos/mutants/run", *options], {1}, Load.ALONE, MUTANT_SECONDS[group])
+            yield Step(name, [*YIELD, SOURCES / "chaos/mutants/run", *options], {1}, Load.ALONE, MUTANT_GROUP_S)
 
-    return steps
+    return Part(steps, 1, preparation_s=600)
 
 
 def fuzz(folder: pathlib.Path) -> Iterator[Step]:
@@ -142,6 +140,11 @@ def slow(wanted: Callable[[DeclaredTest], bool]) -> Part:
     return on_release_build(declared("system", "slow", wanted), SIDE_BY_SIDE, "system", "slow", build="slow")
 
 
+def models(wanted: Callable[[DeclaredTest], bool]) -> Part:
+    """They run one at a time, because some need gigabytes."""
+    return on_release_build(declared("system", "model", wanted), 1, build="slow")
+
+
 # The quick parts come first, because a repair may have to repeat those that have run.
 PARTS = {
     "sweep": on_release_build(sweep, CORES),
@@ -153,7 +156,11 @@ PARTS = {
     "containers": Part(containers, 1, packages=("system",), needs_root=True),
     "fuzz": on_debug_build("fuzz", fuzz, jobs=CORES),
     "tsan": on_debug_build("tsan", declared("tsan", "unit net")),  # The simulator has one thread.
-    "models": on_release_build(declared("system", "model"), 1, build="slow"),  # Some need gigabytes.
-    "mutants": Part(mutants(*MUTANT_SECONDS), 1, preparation_s=600),
-    "slow": slow(bool),
+    "models-failover": models(lambda test: test.subject == "failover"),
+    "models-others": models(lambda test: test.subject != "failover"),
+    "mutants-core": mutants("membership", "detection", "cut-off", "ablation", "random"),
+    "mutants-others": mutants("witnesses", "failover", "supervisor", "rotation", "handoff"),
+    "slow-failover": slow(lambda test: test.subject == "failover"),
+    "slow-packaging": slow(lambda test: test.subject == "packaging"),
+    "slow-others": slow(lambda test: test.subject not in ("failover", "packaging")),
 }
