@@ -26,7 +26,7 @@ require_tools() {
 
 # install_from_conda_forge FOLDER PACKAGE...: makes a conda environment, unless the folder has a complete one with these packages.
 install_from_conda_forge() {
-    local folder=$1
+    local folder=$1 said
     shift
     [[ $(cat "$folder/installed" 2>/dev/null) != "$*" ]] || return 0
     if ! command -v micromamba >/dev/null; then
@@ -34,8 +34,12 @@ install_from_conda_forge() {
         return 1
     fi
     echo "Installing $* from conda-forge into $folder." >&2
-    micromamba create --quiet --yes --override-channels --channel conda-forge --prefix "$folder" "$@" >&2 &&
-        echo "$*" >"$folder/installed"
+    # With --quiet, micromamba would hide its errors too.
+    if ! said=$(micromamba create --yes --override-channels --channel conda-forge --prefix "$folder" "$@" 2>&1); then
+        printf '%s\nmicromamba failed; see its last lines above.\n' "$(tail -n 20 <<<"$said")" >&2
+        return 1
+    fi
+    echo "$*" >"$folder/installed"
 }
 
 # install_python_packages GROUP...: installs dependency groups of pyproject.toml into the virtual environment build/python.

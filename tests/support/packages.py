@@ -102,7 +102,7 @@ def add_micromamba(root):
     expect(shutil.which("micromamba"), "micromamba is installed")
     shutil.copy(shutil.which("micromamba"), root / "usr/local/bin")
     shutil.copyfile(os.environ.get("SSL_CERT_FILE", "/etc/ssl/certs/ca-certificates.crt"), root / "etc/trusted.crt")
-    return dict.fromkeys(("SSL_CERT_FILE", "CURL_CA_BUNDLE", "PIP_CERT"), "/etc/trusted.crt")
+    return dict.fromkeys(("SSL_CERT_FILE", "MAMBA_SSL_VERIFY", "PIP_CERT"), "/etc/trusted.crt")
 
 
 def add_tools(root):
