@@ -2,10 +2,8 @@
 target_include_directories(memberd_options SYSTEM INTERFACE ${header_folders})
 
 # Each release of Debian and Ubuntu has other versions of fmt and spdlog, so what users get has both built in. A debug build runs only
-# here, and loads the shared libraries; the preset debian13 doesn't, so that the release check builds in that release's versions too.
-if(NOT DEFINED MEMBERD_SHARED_SPDLOG)
-  string(COMPARE EQUAL "${CMAKE_BUILD_TYPE}" Debug MEMBERD_SHARED_SPDLOG)
-endif()
+# here, and loads the shared libraries.
+string(COMPARE EQUAL "${CMAKE_BUILD_TYPE}" Debug MEMBERD_SHARED_SPDLOG)
 file(STRINGS ${MEMBERD_fmt_format_h}/fmt/core.h fmt_9_or_10 REGEX "^#define FMT_VERSION (9|10)....$")
 target_compile_definitions(memberd_options INTERFACE SPDLOG_FMT_EXTERNAL)
 if(MEMBERD_SHARED_SPDLOG)

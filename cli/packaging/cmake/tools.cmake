@@ -35,7 +35,7 @@ endif()
 # An optimised program that users install contains its libstdc++, so that it runs on systems with an older one. Debian's libzmq loads
 # the system's, and must not bind to parts of ours. libgcc stays shared: the static one of Debian needs glibc 2.35, which RHEL 9 lacks.
 function(memberd_ship program)
-  if(CMAKE_BUILD_TYPE MATCHES "Rel" AND NOT MEMBERD_SANITIZE AND NOT MEMBERD_SHARED_SPDLOG)
+  if(CMAKE_BUILD_TYPE MATCHES "Rel" AND NOT MEMBERD_SANITIZE)
     target_link_options(${program} PRIVATE -static-libstdc++ LINKER:--exclude-libs,ALL,--gc-sections)
     foreach(property BUILD_RPATH INSTALL_RPATH)
       get_property(folders TARGET ${program} PROPERTY ${property})
