@@ -4,8 +4,10 @@ memberd_add_script(unit wire-vectors 1 unit/wire_vectors_check.py ${here}/data/w
 memberd_add_command(sim lifeguard 1 $<TARGET_FILE:memsim> lifeguard threshold --n 32 --c 2 --d-ms 16384)
 memberd_add_command(sim too-few-members 1 $<TARGET_FILE:memsim> run --scenario orders --n 3)
 set_tests_properties(sim:too-few-members PROPERTIES PASS_REGULAR_EXPRESSION "needs --n from 6 to 64")
-# Sanitizers make a sweep over five times as slow, so these seeds run without one.
-if(NOT MEMBERD_SANITIZE)
+# Sanitizers make a sweep over five times as slow, so they get only a few seeds.
+if(MEMBERD_SANITIZE)
+  memberd_add_command(sim sweep-from-1 5 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 4)
+else()
   memberd_add_command(sim sweep-from-1 25 $<TARGET_FILE:memsim> sweep --first-seed 1 --seeds 48)
   memberd_add_command(sim sweep-from-151 75 $<TARGET_FILE:memsim> sweep --first-seed 151 --seeds 75)
   # The corpus of the sweep: seeds of a scenario that have found a fault. chaos/corpus holds only plans, which can't judge

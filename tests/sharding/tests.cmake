@@ -66,7 +66,7 @@ endif()
 
 set(schedules system/keep_schedules_test.py ${programs})
 memberd_add_script(slow keep-schedules 600 ${schedules} ALONE)
-memberd_add_script(system keep-schedules-released 50 ${schedules} --released --seeds 8)
+memberd_add_script(system keep-schedules-released 260 ${schedules} --released --seeds 8 ALONE)  # It builds 0.13.0.
 memberd_add_script(system keep-rolling-update 90 ${schedules} --rolling --seeds 4)
 memberd_needs_last_release(system:keep-rolling-update)
 memberd_add_command(slow keep-cost 600 ${MEMBERD_PYTHON} ${here}/../bench/keep_request.py ${memberd} ALONE)

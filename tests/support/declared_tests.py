@@ -11,7 +11,7 @@ from tests.support import SOURCES
 
 CORES = 2
 SIDE_BY_SIDE = 3 * CORES  # so many tests that mostly wait
-SANITIZER_SLOWDOWN = 4  # of a test that computes
+SANITIZER_SLOWDOWN = 4  # of a test that computes in our programs
 
 
 class Load(enum.Enum):
@@ -34,7 +34,7 @@ class DeclaredTest:
     fixtures: tuple[str, ...] = ()  # the tests that must run before it
 
     def under_sanitizer(self) -> Self:
-        factor = SANITIZER_SLOWDOWN if self.load == Load.COMPUTES else 1
+        factor = SANITIZER_SLOWDOWN if self.load == Load.COMPUTES and self.programs else 1
         return dataclasses.replace(self, seconds=self.seconds * factor)
 
 

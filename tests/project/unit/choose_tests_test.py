@@ -30,7 +30,8 @@ class Subjects(unittest.TestCase):
     def test_the_longest_folder_decides(self):
         self.assertEqual(subjects_of(UNIT), {"failover"})
         self.assertEqual(subjects_of("membership/client/handoff/handoff.cpp"), {"sharding"})
-        self.assertEqual(subjects_of("detector/phi.hpp"), {"detector", "gossip"})
+        self.assertEqual(subjects_of("detector/phi.hpp"), {"detector", "gossip", "project"})
+        self.assertIn("failover", subjects_of("cli/commands/lock.cpp") & subjects_of("chaos/model/failover.cpp"))
         self.assertEqual(subjects_of("tests/status/data/file"), {"status"})
 
     def test_shared_code_concerns_all_subjects_and_a_page_none(self):
