@@ -224,7 +224,7 @@ std::vector<std::string> replay(Model& model, typename Model::State state, const
     std::vector<std::string> texts;
     std::optional<Node> current(std::move(state));
     for (const std::uint32_t wanted : steps) {
-        const Node from = *std::move(current);
+        const Node from = std::move(*current);
         std::uint32_t step = 0;
         model.expand(from, [&](Node next, const auto& describe) {
             if (step++ == wanted) {

@@ -231,7 +231,7 @@ Duration detection_limit(const ClusterOptions& options, std::size_t victim_count
     // A sole survivor has no third member to ask. It first doubts itself, and the longer, the more
     // members it has lost (DETECTION.md, "Local health").
     const Timing& timing = options.timing;
-    const auto doublings = static_cast<int>(std::bit_width(options.n - 1));
+    const auto doublings = std::bit_width(options.n - 1);
     const bool is_alone = victim_count + 1 >= options.n;
     return at_threshold(timing, timing.silence_max) + 2 * timing.period +
            (is_alone ? timing.local_health.doubt_max * doublings : 0s);

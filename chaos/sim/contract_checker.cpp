@@ -25,7 +25,7 @@ Contract::Contract(const Timing& timing)
 }
 
 Duration Contract::survivor_wait(std::size_t member_count) const {
-    return survivor_step * static_cast<int>(std::bit_width(member_count - 1));
+    return survivor_step * std::bit_width(member_count - 1);
 }
 
 void ContractChecker::on_conditions(Instant now, const std::vector<Condition>& all) {

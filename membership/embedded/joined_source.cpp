@@ -64,7 +64,7 @@ void close_connections_to(std::uint16_t port) {
     std::vector<int> copies;
     std::error_code error;
     for (const auto& entry : std::filesystem::directory_iterator("/proc/self/fd", error)) {
-        const int fd = std::atoi(entry.path().filename().c_str());
+        const int fd = std::stoi(entry.path().filename());
         if (port_of(fd) == port) {
             copies.push_back(fd);
         }

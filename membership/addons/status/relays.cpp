@@ -75,7 +75,7 @@ Duration Relays::wait_for(const std::string& key, const std::vector<std::uint64_
         std::ranges::count_if(live, [&](std::uint64_t hash) { return (hash ^ salt) < own; }));
     // Agents take turns by rank to relay an item about an absent member, so that usually only one
     // does. Turns are 2 s apart: 1 s for the earlier agent's next tick, and 1 s for gossip.
-    return std::chrono::seconds(2 * static_cast<int>(std::bit_width(rank)));
+    return std::chrono::seconds(2 * std::bit_width(rank));
 }
 
 }  // namespace memberd

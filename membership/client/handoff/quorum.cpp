@@ -130,6 +130,7 @@ void Quorum::on_agreed(Time now,
     if (found == later_.end() || !found->ring->has_owners()) {
         return;
     }
+    // NOLINTNEXTLINE(performance-unnecessary-copy-initialization): `later_` changes below
     const Round round = *found;
     // Pinned keys are still where they were, which a new session doesn't know.
     if (!round.has_pins || !agreed_.empty()) {

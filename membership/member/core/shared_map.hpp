@@ -203,6 +203,7 @@ class SharedMap {
     struct ClearedByCopy {
         ClearedByCopy() = default;
 
+        // NOLINTBEGIN(bugprone-copy-constructor-mutates-argument): that is its purpose
         ClearedByCopy(const ClearedByCopy& source) noexcept { source.is_set = false; }
 
         // NOLINTNEXTLINE(bugprone-unhandled-self-assignment): clearing the flag is always safe
@@ -211,6 +212,8 @@ class SharedMap {
             is_set = false;
             return *this;
         }
+
+        // NOLINTEND(bugprone-copy-constructor-mutates-argument)
 
         mutable std::atomic<bool> is_set{false};
     };

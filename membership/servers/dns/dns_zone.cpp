@@ -152,8 +152,7 @@ int common_bits(const Endpoint& a, const Endpoint& b) {
         return 128;
     }
     const auto differing = static_cast<unsigned>(*here ^ *there);
-    return static_cast<int>(here - a.ip.begin()) * 8 + 8 -
-           static_cast<int>(std::bit_width(differing));
+    return static_cast<int>(here - a.ip.begin()) * 8 + 8 - std::bit_width(differing);
 }
 
 // The rank at which the client's C library sorts this address (RFC 6724, rule 9). In the client's

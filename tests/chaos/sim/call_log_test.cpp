@@ -33,7 +33,7 @@ class CallLogOfAPlan : public ::testing::Test {
         const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::tmpfile(), &std::fclose);
         choice.file = file.get();
         EXPECT_FALSE(run_plan(plan, choice).failure);
-        std::rewind(file.get());
+        EXPECT_EQ(std::fseek(file.get(), 0, SEEK_SET), 0);
         std::vector<std::string> all;
         std::string line;
         for (int c = std::fgetc(file.get()); c != EOF; c = std::fgetc(file.get())) {

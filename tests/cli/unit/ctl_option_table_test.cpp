@@ -40,6 +40,7 @@ std::set<std::string> completions(const std::string& typed) {
                                "; COMP_WORDS=(memberctl " + typed +
                                "); COMP_CWORD=$((${#COMP_WORDS[@]} - 1)); _memberctl; echo "
                                "${COMPREPLY[@]}";
+    // NOLINTNEXTLINE(bugprone-command-processor): the completion runs in a shell
     std::FILE* const shell = ::popen(("bash -c '" + script + "'").c_str(), "r");
     std::string printed;
     std::array<char, 4096> part{};

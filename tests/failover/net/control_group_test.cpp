@@ -114,7 +114,7 @@ TEST(MadeUpControlGroup, IsEmptyWhenItIsRemovedButNotWhenItCantBeSeen) {
 void wait_as_for_a_disk() {
     ::prctl(PR_SET_NAME, "unkillable");
     const pid_t parent = ::getpid();
-    if (::vfork() == 0) {
+    if (::vfork() == 0) {  // NOLINT(bugprone-unsafe-functions)
         ::prctl(PR_SET_PDEATHSIG, SIGKILL);
         if (::getppid() == parent) {  // Otherwise the test has ended already, and no signal comes.
             ::pause();
