@@ -1,4 +1,4 @@
-"""Draws the points of `tradeoff` as an SVG: the time to detect a power loss against the wrong deaths.
+"""Draws the points of `tradeoff` as an SVG: the time to detect a power loss against the false positives.
 
 The picture is narrow enough for a phone, and has a background of its own, so that it suits light and dark pages.
 The labels stand in a column beside the plot, where they can't overlap each other or a point.
@@ -73,7 +73,7 @@ def draw_axes(axes: Axes, title: str) -> Iterator[str]:
         yield f'<path d="M{axes.x(deaths):.1f} {BOTTOM}v4" stroke="#59636e"/>'
         yield text(axes.x(deaths), BOTTOM + 18, str(deaths), 'text-anchor="middle"')
     yield f'<path d="M{LEFT} {TOP}V{BOTTOM}H{RIGHT}" stroke="#59636e" fill="none"/>'
-    yield text(LEFT, BOTTOM + 38, "wrong deaths, in pauses + under packet loss")
+    yield text(LEFT, BOTTOM + 38, "false positives, in pauses + under packet loss")
 
 
 def draw_point(point: Point, axes: Axes, label_y: float) -> Iterator[str]:
@@ -100,7 +100,7 @@ def picture_of(points: list[Point], title: str) -> str:
     label_heights = spread([axes.y(statistics.mean(drawn_times(point))) + 4 for point in points])
     lines = [
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{HEIGHT}" viewBox="0 0 {WIDTH} {HEIGHT}">',
-        "<title>The time to detect a power loss against the wrong deaths, for memberd and memberlist</title>",
+        "<title>The time to detect a power loss against the false positives, for memberd and memberlist</title>",
         "<style>text { font-size: 13px; font-family: Arial, Helvetica, sans-serif; fill: #1f2328 }</style>",
         f'<rect width="{WIDTH}" height="{HEIGHT}" fill="white"/>',
         *draw_axes(axes, title),
