@@ -1,5 +1,5 @@
 // The accusations that this member has made or received. An accusation expires unless its accuser
-// repeats it, so a death rests only on current evidence (DETECTION.md, "The rule").
+// repeats it, so a death rests only on current evidence (PROTOCOL.md, "The rule").
 //
 // Not thread-safe. Every call is O(accusations).
 #pragma once

@@ -1,5 +1,5 @@
 // The part of FailureDetector that asks whether this member is at fault itself: it reports answers
-// and stalls to LocalHealth, and pings peers to find out (DETECTION.md, "Local health").
+// and stalls to LocalHealth, and pings peers to find out (PROTOCOL.md, "Local health").
 #include <algorithm>
 #include <optional>
 #include <utility>
@@ -51,7 +51,7 @@ void FailureDetector::excuse_requests() {
 
 // With the profile `pair`, the time at which this member stops waiting and shows its only peer as
 // dead: when the peer's silence would suffice for a death. Otherwise kNever. There is no helper to
-// ask, so any message of the peer starts that silence anew (DETECTION.md, "A sole survivor").
+// ask, so any message of the peer starts that silence anew (PROTOCOL.md, "A sole survivor").
 Instant FailureDetector::pair_wait_ends_at() const {
     if (!timing_.pair_skips_wait || peer_count_ != 1 || health_.waiting_since() == kNever) {
         return kNever;
@@ -108,7 +108,7 @@ void FailureDetector::set_removal_state(Instant now, bool is_held, std::uint64_t
 }
 
 // Ends all suspicions when this member finds that it was partitioned or removed. That may have
-// caused the silences, and it would accuse healthy members (DETECTION.md, "Local health").
+// caused the silences, and it would accuse healthy members (PROTOCOL.md, "Local health").
 void FailureDetector::drop_all_suspicions() {
     withdrawn_at_ = now_ - timing_.probe_timeout_min;  // Younger pings may still be answered.
     for (Peer& peer : peers_) {
@@ -123,7 +123,7 @@ void FailureDetector::drop_all_suspicions() {
 }
 
 // A member whose pings all go unanswered, or that has stalled, pings further peers. An ack shows
-// that it isn't at fault itself, so it may accuse the silent peers (DETECTION.md, "Local health").
+// that it isn't at fault itself, so it may accuse the silent peers (PROTOCOL.md, "Local health").
 void FailureDetector::probe_local_health() {
     last_health_probe_ = now_;
     if (Peer* subject = peers_.find_answering_subject()) {

@@ -1,5 +1,5 @@
 // The part of FailureDetector that learns from its mistakes: it decides which silences go into the
-// PauseHistory (DETECTION.md, "Silence and phi").
+// PauseHistory (PROTOCOL.md, "Silence and phi").
 #include <algorithm>
 
 #include "detector/failure_detector.hpp"

@@ -1,6 +1,6 @@
 // Finds broken links: peers that answer other members, but not this one. It also schedules the
-// probes of the peers that this machine's programs use. DETECTION.md, "Broken links", has the
-// rules.
+// probes of the peers that this machine's programs use. PROTOCOL.md, "Checking a link", has the
+// rules. Indirect acks rightly keep such a peer alive, but requests to it would time out.
 //
 // The monitor accuses no member, so it has no part in a death. It returns the members to probe, and
 // the caller sends the pings through the FailureDetector.

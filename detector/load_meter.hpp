@@ -1,6 +1,9 @@
 // Measures the load that slows this member and its peers down: how late acks arrive, and how late
 // this member's own timers fire. Packet loss, jitter and a lack of CPU time all look like that.
-// timeouts_under() turns the result into timeouts (DETECTION.md, "Load").
+// timeouts_under() turns the result into timeouts (PROTOCOL.md, "Load").
+//
+// With fixed timeouts, late acks cause suspicions, whose handshakes delay more acks, until healthy
+// members declare each other dead. A silent peer sends no ack to measure, so it is no load.
 //
 // Not thread-safe. `now` must never fall. Every call is O(1).
 #pragma once

@@ -1,5 +1,5 @@
 // Local health (Lifeguard, Dadgar et al. 2018): a member that gets no answers is probably at fault
-// itself, so it is in doubt and accuses no member. DETECTION.md, "Local health", has the rules.
+// itself, so it is in doubt and accuses no member. PROTOCOL.md, "Local health", has the rules.
 //
 // Only answers end a doubt: other messages prove that this member can receive, not that it can
 // send. After a pause or a late timer, the member is in doubt until the next answer.

@@ -1,4 +1,4 @@
-// The pauses of peers, which lengthen the silence that their death needs (DETECTION.md, "Silence
+// The pauses of peers, which lengthen the silence that their death needs (PROTOCOL.md, "Silence
 // and phi"). A *pause* is a silence from which the same run of a peer has come back.
 //
 // Pauses are kept apart from RoundTrips for three reasons. They must outlast the peer's death,

@@ -143,7 +143,7 @@ Duration ProbedPeers::learned_silence(Instant now, const Peer& peer) const {
 
 Duration ProbedPeers::extra_time(Instant now, const Peer& peer) const {
     // A stalled process gets the most that phi could give it, so no bound on a death changes. The
-    // profile `pair` promises a quick takeover instead (DETECTION.md, "A stalled process").
+    // profile `pair` promises a quick takeover instead (PROTOCOL.md, "A stalled process").
     const bool is_stalled = is_machine_up(peer) && !is_quick_pair_;
     const Duration earned = is_stalled ? timeouts_.silence_max : learned_silence(now, peer);
     const Duration usual = usual_silence(peer);
@@ -293,7 +293,7 @@ Instant ProbedPeers::evidence_at(Instant now, const Peer& peer, EvidenceFor purp
 // The observer first allows time to recruit each further member as an accuser, one with each
 // accusation. After that, it waives one accuser at twice the silence that a death needs, two at
 // three times, and so on. If the quorum fell earlier, a large overloaded cluster would declare
-// healthy members dead (DETECTION.md, "The quorum").
+// healthy members dead (PROTOCOL.md, "The quorum").
 std::int64_t ProbedPeers::waived_accusers(Instant now,
                                           const Peer& accused,
                                           std::uint32_t peer_count) const {

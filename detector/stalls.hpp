@@ -1,5 +1,5 @@
 // The recent times in which this process didn't run. They don't count as a peer's silence, because
-// the process could neither ping the peer nor read its ack (DETECTION.md, "Local health").
+// the process could neither ping the peer nor read its ack (PROTOCOL.md, "Local health").
 #pragma once
 
 #include <algorithm>

@@ -1,7 +1,7 @@
 // The constants of failure detection, one set for each kind of network, and the one function that
 // adapts them to load.
 //
-// timing.cpp has every time that decides when something is a failure; DETECTION.md has the
+// timing.cpp has every time that decides when something is a failure; PROTOCOL.md has the
 // rules that use them. The ten values that matter most say here what raising or lowering them
 // costs, with the figures of the profile `lan`. Immutable, thread-safe.
 #pragma once
@@ -51,7 +51,7 @@ struct MembershipTiming {
     Duration random_contact_interval{};  // between two pings to a random member
     Duration return_pause{};  // after a removed member's first failed attempt to return; doubles
     // A member believes a gossiped death at once only up to this age (1 s). Raising it lets more
-    // wrong deaths cross a partition that has just healed. Lowering it delays real deaths: each
+    // false positives cross a partition that has just healed. Lowering it delays real deaths: each
     // member that hears of one too late first tells the accused, which takes 1.5 s or more.
     Duration fresh_death{};
     // For this long after a partition has healed, a member gives the accused time to refute each
@@ -173,7 +173,7 @@ struct Load {
     Duration response_time{};  // the median of the last nine answers, network distance included
 };
 
-// The timeouts and fan-outs that are in effect. DETECTION.md, "Load", has their formulas.
+// The timeouts and fan-outs that are in effect. PROTOCOL.md, "Load", has their formulas.
 struct Timeouts {
     Duration ack_limit{};            // a later ack is no proof of life
     Duration probe_timeout_min{};    // a ping is never overdue sooner

@@ -229,7 +229,7 @@ std::vector<Member> first_members(std::size_t count) {
 
 Duration detection_limit(const ClusterOptions& options, std::size_t victim_count) {
     // A sole survivor has no third member to ask. It first doubts itself, and the longer, the more
-    // members it has lost (DETECTION.md, "Local health").
+    // members it has lost (DETECTION.md, "A sole survivor").
     const Timing& timing = options.timing;
     const auto doublings = std::bit_width(options.n - 1);
     const bool is_alone = victim_count + 1 >= options.n;

@@ -1,6 +1,6 @@
 // Shows members as missing while this member is alone or its small group is cut off, and as alive
-// when they turn up again (DETECTION.md, "Local health"). This class makes the transitions between
-// Connected, CutOff and Regrown; core/own_standing.hpp has these states and their rules.
+// when they turn up again (PROTOCOL.md, "A sole survivor"). This class makes the transitions
+// between Connected, CutOff and Regrown; core/own_standing.hpp has these states and their rules.
 #pragma once
 
 #include <cstddef>

@@ -2,7 +2,7 @@
 //
 // A handshake costs as much CPU time as about ten messages, so under load the observer prefers
 // members that it is connected to. Otherwise its handshakes would delay acks, and cause further
-// suspicions. A call is O(K n), for n members with K observers each. Rules: DETECTION.md, "Details"
+// suspicions. A call is O(K n), for n members with K observers each. Rules: PROTOCOL.md, "Helpers"
 // and "Load".
 #pragma once
 

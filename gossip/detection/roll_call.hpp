@@ -3,7 +3,7 @@
 // Each death needs its own quorum, so three members would take many minutes and thousands of
 // connections to declare a thousand others dead. Instead, each of them pings every member once,
 // spread over the time of survivor_wait(). Those that answer are its group. The others become
-// *missing*: it shows them to applications as dead, but gossips no death (DETECTION.md, "A small
+// *missing*: it shows them to applications as dead, but gossips no death (PROTOCOL.md, "A small
 // group that is cut off").
 //
 // This class only decides; Detection sends the messages. A roll call takes O(n) memory while it

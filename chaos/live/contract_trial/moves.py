@@ -60,7 +60,7 @@ class Moves:
         return member != update.machine or self.may_reweigh(member, service)
 
     def is_excluded(self, update: MemberUpdate, service: str) -> bool:
-        """Whether rule 7 excludes this death during a restart (DETECTION_RULES.md, "Restarts")."""
+        """Whether rule 7 excludes this death during a restart (GUARANTEES.md, "Exceptions for restarts")."""
         # If an agent suspects a member and declares it dead at once, the first event already lacks the instances.
         states = ("suspect", "dead") if service else ("dead",)
         if update.shown.state not in states or service == HELD_SERVICE or update.member == update.machine:

@@ -1,4 +1,4 @@
-// How the failure detector treats its own faults and its peers' restarts (DETECTION.md, "Local
+// How the failure detector treats its own faults and its peers' restarts (PROTOCOL.md, "Local
 // health").
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
-// Which silences the failure detector learns from, and what the extra time changes (DETECTION.md,
-// "Learning from a wrong death").
+// Which silences the failure detector learns from, and what the extra time changes (PROTOCOL.md,
+// "Learning from a false positive").
 #include <cstdint>
 
 #include <gtest/gtest.h>

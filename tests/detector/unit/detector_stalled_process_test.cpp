@@ -1,4 +1,4 @@
-// What an accepted connection changes for a silent peer (DETECTION.md, "A stalled process").
+// What an accepted connection changes for a silent peer (PROTOCOL.md, "A stalled process").
 #include <gtest/gtest.h>
 
 #include "tests/detector/unit/detector_rig.hpp"

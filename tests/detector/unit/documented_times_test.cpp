@@ -1,4 +1,5 @@
-// The tables of times in DETECTION.md, and the times that other specifications take from a profile.
+// The tables of times in DETECTION.md and PROTOCOL.md, and the times that other specifications take
+// from a profile.
 #include <vector>
 
 #include <gtest/gtest.h>

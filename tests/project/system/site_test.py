@@ -54,7 +54,7 @@ class Manual(unittest.TestCase):
         self.assertNotRegex(fetch("index.html"), r'<(script|link)[^>]*="(https?:)?//(?!127.0.0.1)')
         with Browser() as browser:
             browser.open(f"{SITE}/index.html?q=Hayashibara")
-            result = "#mkdocs-search-results a[href$='DETECTION.html#silence-and-phi']"
+            result = "#mkdocs-search-results a[href$='PROTOCOL.html#silence-and-phi']"
             self.assertTrue(browser.wait_for(f'!!document.querySelector("{result}")', 600))
 
 
