@@ -5,6 +5,11 @@
 // moved runs on another machine. Scripts retry, so the agent remembers those services, except for
 // a cordon. --force doesn't wait for that start: the operator wants the machine out of service at
 // any price.
+//
+// A service runs on another machine if that machine holds the lease, and its instance is ready or
+// draining. With `active = 2`, the other holder suffices. A lock, a job that has finished, and a
+// service that is switched off need no start. Requests count as answered once the services' ports
+// have been quiet for a second.
 #pragma once
 
 #include <chrono>
