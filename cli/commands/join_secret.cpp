@@ -140,7 +140,7 @@ std::map<std::string, std::string*> files_of(failover::StoreAddress& address) {
 }
 
 Result<JoinSecret> secret_in_text(std::string text) {
-    // PowerShell redirects output as UTF-16, and FLEET_RULES.md promises to read that.
+    // PowerShell redirects output as UTF-16.
     std::erase(text, '\0');
     if (text.contains(kExportBegin)) {
         const auto exported = find_export(text);

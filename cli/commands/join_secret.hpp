@@ -44,8 +44,9 @@ struct JoinSecret {
     std::optional<ClusterExport> exported;
 };
 
-// Finds a secret in the content of a file, which may have other text around it. An Error if there
-// is none, if it isn't complete, or if there are different ones.
+// Finds a secret in the content of a file, which may have other text around it: quotes, JSON, YAML,
+// or `NAME=`. The secret may be broken into lines, and the file may have CRLF, a byte order mark or
+// UTF-16. An Error if there is no secret, if it isn't complete, or if there are different ones.
 Result<JoinSecret> secret_in_text(std::string text);
 
 // The secret that the arguments of --join are or name: "-" is standard input, and a path is a file.
