@@ -1,4 +1,4 @@
-# The chat example as three pods. Each is a member of the cluster itself, by memberd.join(). See KUBERNETES.md.
+# The chat example as three pods. Each is a member of the cluster itself, by memberd.join(). See CONTAINERS.md.
 # It needs the Secret chat-keys.
 apiVersion: v1
 kind: Service

@@ -1,4 +1,4 @@
-# The agent as a sidecar, for an application in any language. The chat example stands for yours. See KUBERNETES.md.
+# The agent as a sidecar, for an application in any language. The chat example stands for yours. See CONTAINERS.md.
 # It needs Kubernetes 1.29 and the Secret sidecar-keys.
 apiVersion: v1
 kind: Service

@@ -1,4 +1,4 @@
-# One agent on each node, for all pods there. See KUBERNETES.md.
+# One agent on each node, for all pods there. See CONTAINERS.md.
 #
 #     memberctl keys generate keys && kubectl create secret generic memberd-keys --from-file keys
 #

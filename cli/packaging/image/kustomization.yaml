@@ -1,4 +1,4 @@
-# Choose a manifest, set newName to the images in your registry, and run `kubectl apply -k` on this folder. See KUBERNETES.md.
+# Choose a manifest, set newName to the images in your registry, and run `kubectl apply -k` on this folder. See CONTAINERS.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

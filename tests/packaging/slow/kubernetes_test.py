@@ -362,9 +362,10 @@ def try_sidecar(node):
 
 
 def follow_manual(node):
-    """Runs the first commands of KUBERNETES.md. The image is there already, and what runs in it runs on the node
-    instead."""
-    block = re.search("(?s)```\n(.*?)```", (SOURCES / "docs/KUBERNETES.md").read_text())[1]
+    """Runs the first commands for Kubernetes in CONTAINERS.md. The image is there already, and what runs in it runs on
+    the node instead."""
+    section = (SOURCES / "docs/CONTAINERS.md").read_text().partition("\n## Kubernetes\n")[2]
+    block = re.search("(?s)```\n(.*?)```", section)[1]
     commands = block.replace("\\\n", "").splitlines()
     assert len(commands) == 5, commands
     shutil.copytree(SOURCES / IMAGE, IMAGE)
