@@ -1,5 +1,5 @@
-"""Follows FIRST_CLUSTER.md on three machines, with the package of this build. Then runs the recipes of SERVICES.md and
-DNS.md there.
+"""Follows FIRST_CLUSTER.md on three machines, with the package of this build. Then runs the recipes of SERVICES.md
+there.
 
     first_cluster_test.py BUILD_DIR
 
@@ -100,14 +100,14 @@ class Pages(unittest.TestCase):
 
     def step_programs_find_a_service_through_each_resolver(self):
         for machine, resolver, file in zip(
-            (self.ash, self.cedar), RESOLVERS, blocks("DNS.md", "ini")[: len(RESOLVERS)], strict=True
+            (self.ash, self.cedar), RESOLVERS, blocks("SERVICES.md", "ini")[: len(RESOLVERS)], strict=True
         ):
             with self.subTest(resolver):
                 settings = machine.root / "etc/memberd/memberd.toml"
-                settings.write_text(blocks("DNS.md", "toml")[0] + settings.read_text())
+                settings.write_text(blocks("SERVICES.md", "toml")[1] + settings.read_text())
                 machine.must("systemctl", "restart", "memberd")
                 machine.must(*shell(f"echo nameserver 127.0.0.1 >/etc/resolv.conf; dpkg --install {resolver}/*.deb"))
-                lookup = steps("DNS.md")[-1].commands
+                [lookup] = (one.commands for one in steps("SERVICES.md") if one.commands.startswith("getent"))
                 self.assertNotEqual(machine.run(*shell(lookup))[0], 0)
                 write_file(machine, file)
                 machine.must("systemctl", "restart", resolver)

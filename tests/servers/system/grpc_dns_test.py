@@ -1,4 +1,4 @@
-"""The gRPC client of DNS.md sends requests to all instances of a service.
+"""The gRPC client of SERVICES.md sends requests to all instances of a service.
 
 grpc_dns_test.py MEMBERD
 """
@@ -38,7 +38,7 @@ def start_machine(stack, folder, host):
 
 def check_new_channel():
     program = {"grpc": grpc}
-    exec(blocks("DNS.md", "python")[0], program)
+    exec(blocks("SERVICES.md", "python")[0], program)
     with program["channel"] as channel:
         ask, answered = channel.unary_unary("/Web/Host"), set()
         wait_until(
