@@ -184,7 +184,8 @@ void sites(Trial& trial) {
     trial.add("early_suspicions", static_cast<double>(trial->history().suspicions));
     trial.expect(trial->history().suspicions <= trial.count("suspicions"), "too many suspicions");
     trial.add("early_broken_links", static_cast<double>(trial->history().links_called_broken));
-    // Random loss can fail all four connection attempts of one link (DETECTION.md, "Broken links").
+    // Random loss can fail all four connection attempts of one link (PROTOCOL.md, "Checking a
+    // link").
     trial.expect(trial->history().links_called_broken <= 1, "slow links were called broken");
     trial.expect(trial->deaths().empty(), "a healthy member was declared dead");
 
