@@ -102,7 +102,7 @@ def table_of(points: list[Point]) -> str:
         "system",
         "detect a power loss",
         "only of the erratic member",
-        "wrong deaths in pauses",
+        "false positives in pauses",
         "under packet loss",
         "their total length",
         "requests avoid the victim",
