@@ -352,6 +352,17 @@ class Gunicorn(Conformance, Processes):
 class Hypercorn(Conformance, Processes):
     server = "hypercorn"
 
+    def test_a_stop_waits_for_the_background_task_of_a_forwarded_request(self):
+        """The server doesn't know that task."""
+        control(self.owner, "reset")
+        self.assertEqual(ask(self.first, "GET", f"{self.rooms[0]}/download").body, b"whole")
+        self.owner.process.terminate()
+        self.addCleanup(self.owner.start)
+        self.addCleanup(self.owner.process.wait, LIMIT_S)
+        time.sleep(1.5)
+        control(self.owner, "go")
+        LAB.until(lambda: "the download has cleaned up" in self.owner.log.read_text())
+
 
 class Granian(Conformance, Processes):
     server = "granian"

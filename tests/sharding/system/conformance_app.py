@@ -64,6 +64,7 @@ async def download():
     yield b"whole"
     await asyncio.to_thread(may_go_on.wait, 90)
     paused.append("cleaned up")
+    print("the download has cleaned up", flush=True)
 
 
 async def fail_later():

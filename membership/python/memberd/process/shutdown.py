@@ -142,7 +142,11 @@ def await_last_forwards(deadline: float) -> None:
 
 
 def await_open_requests(deadline: float) -> None:
-    """Daphne cancels them at SIGTERM, also those that it forwards for other owners. The other servers wait for them."""
+    """Daphne cancels them at SIGTERM, also those that it forwards for other owners.
+
+    Hypercorn closes their connections, and doesn't know the background tasks of forwarded requests. The other servers
+    wait.
+    """
     is_drained = False
     while not is_drained and time.monotonic() < deadline:
         is_drained = not any(will_end() for will_end in open_requests.copy().values())
@@ -177,7 +181,7 @@ class HandoffFirst:
             deadline = time.monotonic() + DRAIN_S
             if has_peers:
                 await_last_forwards(deadline)
-            if server_of(self._handler) == "daphne":
+            if server_of(self._handler) in ("daphne", "hypercorn"):
                 await_open_requests(deadline)
         finally:
             self._is_done = True
