@@ -84,6 +84,7 @@ class Quickstart(unittest.TestCase):
         self.assertIn("ports 7761 7762 7763 7764 7765\n", self.said)
 
     def test_the_readmes_subscriber_says_that_it_has_no_agent_and_then_that_it_has_one(self):
+        self.second.run(steps("FIRST_SUBSCRIBER.md")[0].commands.splitlines()[0])  # as the quickstart's export line
         self.second.start("MEMBERD_RUNTIME_DIR=/tmp/ash membership/examples/deaths.py")
         self.second.wait_for("a hint", lambda output: "no agent yet" in output)
 

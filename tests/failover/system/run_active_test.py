@@ -217,8 +217,8 @@ class Commands(unittest.TestCase):
         expect_safe(not self.is_running(first), "the command has ended on ash before it starts on elm")
 
         time.sleep(5)
-        self.assertEqual(self.state("alone"), ["unhealthy"])
         self.expect_undisturbed(alone, "alone")
+        self.assertEqual(self.state("alone"), ["unhealthy"], self.log("ash"))
         self.expect_undisturbed(never_passed, "starting")
 
     def test_a_link_that_is_down_moves_it_only_to_a_candidate_with_a_link(self):

@@ -26,5 +26,5 @@ with tempfile.TemporaryDirectory(prefix="memberd-compiler-") as name:
     options = f"-DCMAKE_CXX_COMPILER={COMPILER}", "-DCMAKE_EXPORT_COMPILE_COMMANDS=ON"
     must(CMAKE, "-G", "Ninja", "-B", "build", *options, cwd=folder)
     for entry in (entries := json.loads((folder / "build/compile_commands.json").read_text())):
-        must("sh", "-c", f"{entry['command']} -fsyntax-only", cwd=entry["directory"])
+        must("nice", "sh", "-c", f"{entry['command']} -fsyntax-only", cwd=entry["directory"])
     expect(any("memberd_testing" in entry["command"] for entry in entries), "the project has all libraries")
