@@ -14,7 +14,7 @@ from records import ALIVE, LEFT, Record  # noqa: E402
 
 __all__ = ["REQUEST_MIB", "STEADY_COUNT", "Hosts", "Pods", "cluster_of", "enter_namespaces", "memory_mib", "name_of"]
 
-REQUEST_MIB = 32  # what the Kubernetes manifests request for an agent
+REQUEST_MIB = 36  # what the Kubernetes manifests request for an agent
 TAGS = 7  # the index in the metadata; keys and values alternate there
 PORT, STATE = 3, 5  # indexes in an instance
 

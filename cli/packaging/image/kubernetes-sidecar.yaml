@@ -67,7 +67,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 300
           resources:
-            requests: {cpu: 20m, memory: 32Mi}
+            requests: {cpu: 20m, memory: 36Mi}
           volumeMounts:
             - {name: keys, mountPath: /keys, readOnly: true}
             - {name: sockets, mountPath: /run/memberd}

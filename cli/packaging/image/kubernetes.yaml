@@ -56,7 +56,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           resources:
-            requests: {cpu: 20m, memory: 32Mi}
+            requests: {cpu: 20m, memory: 36Mi}
           volumeMounts:
             - {name: sockets, mountPath: /run/memberd}
             - {name: data, mountPath: /var/lib/memberd}
