@@ -243,8 +243,9 @@ class RealEtcd:
         self.client, self.peer = f"https://127.0.0.1:{port}", f"http://127.0.0.1:{peer_port}"
         password = str(self.folder / "password")
         pathlib.Path(password).write_text(self.PASSWORD + "\n", encoding="utf-8")
-        self.authority = self.certify("root", "/CN=root", "basicConstraints=critical,CA:TRUE")
-        between = self.certify("between", "/CN=between", "basicConstraints=critical,CA:TRUE", "root")
+        signs = "basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign"  # Python refuses it without both.
+        self.authority = self.certify("root", "/CN=root", signs)
+        between = self.certify("between", "/CN=between", signs, "root")
         # The clients trust the authority in between, and the server only the root.
         self.certificate = self.certify("both", "/O=memberd", "subjectAltName=IP:127.0.0.1", "between")
         self.key = str(self.folder / "both.key")
