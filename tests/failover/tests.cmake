@@ -51,7 +51,7 @@ memberd_add_script(system store-away 90 net/store_away_test.py ${memberctl} ${me
 memberd_add_script(system frozen-holder 60 system/frozen_holder_test.py ${programs} $<TARGET_FILE:lease_holder> ${go})
 memberd_add_script(system lock-once 100 system/lock_once_test.py ${memberd} ${memberctl})
 memberd_add_script(system new-lock 30 system/new_lock_test.py ${memberctl})
-memberd_add_script(system logins 50 net/run_test.py ${memberctl} --logins)
+memberd_add_script(system logins 50 net/run_test.py ${memberctl} --logins ALONE)
 memberd_add_script(system store-setup 150 system/store_test.py ${programs} --only Setup)
 memberd_add_script(system store-restore 320 system/store_test.py ${programs} --only Restore)
 memberd_add_script(system store-hot-restore 180 system/store_test.py ${programs} --only HotRestore)

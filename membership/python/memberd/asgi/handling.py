@@ -106,7 +106,7 @@ class Handling:
 
     def _on_key_left(self) -> None:
         if self._stop_watching and not self._exchange.has_ended:
-            self._is_muted, self._closing = True, asyncio.create_task(self._close_stream())
+            self._is_muted, self._closing = True, asyncio.Task(self._close_stream())
 
     async def _close_stream(self) -> None:
         try:

@@ -101,7 +101,7 @@ class Connections:
         self.single_use = self._session(force_close=True)
         self.relays: set[Relay] = set()  # One task watches them all, so that a request costs no task and no timer.
         self.uses_tls: dict[str, bool] = {}  # by address, as far as an answer has shown it
-        self._task = asyncio.create_task(self._run())
+        self._task = asyncio.Task(self._run())
 
     @staticmethod
     def _session(**options: Any) -> aiohttp.ClientSession:
@@ -216,7 +216,7 @@ class Relay:
         if is_overdue:
             self._work.interrupt()
         elif self._is_uploaded and not self._listener and time.monotonic() > self._began_at + WATCH_S:
-            self._listener = asyncio.create_task(self._await_disconnect())
+            self._listener = asyncio.Task(self._await_disconnect())
 
     async def _relay_request(self, start: bytearray) -> Message:
         """Returns the last message of the response, unsent."""
@@ -354,7 +354,7 @@ def closing(code: int | None, reason: str | None) -> Message:
 
 def close_in_background(owner: aiohttp.ClientWebSocketResponse, code: int, reason: str) -> None:
     """A frozen owner never answers the close frame, and the client must not wait for that."""
-    task = asyncio.create_task(first_of(owner.close(code=code, message=reason.encode()), asyncio.sleep(CONNECT_S)))
+    task = asyncio.Task(first_of(owner.close(code=code, message=reason.encode()), asyncio.sleep(CONNECT_S)))
     closing_tasks.add(task)
     task.add_done_callback(closing_tasks.discard)
 

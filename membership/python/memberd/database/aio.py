@@ -63,7 +63,7 @@ class Lanes:
         if len(self._tasks) < LANES and len(self._queue) > len(self._tasks) * WORTH_A_STATEMENT:
             # A statement belongs to no request, and must not keep the context of one alive.
             context = contextvars.Context()
-            task = context.run(asyncio.create_task, self._run_batch())
+            task = context.run(asyncio.Task, self._run_batch())
             self._tasks.add(task)
             task.add_done_callback(self._on_done, context=context)
 

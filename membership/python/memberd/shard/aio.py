@@ -125,7 +125,7 @@ class Shard(ShardBase[V]):
         own = Group(use.cached)
         group = self._join_group(use, own, value)
         if group is own:
-            own.pin.caller = leader = asyncio.create_task(self._lead(own))
+            own.pin.caller = leader = asyncio.Task(self._lead(own))
             self._tasks.add(leader)
             leader.add_done_callback(functools.partial(self._on_leader_done, own))
         return group
@@ -203,7 +203,7 @@ class Shard(ShardBase[V]):
             return asyncio.to_thread(run)  # The program exits: see aio.ExecutorAtExit.
 
     def _spawn(self, work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
-        task = asyncio.create_task(work)
+        task = asyncio.Task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
         return task
