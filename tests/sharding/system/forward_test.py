@@ -11,6 +11,7 @@ import ast
 import asyncio
 import contextlib
 import http.client
+import importlib.metadata
 import itertools
 import json
 import os
@@ -44,6 +45,8 @@ COMMANDS = {
     "starlette": "hypercorn forward_app:app --bind 127.0.0.1:{}",
     "django": "gunicorn forward_app:app --bind 127.0.0.1:{} --worker-class uvicorn.workers.UvicornWorker",
 }
+# It tells no application of one, with or without Forward. debian_python_test.py repeats the case with an older version.
+HYPERCORN_HIDES_ABORTED_UPLOADS = importlib.metadata.version("hypercorn") == "0.19.2"
 NO_DATABASE = {"load": lambda key: ([], 0), "save": lambda *_: None}
 PORTS = iter(free_ports(30))
 
@@ -240,6 +243,8 @@ class Servers(unittest.IsolatedAsyncioTestCase):
             with first.begin("POST", f"{room}/early", CHUNKED, chunk(b"half")) as connection:
                 self.assertEqual(response_of(connection).status, 413)
                 self.assertEqual(first.ask("GET", f"{room}/note").status, 200)
+            if HYPERCORN_HIDES_ABORTED_UPLOADS and "starlette" in (first.framework, owner.framework):
+                continue
             before = len(owner.events())
             with first.begin("POST", f"{room}/hold", CHUNKED, chunk(b"half")):
                 until(lambda: "holding" in owner.events()[before:])
