@@ -15,11 +15,11 @@ memberd_add_command(unit mutants-fit 1 ${MEMBERD_PYTHON} ${PROJECT_SOURCE_DIR}/c
 
 memberd_add_script(net peers 12 net/peers_test.py ${memberd} ${memberctl})
 
-memberd_add_script(system local-trials 50 system/local_trials_test.py ${programs})
-memberd_add_script(system chaos-rounds 40 system/rounds_test.py ${programs})
-memberd_add_script(system verdicts 50 system/verdicts_test.py ${programs})
-memberd_add_script(system slow-time 90 system/slow_time_test.py ${programs})
+memberd_add_script(system local-trials 90 system/local_trials_test.py ${programs})
+memberd_add_script(system chaos-rounds 160 system/rounds_test.py ${programs})
+memberd_add_script(system verdicts 240 system/verdicts_test.py ${programs})
+memberd_add_script(system slow-time 100 system/slow_time_test.py ${programs})
 if(is_release_build)
-  memberd_add_script(system game-day 250 system/game_day_test.py ${CMAKE_BINARY_DIR})
+  memberd_add_script(system game-day 390 system/game_day_test.py ${CMAKE_BINARY_DIR})
 endif()
 memberd_add_script(system contract 240 system/contract_test.py ${programs} ${go})

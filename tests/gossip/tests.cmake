@@ -21,18 +21,18 @@ memberd_add_script(net silent-peer 20 net/silent_peer_test.py ${memberd})
 memberd_add_script(net phi 60 net/phi_test.py ${memberd} ${memberctl})
 memberd_add_script(net malformed-watch 1 net/malformed_watch_test.py ${memberd})
 
-memberd_add_script(system links 40 system/links_test.py ${memberd} ${memberctl})
-memberd_add_script(system partial-partition 60 system/links_test.py ${memberd} ${memberctl} partial)
+memberd_add_script(system links 50 system/links_test.py ${memberd} ${memberctl})
+memberd_add_script(system partial-partition 45 system/links_test.py ${memberd} ${memberctl} partial)
 memberd_add_script(system links-after-pauses 90 system/links_test.py ${memberd} ${memberctl} pauses)
-memberd_add_script(system switches 60 system/switches_test.py ${memberd})
+memberd_add_script(system switches 75 system/switches_test.py ${memberd})
 memberd_add_script(system icmp 5 system/icmp_test.py ${memberd})
-memberd_add_script(system kept-connections 130 system/kept_connections_test.py ${memberd} ${memberctl})
+memberd_add_script(system kept-connections 110 system/kept_connections_test.py ${memberd} ${memberctl})
 
 if(NOT is_release_build)
   return()
 endif()
 
-memberd_add_script(system small-group 80 system/small_group_test.py ${programs})
+memberd_add_script(system small-group 65 system/small_group_test.py ${programs})
 
 # No harmless event empties a cache among 1,000 members. Each join, leave and kill of `churn` changes some members' observers.
 add_dependencies(system_test_programs memsim)

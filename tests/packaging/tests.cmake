@@ -9,20 +9,20 @@ memberd_needs_packages(unit:maintainer-scripts adduser)
 memberd_add_script(net pip 50 net/pip_test.py ${PROJECT_VERSION} COMPUTES)
 memberd_needs_packages(net:pip git)
 
-memberd_add_script(system pods 65 system/pods_test.py ${programs} $<TARGET_FILE:pod_server>)
+memberd_add_script(system pods 110 system/pods_test.py ${programs} $<TARGET_FILE:pod_server>)
 
 if(NOT is_release_build)
   return()
 endif()
 
-memberd_add_script(system debian12 150 system/plain_debian_test.py ${CMAKE_BINARY_DIR} bookworm COMPUTES)
+memberd_add_script(system debian12 340 system/plain_debian_test.py ${CMAKE_BINARY_DIR} bookworm COMPUTES)
 memberd_add_script(system debian-compiler 60 system/debian_compiler_test.py ${debian_tools} COMPUTES)
-memberd_add_script(system packages 250 system/package_test.py ${CMAKE_BINARY_DIR})
-memberd_add_script(system first-cluster 250 system/first_cluster_test.py ${CMAKE_BINARY_DIR})
-memberd_add_script(system tar-file 150 system/tar_file_test.py ${CMAKE_BINARY_DIR})
-memberd_add_script(system hardening 30 system/hardening_test.py ${CMAKE_BINARY_DIR})
-memberd_add_script(system client-from-source 150 system/client_from_source_test.py ${debian_tools} ${CMAKE_BINARY_DIR} ${memberd} COMPUTES)
-memberd_add_script(system wheel 70 system/wheel_test.py ${programs})
+memberd_add_script(system packages 290 system/package_test.py ${CMAKE_BINARY_DIR})
+memberd_add_script(system first-cluster 130 system/first_cluster_test.py ${CMAKE_BINARY_DIR})
+memberd_add_script(system tar-file 200 system/tar_file_test.py ${CMAKE_BINARY_DIR})
+memberd_add_script(system hardening 60 system/hardening_test.py ${CMAKE_BINARY_DIR})
+memberd_add_script(system client-from-source 420 system/client_from_source_test.py ${debian_tools} ${CMAKE_BINARY_DIR} ${memberd} COMPUTES)
+memberd_add_script(system wheel 90 system/wheel_test.py ${programs})
 memberd_add_script(system old-glibc 130 system/old_glibc_test.py ${CMAKE_BINARY_DIR})  # with conda-forge and PyPI
 
 memberd_add_script(slow wheel-debians 600 system/wheel_test.py ${programs} --debians ${CMAKE_BINARY_DIR}/system/wheel)

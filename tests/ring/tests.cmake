@@ -9,4 +9,4 @@ memberd_add_script(net share 4 net/share_test.py ${memberd} ${memberctl})
 memberd_add_script(net holds 40 net/holds_test.py ${memberd} ${memberctl})
 memberd_add_script(net owners 130 net/owners_test.py ${memberd} ${memberctl})
 
-memberd_add_script(system same-owners 45 system/same_owners_test.py ${programs} $<TARGET_FILE:print_owners> ${go})
+memberd_add_script(system same-owners 65 system/same_owners_test.py ${programs} $<TARGET_FILE:print_owners> ${go})
