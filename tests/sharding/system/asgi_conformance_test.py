@@ -15,6 +15,7 @@ import itertools
 import json
 import os
 import random
+import signal
 import socket
 import sys
 import threading
@@ -354,6 +355,7 @@ class Hypercorn(Conformance, Processes):
 
     def test_a_stop_waits_for_the_background_task_of_a_forwarded_request(self):
         """The server doesn't know that task."""
+        before = self.owner.log.read_text().count("the download has cleaned up")
         control(self.owner, "reset")
         self.assertEqual(ask(self.first, "GET", f"{self.rooms[0]}/download").body, b"whole")
         self.owner.process.terminate()
@@ -361,7 +363,16 @@ class Hypercorn(Conformance, Processes):
         self.addCleanup(self.owner.process.wait, LIMIT_S)
         time.sleep(1.5)
         control(self.owner, "go")
-        LAB.until(lambda: "the download has cleaned up" in self.owner.log.read_text())
+        self.owner.process.wait(LIMIT_S)
+        self.assertEqual(self.owner.log.read_text().count("the download has cleaned up"), before + 1)
+
+    def test_ctrl_c_waits_for_it_too(self):
+        before = self.owner.log.read_text().count("the slow task has ended")
+        self.assertEqual(ask(self.first, "GET", f"{self.rooms[0]}/slow-task").status, 200)
+        self.owner.process.send_signal(signal.SIGINT)
+        self.addCleanup(self.owner.start)
+        self.owner.process.wait(LIMIT_S)
+        self.assertEqual(self.owner.log.read_text().count("the slow task has ended"), before + 1)
 
 
 class Granian(Conformance, Processes):

@@ -67,6 +67,11 @@ async def download():
     print("the download has cleaned up", flush=True)
 
 
+async def slow_task():
+    await asyncio.sleep(2)
+    print("the slow task has ended", flush=True)
+
+
 async def fail_later():
     await asyncio.sleep(0.2)
     raise OSError("a bug in a background task")
@@ -109,6 +114,7 @@ api.api_route(ROOM + "/events", methods=METHODS)(
 api.get(ROOM + "/download")(lambda: fastapi.responses.StreamingResponse(download(), headers={"content-length": "5"}))
 api.get(ROOM + "/surplus")(lambda: fastapi.responses.JSONResponse(None, 204, background=fail_later))
 api.get(ROOM + "/cached")(lambda: fastapi.Response(None, 304, {"content-length": "5"}, background=fail_later))
+api.get(ROOM + "/slow-task")(lambda: fastapi.Response(background=slow_task))
 api.get(ROOM + "/background")(lambda: fastapi.Response(background=fail_later))
 
 

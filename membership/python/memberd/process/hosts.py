@@ -103,6 +103,12 @@ def is_worker_of_hypercorn() -> bool:
     )
 
 
+def is_called_by_hypercorn() -> bool:
+    """That it is imported would say nothing: Quart imports it under any server."""
+    modules = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_stack(sys._getframe()))
+    return any(module.startswith("hypercorn.") for module in modules)
+
+
 def is_inside_supervisor() -> bool:
     return bool(running(SUPERVISORS))
 
