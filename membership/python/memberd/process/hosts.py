@@ -103,10 +103,10 @@ def is_worker_of_hypercorn() -> bool:
     )
 
 
-def is_called_by_hypercorn() -> bool:
-    """That it is imported would say nothing: Quart imports it under any server."""
-    modules = (str(frame.f_globals.get("__name__")) for frame, _ in traceback.walk_stack(sys._getframe()))
-    return any(module.startswith("hypercorn.") for module in modules)
+def is_loop_of_hypercorn() -> bool:
+    """Only the tasks tell. Quart imports hypercorn under any server, and a middleware may begin a new stack."""
+    frames = (getattr(task.get_coro(), "cr_frame", None) for task in sys.modules["asyncio"].all_tasks())
+    return any(str(frame.f_globals.get("__name__")).startswith("hypercorn.asyncio.") for frame in frames if frame)
 
 
 def is_inside_supervisor() -> bool:
