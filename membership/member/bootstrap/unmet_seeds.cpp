@@ -26,6 +26,9 @@ void UnmetSeeds::renew() {
         std::erase_if(excused, [&](const Endpoint& each) { return !configured.contains(each); });
     }
     for (const Endpoint& address : configured) {
+        // An address that was once a member's is no sign of another half. The file `seeds` keeps
+        // these addresses; without a data directory, only the members of this run are known. A data
+        // directory of 0.11.0 or earlier lacks that file, so any of its seeds may have been one.
         if (core_.saved.is_from_before_seeds || seeds_.is_known_peer(address)) {
             excuse(address);
         } else if (!excused.contains(address) && !address_.leads_here(address) &&
@@ -53,7 +56,8 @@ void UnmetSeeds::on_met(const Endpoint& address, std::string_view name) {
     if (seed == unmet_.end()) {
         return;
     }
-    // A generation is a start time in seconds.
+    // A seed that has only just started is a newcomer, and has owned no keys. A generation is a
+    // start time in seconds, on the seed's clock. A seed that has refused the key has run anyway.
     const std::optional<MemberView> member = core_.engine.find(name);
     const bool has_run = seed->second.refuses_key ||
                          (member && static_cast<std::int64_t>(member->claim.generation) <=

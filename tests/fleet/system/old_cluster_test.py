@@ -1,4 +1,4 @@
-"""A cluster treats its absent members as ABSENT_MEMBERS.md says, also after days and months.
+"""A cluster treats its absent members as PARTITIONS.md says, also after days and months.
 
     old_cluster_test.py MEMBERD MEMBERCTL [CHECK...]
 
