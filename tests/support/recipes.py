@@ -8,12 +8,13 @@ from typing import Any
 from tests.support import SOURCES
 
 DOCS = SOURCES / "docs"
-PAGES = ("DATABASES.md", "reference/REDIS_DRIVER.md", "MAINTENANCE.md", "FAILOVER.md")
+PAGES = ("DATABASES.md", "MAINTENANCE.md", "FAILOVER.md")
+RELEASED_PAGES = ("DATABASES.md", "reference/REDIS_DRIVER.md", "MAINTENANCE.md", "FAILOVER.md")  # of the last release
 
 
 def blocks(heading: str, replaced: Mapping[str, str], docs: pathlib.Path = DOCS) -> list[str]:
     """The code blocks up to the next heading. `replaced` has the test's addresses, devices and passwords."""
-    text = "".join((docs / page).read_text(encoding="utf-8") for page in PAGES)
+    text = "".join((docs / page).read_text(encoding="utf-8") for page in (PAGES if docs == DOCS else RELEASED_PAGES))
     section = re.split(r"(?m)^##+ ", re.split(rf"(?m)^##+ {heading}\n", text)[1])[0]
     if replaced:
         section = re.sub("|".join(map(re.escape, replaced)), lambda found: replaced[found[0]], section)

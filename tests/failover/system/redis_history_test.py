@@ -10,7 +10,7 @@ snapshot or a full copy takes 5 to 30 s, and in some a burst of writes overruns 
   excuses only the writes up to that moment which no unharmed server had.
 * A restore brings back exactly the writes of the backup.
 * When the faults end, a primary serves within 30 s and the time of three snapshots. The status may instead ask an
-  operator to choose only after the crashes that REDIS_DRIVER.md names.
+  operator to choose only after the crashes that DATABASES.md names.
 * Two machines never have the address.
 * No status says "All is well" for more than 10 s while the address accepts no writes, or a replica doesn't follow.
 
@@ -162,7 +162,7 @@ class History:
         return time.monotonic() - begin, True
 
     def may_lose(self, plan):
-        """The writes that REDIS_DRIVER.md allows these faults to lose."""
+        """The writes that DATABASES.md allows these faults to lose."""
         machines, crashed = set(self.cluster.machines), plan.targets_of(*CRASHES)
         # The driver can't fetch from a server that restarts or refuses it.
         unharmed = machines - plan.targets_of(*SILENCES, *STOPS, "maxclients")

@@ -1,4 +1,4 @@
-"""The Redis driver under `memberctl run`, as REDIS_DRIVER.md describes it.
+"""The Redis driver under `memberctl run`, as DATABASES.md describes it.
 
     redis_run_test.py BIN [VALKEY]
 

@@ -279,7 +279,7 @@ class PlainServers(WithDriver):
         self.replicate(self.ash)
         self.client(self.ash)("SET", "color", "green")
         self.passes(self.elm, "demote")
-        self.says(self.elm, "standby-check", 'see "An empty primary" in REDIS_DRIVER.md')
+        self.says(self.elm, "standby-check", 'see "An empty primary" in DATABASES.md')
 
         has_dropped, supervisor = threading.Event(), threading.Thread(target=keep_demoting, daemon=True)
         self.addCleanup(has_dropped.set)

@@ -96,7 +96,7 @@ std::string find_lag(const ServerState& state, const Address& primary) {
     }
     if (state.source() == Address{primary.host, kNoPort}) {
         return "Redis has keys that may not be from the primary's data. To choose which to keep, "
-               "see \"An empty primary\" in REDIS_DRIVER.md";
+               "see \"An empty primary\" in DATABASES.md";
     }
     if (state.source() != primary && !state.is_undecided()) {
         return "Redis is no replica of " + primary.host;
