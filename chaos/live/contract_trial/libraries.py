@@ -116,7 +116,7 @@ class Libraries:
             self.findings.report(line.library, (line.machine,), "", str(line).strip())
         is_settled = self.truth.age("steady", line.machine) >= SETTLED_S and line.at > program.begin.at + AHEAD_S
         is_late = self.truth.time_without("hangs", line.machine, PROBED_SERVICE) < CATCH_UP_S
-        # A process that is paused while its agent restarts begins again (SUBSCRIBERS.md).
+        # A process that is paused while its agent restarts begins again (LIBRARIES.md).
         has_missed_restart = self.truth.time_without("misses a restart", line.machine, PROBED_SERVICE) < CATCH_UP_S
         is_late = is_late or (line.kind == "came" and has_missed_restart)
         if program.take(line) and is_settled and not is_late:

@@ -1,4 +1,4 @@
-"""Checks the promises of docs/reference/SUBSCRIBERS.md on C++, Python with threads and asyncio, and Go.
+"""Checks the promises of docs/LIBRARIES.md on C++, Python with threads and asyncio, and Go.
 
     promises_test.py PROGRAMS GO_FOLDER [SCENARIO...]
 

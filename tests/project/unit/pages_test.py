@@ -20,19 +20,19 @@ from tests.support import SOURCES
 INSTALLED = pathlib.Path(sys.argv.pop(1))
 NAMES = layers.files(SOURCES)
 # In these pages every table promises behaviour, unless its first column has one of these titles: an index, a list of
-# messages or of terms, and what a program's own functions must do.
+# messages or of terms, a comparison, and what a program's own functions must do.
 PAGES_OF_PROMISES = (
     "FAILOVER.md",
     "FAILOVER_GUARANTEES.md",
     "GUARANTEES.md",
     "HANDOFF.md",
+    "LIBRARIES.md",
     "SECURITY.md",
     "SHARDING.md",
     "reference/FAILOVER_RULES.md",
     "reference/KEEP.md",
-    "reference/SUBSCRIBERS.md",
 )
-OTHER_TABLES = ("to", "message", "API", "number", "function", "callback")
+OTHER_TABLES = ("to", "message", "API", "number", "function", "callback", "property")
 
 
 def anchors(page):

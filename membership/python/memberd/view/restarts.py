@@ -1,4 +1,4 @@
-"""What a restart of the agent means for a program. docs/reference/SUBSCRIBERS.md has the rules of all libraries."""
+"""What a restart of the agent means for a program. docs/LIBRARIES.md has the rules of all libraries."""
 
 from __future__ import annotations
 
