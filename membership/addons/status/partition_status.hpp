@@ -1,5 +1,5 @@
 // What the status says about a partition that the member list doesn't show: lost members, and seeds
-// that have never answered (ABSENT_MEMBERS.md). Pure functions.
+// that have never answered (PARTITIONS.md). Pure functions.
 #pragma once
 
 #include <string>

@@ -1,5 +1,5 @@
 // Notices when other instances may have owned this process's keys, although no ring here has shown
-// that. docs/reference/SUBSCRIBERS.md has the rules of all libraries.
+// that. docs/LIBRARIES.md has the rules of all libraries.
 #pragma once
 
 #include <chrono>

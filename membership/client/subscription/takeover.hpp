@@ -1,5 +1,5 @@
 // Notices that the peers have taken over this machine's keys while its agent is silent
-// (SUBSCRIBERS.md, "A program without its agent gives up its keys"). All libraries have this rule.
+// (LIBRARIES.md, "A program without its agent gives up its keys"). All libraries have this rule.
 //
 // A program goes on with its last view while its agent is away, since that may only be restarting.
 // If the agent stays away, the peers declare it dead, and do the same work. So this machine leaves

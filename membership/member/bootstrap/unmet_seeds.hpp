@@ -1,5 +1,5 @@
 // Finds the configured seeds that have never been members, and are silent or refuse the encryption
-// key. They may be another half of the cluster, which owns all shard keys too (ABSENT_MEMBERS.md,
+// key. They may be another half of the cluster, which owns all shard keys too (PARTITIONS.md,
 // "Seeds that have never answered").
 #pragma once
 

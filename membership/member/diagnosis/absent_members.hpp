@@ -1,5 +1,5 @@
 // Decides which absent members outlast their records, and which addresses this member dials besides
-// its seeds. ABSENT_MEMBERS.md has the table that this class carries out.
+// its seeds. PARTITIONS.md has the table that this class carries out.
 //
 // Invariant: time alone ends no partition. While lost_members() names a permanent member, the
 // engine keeps its record, the next run knows of it, and with encryption keys it is dialled. At

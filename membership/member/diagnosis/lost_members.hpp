@@ -1,4 +1,4 @@
-// Answers "may this be the smaller side of a partition?" (ABSENT_MEMBERS.md, "Lost members").
+// Answers "may this be the smaller side of a partition?" (PARTITIONS.md, "Lost members").
 //
 // A partition makes many members die together, while crashes come one by one. The answer follows
 // from the times of the deaths and starts, which gossip carries, so a newcomer can give it too. Its
