@@ -163,6 +163,17 @@ class GroupCommit(Case):
         self.db.before = lambda: self.may_save.wait(60)
         asyncio.run(main())
 
+    def test_the_holds_of_one_turn_share_a_save_on_an_eager_loop_too(self):
+        async def requests(rooms, start):
+            self.may_save.set()
+            for factory in None, asyncio.eager_task_factory:
+                asyncio.get_running_loop().set_task_factory(factory)
+                await start(key := str(factory), 0)
+                await asyncio.gather(*(start(key, number) for number in range(1, 10)))
+                self.assertEqual((self.db.lines(key), self.db.saves[key]), (list(range(10)), 2))
+
+        self.run_with_shards(requests)
+
     def test_a_nested_hold_in_another_shard_and_task_waits_for_the_outer_value(self):
         async def requests(rooms, start):
             first = start("a", "one")

@@ -549,6 +549,12 @@ class PostgresThreads(WithPostgres, Threads, unittest.TestCase):
 
 class PostgresAsyncio(WithPostgres, Asyncio, unittest.TestCase):
     def test_many_saves_of_one_turn_are_shared_evenly_by_two_statements(self):
+        self.expect_two_statements(None)
+
+    def test_they_share_them_on_an_eager_loop_too(self):
+        self.expect_two_statements(asyncio.eager_task_factory)
+
+    def expect_two_statements(self, task_factory):
         async def number(key):
             async with rooms.hold(key) as room:
                 room.value = key
@@ -559,6 +565,8 @@ class PostgresAsyncio(WithPostgres, Asyncio, unittest.TestCase):
         rooms, keys = self.shard(limit=100), [str(number) for number in range(32)]
         for key in keys:
             self.say(rooms, key, 1)
+        self.loop.set_task_factory(task_factory)
+        self.addCleanup(self.loop.set_task_factory, None)
         self.wait(number_all())
         self.assertEqual(
             self.sql(f"SELECT count(*) FROM memberd_shards WHERE service = '{self.service}' GROUP BY xmin::text"),

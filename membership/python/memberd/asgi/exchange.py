@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from typing import Any
 
 from .envelope import Headers, Scope
@@ -31,9 +31,9 @@ async def cancel(tasks: Iterable[asyncio.Future[Any]]) -> None:
             task.exception()
 
 
-async def first_of(*works: Awaitable[Any]) -> Any:
+async def first_of(*works: Coroutine[Any, Any, Any]) -> Any:
     """The result of the work that ends first; in a tie, of the first argument. The others are cancelled."""
-    tasks = [asyncio.ensure_future(work) for work in works]
+    tasks = [asyncio.Task(work) for work in works]
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
         return next(task for task in tasks if task.done()).result()
@@ -107,7 +107,7 @@ class Exchange:
             self._position += 1
             return self._kept[self._position - 1]
         if may_be_cancelled or self._pending:
-            self._pending = self._pending or asyncio.ensure_future(self._receive())
+            self._pending = self._pending or asyncio.Task(self._receive_from_server())
             message, self._pending = await asyncio.shield(self._pending), None
         else:
             message = await self._receive()
@@ -120,6 +120,10 @@ class Exchange:
             self._kept_bytes += len(message.get("body", b""))
             self._position += 1
         return message
+
+    async def _receive_from_server(self) -> Message:
+        """A task needs a coroutine, and a server's receive() may return any awaitable."""
+        return await self._receive()
 
     def close(self) -> None:
         if self._pending:

@@ -70,7 +70,7 @@ def queue_on_django_thread(asgiref: Any, function: Callable[[], None]) -> None:
     """Doesn't wait. The thread works in order, so it runs the function before any later query."""
     import asyncio  # A program with threads needn't pay for the import.
 
-    closing_tasks.add(task := asyncio.ensure_future(asgiref.sync_to_async(function, thread_sensitive=True)()))
+    closing_tasks.add(task := asyncio.Task(asgiref.sync_to_async(function, thread_sensitive=True)()))
     task.add_done_callback(closing_tasks.discard)
 
 
