@@ -15,6 +15,7 @@ import itertools
 import json
 import os
 import random
+import re
 import signal
 import socket
 import sys
@@ -70,8 +71,12 @@ def control(server, action):
     return json.loads(ask(server, "POST", f"/control/{action}").body)
 
 
+def events_of(server):
+    return re.findall("event: (.*)", server.log.read_text())
+
+
 class Processes(unittest.IsolatedAsyncioTestCase):
-    server, count = "uvicorn", 2
+    server, count, app = "uvicorn", 2, "conformance_app:app"
 
     @classmethod
     def variables_of(cls, number):
@@ -81,9 +86,7 @@ class Processes(unittest.IsolatedAsyncioTestCase):
     def setUpClass(cls):
         cls.service = LAB.cluster.service(cls.__name__.lower())
         cls.servers = [
-            Program(
-                LAB, command(cls.server, "conformance_app:app"), SERVICE=cls.service.name, **cls.variables_of(number)
-            )
+            Program(LAB, command(cls.server, cls.app), SERVICE=cls.service.name, **cls.variables_of(number))
             for number in range(cls.count)
         ]
         for server in cls.servers:
@@ -345,6 +348,15 @@ class Conformance:
 class Uvicorn(Conformance, Processes):
     server = "uvicorn"
 
+    @classmethod
+    def variables_of(cls, number):
+        return {"LIKE_QUART": "1"}
+
+    def test_a_background_task_stays_in_its_request_although_hypercorn_is_imported(self):
+        self.assertEqual(ask(self.first, "GET", f"{self.rooms[0]}/slow-task?seconds=0.2&logs-return").status, 200)
+        LAB.until(lambda: len(events_of(self.owner)) == 2)
+        self.assertEqual(events_of(self.owner), ["the task has ended", "Forward has returned"])
+
 
 class Gunicorn(Conformance, Processes):
     server = "gunicorn"
@@ -354,7 +366,6 @@ class Hypercorn(Conformance, Processes):
     server = "hypercorn"
 
     def test_a_stop_waits_for_the_background_task_of_a_forwarded_request(self):
-        """The server doesn't know that task."""
         before = self.owner.log.read_text().count("the download has cleaned up")
         control(self.owner, "reset")
         self.assertEqual(ask(self.first, "GET", f"{self.rooms[0]}/download").body, b"whole")
@@ -366,13 +377,36 @@ class Hypercorn(Conformance, Processes):
         self.owner.process.wait(LIMIT_S)
         self.assertEqual(self.owner.log.read_text().count("the download has cleaned up"), before + 1)
 
-    def test_ctrl_c_waits_for_it_too(self):
-        before = self.owner.log.read_text().count("the slow task has ended")
-        self.assertEqual(ask(self.first, "GET", f"{self.rooms[0]}/slow-task").status, 200)
-        self.owner.process.send_signal(signal.SIGINT)
-        self.addCleanup(self.owner.start)
-        self.owner.process.wait(LIMIT_S)
-        self.assertEqual(self.owner.log.read_text().count("the slow task has ended"), before + 1)
+
+class HypercornMount(Processes):
+    server, app = "hypercorn", "conformance_app:mounted --graceful-timeout 5"
+
+    @classmethod
+    def variables_of(cls, number):
+        return {"ONLY_FASTAPI": "1"}
+
+    def expect_same_stop(self, number, seconds):
+        """All requests go to the first server. So its tasks are of direct requests, and the other's of forwarded ones.
+
+        On each, one task ends within the graceful timeout, and one doesn't.
+        """
+        for server, duration in itertools.product(self.servers, [1000, seconds]):
+            path = f"/fastapi/rooms/{self.key_at(server)}/slow-task?seconds={duration}"
+            self.assertEqual(ask(self.servers[0], "GET", path).status, 200)
+        for server in self.servers:
+            server.log.write_text("")
+            server.process.send_signal(number)
+        for server in self.servers:
+            server.process.wait(LIMIT_S)
+            self.addCleanup(server.start)
+        expected = ["the task has ended", "the task is cancelled", "the lifespan ends"]
+        self.assertEqual(list(map(events_of, self.servers)), [expected] * 2, self.logs())
+
+    def test_ctrl_c_treats_the_background_tasks_of_forwarded_and_direct_requests_alike(self):
+        self.expect_same_stop(signal.SIGINT, 3)
+
+    def test_sigterm_treats_them_alike_beyond_the_wait_of_the_library(self):
+        self.expect_same_stop(signal.SIGTERM, 7)
 
 
 class Granian(Conformance, Processes):

@@ -2,6 +2,8 @@
 below /channels."""
 
 import asyncio
+import contextlib
+import functools
 import hashlib
 import os
 import threading
@@ -11,6 +13,9 @@ import fastapi
 from fastapi.middleware.cors import CORSMiddleware
 
 import memberd.asgi
+
+if "LIKE_QUART" in os.environ:
+    import hypercorn.asyncio  # noqa: F401
 
 PORT, SERVICE = int(os.environ["PORT"]), os.environ["SERVICE"]
 IS_PATIENT = "DEFAULT_TIMEOUTS" not in os.environ  # so that a loaded machine fails no request
@@ -67,9 +72,13 @@ async def download():
     print("the download has cleaned up", flush=True)
 
 
-async def slow_task():
-    await asyncio.sleep(2)
-    print("the slow task has ended", flush=True)
+async def slow_task(seconds):
+    try:
+        await asyncio.sleep(seconds)
+        print("event: the task has ended", flush=True)
+    except asyncio.CancelledError:
+        print("event: the task is cancelled", flush=True)
+        raise
 
 
 async def fail_later():
@@ -114,7 +123,7 @@ api.api_route(ROOM + "/events", methods=METHODS)(
 api.get(ROOM + "/download")(lambda: fastapi.responses.StreamingResponse(download(), headers={"content-length": "5"}))
 api.get(ROOM + "/surplus")(lambda: fastapi.responses.JSONResponse(None, 204, background=fail_later))
 api.get(ROOM + "/cached")(lambda: fastapi.Response(None, 304, {"content-length": "5"}, background=fail_later))
-api.get(ROOM + "/slow-task")(lambda: fastapi.Response(background=slow_task))
+api.get(ROOM + "/slow-task")(lambda seconds: fastapi.Response(background=functools.partial(slow_task, float(seconds))))
 api.get(ROOM + "/background")(lambda: fastapi.Response(background=fail_later))
 
 
@@ -195,3 +204,15 @@ async def app(scope, receive, send):
     await OTHERS.get(name, api)(
         {**scope, "headers": iter(scope["headers"])} if name == "iterators" else scope, receive, send
     )
+    if scope.get("query_string", b"").endswith(b"&logs-return"):
+        print("event: Forward has returned", flush=True)
+
+
+@contextlib.asynccontextmanager
+async def lifespan(_):
+    yield
+    print("event: the lifespan ends", flush=True)
+
+
+mounted = fastapi.FastAPI(openapi_url=None, lifespan=lifespan)  # No Forward sees this lifespan.
+mounted.mount("", app)

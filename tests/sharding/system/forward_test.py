@@ -11,7 +11,6 @@ import ast
 import asyncio
 import contextlib
 import http.client
-import importlib.metadata
 import itertools
 import json
 import os
@@ -34,6 +33,8 @@ from tests.support.waits import wait_until
 
 import memberd.asgi
 from memberd.asgi.envelope import TAG, seal
+from memberd.asgi.exchange import Exchange
+from memberd.asgi.uploads import with_upload_timeout
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -45,8 +46,6 @@ COMMANDS = {
     "starlette": "hypercorn forward_app:app --bind 127.0.0.1:{}",
     "django": "gunicorn forward_app:app --bind 127.0.0.1:{} --worker-class uvicorn.workers.UvicornWorker",
 }
-# It tells no application of one, with or without Forward. debian_python_test.py repeats the case with an older version.
-HYPERCORN_HIDES_ABORTED_UPLOADS = importlib.metadata.version("hypercorn") == "0.19.2"
 NO_DATABASE = {"load": lambda key: ([], 0), "save": lambda *_: None}
 PORTS = iter(free_ports(30))
 
@@ -239,15 +238,17 @@ class Servers(unittest.IsolatedAsyncioTestCase):
                 self.assertEqual(response.read(), b"")
 
     def test_half_a_body_never_looks_complete_and_harms_no_later_request(self):
+        """Hypercorn 0.19 hides the abort, so two of the holds last for Forward's `timeout`."""
+        aborted = []
         for first, owner, room in self.routes():
             with first.begin("POST", f"{room}/early", CHUNKED, chunk(b"half")) as connection:
                 self.assertEqual(response_of(connection).status, 413)
                 self.assertEqual(first.ask("GET", f"{room}/note").status, 200)
-            if HYPERCORN_HIDES_ABORTED_UPLOADS and "starlette" in (first.framework, owner.framework):
-                continue
             before = len(owner.events())
             with first.begin("POST", f"{room}/hold", CHUNKED, chunk(b"half")):
                 until(lambda: "holding" in owner.events()[before:])
+            aborted.append((owner, before))
+        for owner, before in aborted:
             until(lambda: "half a body" in owner.events()[before:])
 
     def test_elsewhere_in_a_handler_is_503_and_is_not_repeated(self):
@@ -530,6 +531,34 @@ class FailingOwner(unittest.IsolatedAsyncioTestCase):
             ("/t/roomsxv1/a", "", None),
         ]:
             self.assertEqual(find({"path": path, "root_path": root}), key, path)
+
+
+class UploadTimeout(unittest.IsolatedAsyncioTestCase):
+    async def received_after_silence(self, first, response):
+        """What a handler gets from its next two calls of receive(), if the server is silent beyond the timeout."""
+
+        async def app(scope, receive, send):
+            await receive()
+            waiting = asyncio.create_task(receive())
+            await asyncio.sleep(0)
+            for message in response:
+                await send(message)
+            await asyncio.sleep(0.2)
+            for _ in range(2):
+                messages.put_nowait({"type": "late"})
+            received.extend([(await waiting)["type"], (await receive())["type"]])
+
+        messages, received = asyncio.Queue(), []
+        messages.put_nowait(first)
+        exchange = Exchange({"type": "http"}, messages.get, asyncio.Queue().put)
+        await with_upload_timeout(app, exchange, 0.05)(exchange.scope, exchange.receive, exchange.send)
+        return received
+
+    async def test_silence_is_a_disconnect_only_in_mid_body_and_before_the_response(self):
+        half, whole = {"type": "http.request", "more_body": True}, {"type": "http.request"}
+        self.assertEqual(await self.received_after_silence(half, []), ["http.disconnect"] * 2)
+        self.assertEqual(await self.received_after_silence(whole, []), ["late"] * 2)
+        self.assertEqual(await self.received_after_silence(half, [{"type": "http.response.start"}]), ["late"] * 2)
 
 
 unittest.main()

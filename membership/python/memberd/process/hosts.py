@@ -16,11 +16,15 @@ import os
 import sys
 import threading
 import traceback
+import weakref
 from collections.abc import Callable
 from types import CodeType, FrameType
-from typing import NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .bytecode import has_only_exited_since, has_returned, has_returned_success, name_called_for_exit
+
+if TYPE_CHECKING:
+    from asyncio import AbstractEventLoop, TaskGroup
 
 # Each names functions, by module and name.
 IMPORTERS = {
@@ -53,6 +57,7 @@ LOOP_RUNNERS = {("aiohttp.web", "run_app"), ("uvicorn.server", "run"), ("hyperco
 SPAWNER = "multiprocessing.spawn", "spawn_main"
 FORKERS = {("multiprocessing.popen_fork", "_launch"), ("multiprocessing.forkserver", "_serve_one")}
 WORKER_BOOTSTRAP = "multiprocessing.process", "_bootstrap"
+HYPERCORN_SERVER = "hypercorn.asyncio.run", "worker_serve"
 SPARE_MONITORING_IDS = 4, 3  # Python reserves the others for debuggers, profilers and the like.
 
 
@@ -67,6 +72,8 @@ class Sighting(NamedTuple):
 main_frames: dict[FrameType, Sighting] = {}
 verdicts: dict[int, bool] = {}  # by process, once its frames are released: whether its exit is orderly
 interrupted_workers: set[int] = set()
+# For each event loop, its coroutine of HYPERCORN_SERVER, or None. Unlike a frame, that keeps nothing once it has ended.
+hypercorns: weakref.WeakKeyDictionary[AbstractEventLoop, Any] = weakref.WeakKeyDictionary()
 
 
 def main_stack() -> list[FrameType]:
@@ -103,10 +110,26 @@ def is_worker_of_hypercorn() -> bool:
     )
 
 
-def is_loop_of_hypercorn() -> bool:
-    """Only the tasks tell. Quart imports hypercorn under any server, and a middleware may begin a new stack."""
-    frames = (getattr(task.get_coro(), "cr_frame", None) for task in sys.modules["asyncio"].all_tasks())
-    return any(str(frame.f_globals.get("__name__")).startswith("hypercorn.asyncio.") for frame in frames if frame)
+def task_group_of_hypercorn(loop: AbstractEventLoop) -> TaskGroup | None:
+    """The tasks that hypercorn 0.19 waits for at a stop. None under older versions, and under other servers.
+
+    For a request of that loop. Only the loop's tasks tell: Quart imports hypercorn under any server, and a middleware
+    may begin a new stack.
+    """
+    if loop not in hypercorns or (hypercorns[loop] and not hypercorns[loop].cr_frame):  # A program may serve again.
+        hypercorns[loop] = awaited_call(loop, HYPERCORN_SERVER)
+    return hypercorns[loop] and hypercorns[loop].cr_frame.f_locals.get("server_task_group")
+
+
+def awaited_call(loop: AbstractEventLoop, function: tuple[str, str]) -> Any:
+    """A coroutine of that function for which a task of the loop waits, or None."""
+    for task in sys.modules["asyncio"].all_tasks(loop):
+        call = task.get_coro()
+        while frame := getattr(call, "cr_frame", None):
+            if (frame.f_globals.get("__name__"), frame.f_code.co_name) == function:
+                return call
+            call = call.cr_await
+    return None
 
 
 def is_inside_supervisor() -> bool:

@@ -144,8 +144,7 @@ def await_last_forwards(deadline: float) -> None:
 def await_open_requests(deadline: float) -> None:
     """Daphne cancels them at SIGTERM, also those that it forwards for other owners.
 
-    Hypercorn closes their connections, and doesn't know the background tasks of forwarded requests. The other servers
-    wait.
+    Hypercorn closes their connections. The other servers wait for them.
     """
     is_drained = False
     while not is_drained and time.monotonic() < deadline:
