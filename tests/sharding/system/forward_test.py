@@ -34,7 +34,7 @@ from tests.support.waits import wait_until
 import memberd.asgi
 from memberd.asgi.envelope import TAG, seal
 from memberd.asgi.exchange import Exchange
-from memberd.asgi.uploads import with_upload_timeout
+from memberd.asgi.uploads import GRACE_S, with_upload_timeout
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -543,7 +543,8 @@ class UploadTimeout(unittest.IsolatedAsyncioTestCase):
             await asyncio.sleep(0)
             for message in response:
                 await send(message)
-            await asyncio.sleep(0.2)
+            for seconds in 0.1, GRACE_S + 0.1:  # Each ends after its timer, even if the process stands still.
+                await asyncio.sleep(seconds)
             for _ in range(2):
                 messages.put_nowait({"type": "late"})
             received.extend([(await waiting)["type"], (await receive())["type"]])
@@ -559,6 +560,24 @@ class UploadTimeout(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(await self.received_after_silence(half, []), ["http.disconnect"] * 2)
         self.assertEqual(await self.received_after_silence(whole, []), ["late"] * 2)
         self.assertEqual(await self.received_after_silence(half, [{"type": "http.response.start"}]), ["late"] * 2)
+
+    async def test_a_blocked_event_loop_is_no_silence_of_the_client(self):
+        async def app(scope, receive, send):
+            asyncio.get_running_loop().call_soon(send_and_block)
+            self.assertEqual((await receive())["type"], "http.request")
+
+        async def from_socket():
+            return {"type": "http.request", "body": await reader.read(1)}
+
+        def send_and_block():
+            client.send(b"x")
+            time.sleep(0.05 + GRACE_S)
+
+        client, server = map(self.enterContext, socket.socketpair())
+        reader, writer = await asyncio.open_connection(sock=server)
+        exchange = Exchange({"type": "http"}, from_socket, asyncio.Queue().put)
+        with contextlib.closing(writer):
+            await with_upload_timeout(app, exchange, 0.05)(exchange.scope, exchange.receive, exchange.send)
 
 
 unittest.main()
