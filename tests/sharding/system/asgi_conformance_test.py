@@ -24,12 +24,14 @@ import time
 import unittest
 
 import aiohttp
+import hypercorn.asyncio
 
 from tests.sharding.system.asgi_servers import HERE, LIMIT_S, Lab, Program, command
 from tests.support.releases import RELEASES, extract
 from tests.support.safety import expect_safe
 
 from memberd.keep.ports import local_port
+from memberd.process.hosts import task_group_of_hypercorn
 
 FRAMEWORKS = "fastapi", "channels"
 CLIENT = "127.0.0.9"
@@ -407,6 +409,32 @@ class HypercornMount(Processes):
 
     def test_sigterm_treats_them_alike_beyond_the_wait_of_the_library(self):
         self.expect_same_stop(signal.SIGTERM, 7)
+
+
+class TwoHypercorns(unittest.IsolatedAsyncioTestCase):
+    async def test_a_request_gets_the_task_group_of_its_own_server(self):
+        """As with an admin port beside the application's. A stop of one server ends only its own background tasks."""
+
+        async def app(scope, receive, send):
+            if scope["type"] == "http":
+                group = task_group_of_hypercorn(asyncio.get_running_loop(), scope)
+                tasks.append(group.create_task(asyncio.Event().wait()))
+                await send({"type": "http.response.start", "status": 204})
+                await send({"type": "http.response.body"})
+
+        tasks, servers, ports, stops = [], [], [], [asyncio.Event(), asyncio.Event()]
+        for stop in stops:
+            listener = socket.create_server(("127.0.0.1", 0))
+            ports.append(listener.getsockname()[1])
+            config = hypercorn.Config.from_mapping(bind=f"fd://{listener.detach()}", graceful_timeout=0, errorlog=None)
+            servers.append(asyncio.create_task(hypercorn.asyncio.serve(app, config, shutdown_trigger=stop.wait)))
+        async with aiohttp.ClientSession() as session:
+            for port in ports:
+                (await session.get(f"http://127.0.0.1:{port}/")).close()
+        for stop, server, expected in zip(stops, servers, [[True, False], [True, True]]):
+            stop.set()
+            await server
+            self.assertEqual([task.done() for task in tasks], expected)
 
 
 class Granian(Conformance, Processes):

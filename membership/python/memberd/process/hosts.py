@@ -17,7 +17,7 @@ import sys
 import threading
 import traceback
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -72,8 +72,8 @@ class Sighting(NamedTuple):
 main_frames: dict[FrameType, Sighting] = {}
 verdicts: dict[int, bool] = {}  # by process, once its frames are released: whether its exit is orderly
 interrupted_workers: set[int] = set()
-# For each event loop, its coroutine of HYPERCORN_SERVER, or None. Unlike a frame, that keeps nothing once it has ended.
-hypercorns: weakref.WeakKeyDictionary[AbstractEventLoop, Any] = weakref.WeakKeyDictionary()
+# For each event loop, its coroutines of HYPERCORN_SERVER. Unlike a frame, a coroutine keeps nothing once it has ended.
+hypercorns: weakref.WeakKeyDictionary[AbstractEventLoop, list[Any]] = weakref.WeakKeyDictionary()
 
 
 def main_stack() -> list[FrameType]:
@@ -110,26 +110,31 @@ def is_worker_of_hypercorn() -> bool:
     )
 
 
-def task_group_of_hypercorn(loop: AbstractEventLoop) -> TaskGroup | None:
+def task_group_of_hypercorn(loop: AbstractEventLoop, scope: Mapping[str, Any]) -> TaskGroup | None:
     """The tasks that hypercorn 0.19 waits for at a stop. None under older versions, and under other servers.
 
     For a request of that loop. Only the loop's tasks tell: Quart imports hypercorn under any server, and a middleware
-    may begin a new stack.
+    may begin a new stack. If the loop runs several servers, the request's port tells them apart.
     """
-    if loop not in hypercorns or (hypercorns[loop] and not hypercorns[loop].cr_frame):  # A program may serve again.
-        hypercorns[loop] = awaited_call(loop, HYPERCORN_SERVER)
-    return hypercorns[loop] and hypercorns[loop].cr_frame.f_locals.get("server_task_group")
+
+    def has_port_of_request(variables: Mapping[str, Any]) -> bool:
+        sockets = (one for server in variables.get("servers", ()) for one in server.sockets)
+        return any(one.getsockname()[1:2] == tuple(scope.get("server") or ())[1:] for one in sockets)
+
+    if loop not in hypercorns or not all(call.cr_frame for call in hypercorns[loop]):  # A program may serve again.
+        hypercorns[loop] = list(awaited_calls(loop, HYPERCORN_SERVER))
+    candidates = [call.cr_frame.f_locals for call in hypercorns[loop]]
+    return max(candidates, key=has_port_of_request).get("server_task_group") if candidates else None
 
 
-def awaited_call(loop: AbstractEventLoop, function: tuple[str, str]) -> Any:
-    """A coroutine of that function for which a task of the loop waits, or None."""
+def awaited_calls(loop: AbstractEventLoop, function: tuple[str, str]) -> Iterator[Any]:
+    """The coroutines of that function for which the loop's tasks wait."""
     for task in sys.modules["asyncio"].all_tasks(loop):
         call = task.get_coro()
         while frame := getattr(call, "cr_frame", None):
             if (frame.f_globals.get("__name__"), frame.f_code.co_name) == function:
-                return call
+                yield call
             call = call.cr_await
-    return None
 
 
 def is_inside_supervisor() -> bool:
