@@ -73,7 +73,7 @@ main_frames: dict[FrameType, Sighting] = {}
 verdicts: dict[int, bool] = {}  # by process, once its frames are released: whether its exit is orderly
 interrupted_workers: set[int] = set()
 # For each event loop, its coroutines of HYPERCORN_SERVER. Unlike a frame, a coroutine keeps nothing once it has ended.
-hypercorns: weakref.WeakKeyDictionary[AbstractEventLoop, list[Any]] = weakref.WeakKeyDictionary()
+hypercorns: weakref.WeakKeyDictionary[AbstractEventLoop, dict[Any, list[Any]]] = weakref.WeakKeyDictionary()
 
 
 def main_stack() -> list[FrameType]:
@@ -117,13 +117,16 @@ def task_group_of_hypercorn(loop: AbstractEventLoop, scope: Mapping[str, Any]) -
     may begin a new stack. If the loop runs several servers, the request's port tells them apart.
     """
 
+    port = tuple(scope.get("server") or ())[1:]
+
     def has_port_of_request(variables: Mapping[str, Any]) -> bool:
         sockets = (one for server in variables.get("servers", ()) for one in server.sockets)
-        return any(one.getsockname()[1:2] == tuple(scope.get("server") or ())[1:] for one in sockets)
+        return any(one.getsockname()[1:2] == port for one in sockets)
 
-    if loop not in hypercorns or not all(call.cr_frame for call in hypercorns[loop]):  # A program may serve again.
-        hypercorns[loop] = list(awaited_calls(loop, HYPERCORN_SERVER))
-    candidates = [call.cr_frame.f_locals for call in hypercorns[loop]]
+    known = hypercorns.setdefault(loop, {})  # by port, because a program may start a further server, or serve again
+    if port not in known or not all(call.cr_frame for call in known[port]):
+        known[port] = list(awaited_calls(loop, HYPERCORN_SERVER))
+    candidates = [call.cr_frame.f_locals for call in known[port]]
     return max(candidates, key=has_port_of_request).get("server_task_group") if candidates else None
 
 
