@@ -16,11 +16,15 @@ import os
 import sys
 import threading
 import traceback
-from collections.abc import Callable
+import weakref
+from collections.abc import Callable, Iterator, Mapping
 from types import CodeType, FrameType
-from typing import NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .bytecode import has_only_exited_since, has_returned, has_returned_success, name_called_for_exit
+
+if TYPE_CHECKING:
+    from asyncio import AbstractEventLoop, TaskGroup
 
 # Each names functions, by module and name.
 IMPORTERS = {
@@ -53,6 +57,7 @@ LOOP_RUNNERS = {("aiohttp.web", "run_app"), ("uvicorn.server", "run"), ("hyperco
 SPAWNER = "multiprocessing.spawn", "spawn_main"
 FORKERS = {("multiprocessing.popen_fork", "_launch"), ("multiprocessing.forkserver", "_serve_one")}
 WORKER_BOOTSTRAP = "multiprocessing.process", "_bootstrap"
+HYPERCORN_SERVER = "hypercorn.asyncio.run", "worker_serve"
 SPARE_MONITORING_IDS = 4, 3  # Python reserves the others for debuggers, profilers and the like.
 
 
@@ -67,6 +72,8 @@ class Sighting(NamedTuple):
 main_frames: dict[FrameType, Sighting] = {}
 verdicts: dict[int, bool] = {}  # by process, once its frames are released: whether its exit is orderly
 interrupted_workers: set[int] = set()
+# For each event loop, its coroutines of HYPERCORN_SERVER. Unlike a frame, a coroutine keeps nothing once it has ended.
+hypercorns: weakref.WeakKeyDictionary[AbstractEventLoop, dict[Any, list[Any]]] = weakref.WeakKeyDictionary()
 
 
 def main_stack() -> list[FrameType]:
@@ -103,10 +110,34 @@ def is_worker_of_hypercorn() -> bool:
     )
 
 
-def is_loop_of_hypercorn() -> bool:
-    """Only the tasks tell. Quart imports hypercorn under any server, and a middleware may begin a new stack."""
-    frames = (getattr(task.get_coro(), "cr_frame", None) for task in sys.modules["asyncio"].all_tasks())
-    return any(str(frame.f_globals.get("__name__")).startswith("hypercorn.asyncio.") for frame in frames if frame)
+def task_group_of_hypercorn(loop: AbstractEventLoop, scope: Mapping[str, Any]) -> TaskGroup | None:
+    """The tasks that hypercorn 0.19 waits for at a stop. None under older versions, and under other servers.
+
+    For a request of that loop. Only the loop's tasks tell: Quart imports hypercorn under any server, and a middleware
+    may begin a new stack. If the loop runs several servers, the request's port tells them apart.
+    """
+
+    port = tuple(scope.get("server") or ())[1:]
+
+    def has_port_of_request(variables: Mapping[str, Any]) -> bool:
+        sockets = (one for server in variables.get("servers", ()) for one in server.sockets)
+        return any(one.getsockname()[1:2] == port for one in sockets)
+
+    known = hypercorns.setdefault(loop, {})  # by port, because a program may start a further server, or serve again
+    if port not in known or not all(call.cr_frame for call in known[port]):
+        known[port] = list(awaited_calls(loop, HYPERCORN_SERVER))
+    candidates = [call.cr_frame.f_locals for call in known[port]]
+    return max(candidates, key=has_port_of_request).get("server_task_group") if candidates else None
+
+
+def awaited_calls(loop: AbstractEventLoop, function: tuple[str, str]) -> Iterator[Any]:
+    """The coroutines of that function for which the loop's tasks wait."""
+    for task in sys.modules["asyncio"].all_tasks(loop):
+        call = task.get_coro()
+        while frame := getattr(call, "cr_frame", None):
+            if (frame.f_globals.get("__name__"), frame.f_code.co_name) == function:
+                yield call
+            call = call.cr_await
 
 
 def is_inside_supervisor() -> bool:
