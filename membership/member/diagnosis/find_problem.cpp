@@ -90,9 +90,9 @@ Problem problem_of_majority(const Situation& situation) {
 
 std::string text_of_silence(const std::string& seed) {
     return fmt::format(
-        "{} accepts connections, but its answers don't arrive. Perhaps another program has that "
-        "port, a round trip takes more than half a second, or the network in between loses large "
-        "packets, as a VPN with a wrong MTU does",
+        "{} accepts connections, but its answers don't arrive. Perhaps its agent is frozen, "
+        "another program has that port, a round trip takes more than half a second, or the network "
+        "in between loses large packets, as a VPN with a wrong MTU does",
         seed);
 }
 

@@ -112,7 +112,9 @@ TEST_F(FindProblem, WhoeverHasFoundNoSeedMayBeCutOff) {
 
     situation_.silent_seed = "10.0.0.5:7747";
     EXPECT_EQ(kind(), ProblemKind::Alone);
-    EXPECT_NE(find_problem(situation_, members_).text.find("10.0.0.5:7747 accepts connections"),
+    EXPECT_NE(find_problem(situation_, members_)
+                  .text.find("10.0.0.5:7747 accepts connections, but its answers don't arrive. "
+                             "Perhaps its agent is frozen, "),
               std::string::npos);
 }
 
