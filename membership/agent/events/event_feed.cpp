@@ -11,6 +11,8 @@ namespace {
 
 // An HTTP client that follows the events gets a line each second. So after this time it has gone.
 constexpr Duration kStreamSilence = std::chrono::seconds(5);
+// The loop runs at least once a second. So after a longer time than this, the agent was paused.
+constexpr Duration kIterationGapMax = std::chrono::seconds(2);
 
 }  // namespace
 
@@ -22,6 +24,7 @@ EventFeed::EventFeed(AgentCore& core, Publisher publisher, const std::shared_ptr
 
 EventBatch EventFeed::publish() {
     const SharedView& view = core_.recorder.view();
+    detect_pause();
     add_to_history();
     EventBatch events = std::make_shared<std::vector<Event>>(std::exchange(core_.events, {}));
     publisher_.publish(view.epoch(), events);
@@ -33,6 +36,15 @@ EventBatch EventFeed::publish() {
     core_.is_ring_read =
         publisher_.has_subscribers() || core_.now < core_.streamed_at->load() + kStreamSilence;
     return events;
+}
+
+void EventFeed::detect_pause() {
+    const Duration gap = core_.now - published_at_.value_or(core_.now);
+    published_at_ = core_.now;
+    if (gap > kIterationGapMax) {
+        history_.add_pause(core_.wall - std::chrono::duration_cast<WallTime::duration>(gap),
+                           core_.wall);
+    }
 }
 
 void EventFeed::add_to_history() {

@@ -48,6 +48,7 @@ class EventFeed {
     [[nodiscard]] std::uint64_t published_count() const { return publisher_.published_count(); }
 
   private:
+    void detect_pause();
     void add_to_history();
 
     AgentCore& core_;
@@ -57,6 +58,7 @@ class EventFeed {
     StartEvents start_events_;
     std::optional<HistoryReply> reply_;
     SharedMembers published_members_;  // the members at the last publish()
+    std::optional<Instant> published_at_;
     bool is_heartbeat_due_ = false;
 };
 

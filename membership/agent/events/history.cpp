@@ -26,6 +26,8 @@ constexpr std::chrono::milliseconds kEndTimeout{500};
 // history records this many of those a second, after a burst, and adds the rest to the next one.
 constexpr double kChurnRingsPerSecond = 0.1;
 constexpr double kChurnRingsBurst = 100;
+// After this many pauses without a lasting event, further ones lengthen the last.
+constexpr std::size_t kPausesPerEventMax = 8;
 
 Retention retention_of(const Event& event, const std::set<std::uint64_t>& churn) {
     return churn.contains(event.seq) ? Retention::Churn : Retention::Lasting;
@@ -69,6 +71,14 @@ class History::Store {
 
     void on_event(const Event& event, Retention retention, std::uint64_t drain_seq);
 
+    void on_pause(WallTime from, WallTime to) {
+        const std::lock_guard lock(mutex_);
+        if (pauses_.size() < kPausesPerEventMax) {
+            pauses_.push_back(Document{{"from", rfc3339(from)}});
+        }
+        pauses_.back()["to"] = rfc3339(to);
+    }
+
     void insert(const Event& event, Retention retention) {
         PastEvent past(to_document(event), retention, packer_);
         const std::lock_guard lock(mutex_);
@@ -83,9 +93,14 @@ class History::Store {
     [[nodiscard]] Document info() const {
         const std::lock_guard lock(mutex_);
         const auto& events = events_.all();
-        return {{"loading", is_loading_.load()},
-                {"lines_read", read_line_count_.load()},
-                {"begins", events.empty() ? Document() : Document(rfc3339(events.front().time))}};
+        Document info{
+            {"loading", is_loading_.load()},
+            {"lines_read", read_line_count_.load()},
+            {"begins", events.empty() ? Document() : Document(rfc3339(events.front().time))}};
+        if (!pauses_.empty()) {
+            info["pauses"] = pauses_;
+        }
+        return info;
     }
 
     [[nodiscard]] std::string error() const {
@@ -133,6 +148,7 @@ class History::Store {
 
     mutable std::mutex mutex_;  // guards what follows; only the history's thread changes it
     PastEvents events_;
+    Document pauses_ = Document::array();  // since the latest lasting event
     std::string error_;
 };
 
@@ -172,6 +188,10 @@ void History::insert(std::vector<Event> events, std::set<std::uint64_t> churn) {
             }
         });
     }
+}
+
+void History::add_pause(WallTime from, WallTime to) {
+    worker_.post([store = store_, from, to] { store->on_pause(from, to); });
 }
 
 std::vector<PackedEvent> History::find(std::string_view since, std::size_t last) const {
@@ -244,6 +264,10 @@ void History::Store::on_event(const Event& event, Retention retention, std::uint
     }
     if (drain_seq != 0 && retention == Retention::Lasting) {
         (*document)[kDrainSeqKey] = drain_seq;
+    }
+    if (!pauses_.empty() && retention == Retention::Lasting) {
+        const std::lock_guard lock(mutex_);
+        (*document)["pauses"] = std::exchange(pauses_, Document::array());
     }
     PastEvent past(*document, retention, packer_);
     if (retention == Retention::Lasting) {

@@ -8,6 +8,9 @@
 //
 // Ring events are shortened: instead of `moved`, they have `moved_share` and the largest
 // `transfers`.
+//
+// A time in which the agent didn't run is no event, so it has no sequence number. The next lasting
+// event carries it in the field `pauses`, and until then info() does.
 #pragma once
 
 #include <cstdint>
@@ -21,6 +24,7 @@
 
 #include "membership/agent/events/deploy_gaps.hpp"
 #include "membership/agent/events/packed_event.hpp"
+#include "membership/base/wall_time.hpp"
 #include "membership/config/saved_files.hpp"
 #include "membership/document.hpp"
 #include "membership/os/worker.hpp"
@@ -52,6 +56,9 @@ class History {
     void add(std::vector<Event> events, std::set<std::uint64_t> churn = {}, ClosedGaps gaps = {});
     // The same for earlier events of this run. They take their place, but only in memory.
     void insert(std::vector<Event> events, std::set<std::uint64_t> churn);
+
+    // The agent didn't run between these times, so a lack of events says nothing about them.
+    void add_pause(WallTime from, WallTime to);
 
     // The events since this time (RFC 3339, UTC, microseconds), at most the latest `last` of them,
     // oldest first. While the files are loading, the latest events are missing. O(history).

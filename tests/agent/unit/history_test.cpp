@@ -178,6 +178,41 @@ TEST_F(HistoryTest, TellsWhereItBeginsAndThatItIsLoaded) {
               (Document{{"loading", false}, {"lines_read", 3}, {"begins", time_of(2)}}));
 }
 
+TEST_F(HistoryTest, APauseIsInTheInfoUntilALastingEventSavesIt) {
+    const Document pause{{"from", time_of(1)}, {"to", time_of(15)}};
+    {
+        History history(folder_, 10, tests::quiet_log());
+        history.add_pause(wall_time_in(time_of(1)), wall_time_in(time_of(15)));
+        history.add({death("churn", 16)}, {16});
+        history.wait();
+        EXPECT_EQ(history.info()["pauses"], Document::array({pause}));
+
+        history.add({death("a", 17), death("b", 18)});
+        history.wait();
+        EXPECT_FALSE(history.info().contains("pauses"));
+    }
+
+    History history(folder_, 10, tests::quiet_log());
+    history.wait();
+
+    const auto events = history.find("", 2);
+    ASSERT_EQ(events.size(), 2U);
+    EXPECT_EQ(Document::from_msgpack(events[0].bytes())["pauses"], Document::array({pause}));
+    EXPECT_FALSE(Document::from_msgpack(events[1].bytes()).contains("pauses"));
+}
+
+TEST_F(HistoryTest, ManyPausesWithoutAnEventLengthenTheLast) {
+    History history("", 10, tests::quiet_log());
+    for (int second = 0; second < 40; second += 2) {
+        history.add_pause(wall_time_in(time_of(second)), wall_time_in(time_of(second + 1)));
+    }
+    history.wait();
+
+    const Document pauses = history.info()["pauses"];
+    ASSERT_EQ(pauses.size(), 8U);
+    EXPECT_EQ(pauses.back(), (Document{{"from", time_of(14)}, {"to", time_of(39)}}));
+}
+
 TEST_F(HistoryTest, IsWrittenAgainWhenTheDiskIsBack) {
     const std::string disk = folder_ + "/disk";
     {
