@@ -1,4 +1,4 @@
-"""Tests the web page's list of members, and how it shows unhealthy instances, with made-up clusters.
+"""Tests the web page's list of members, its strip of events and its layout, with made-up clusters.
 
     member_list_test.py [TEST]...
 
@@ -43,6 +43,13 @@ MISPLACED = """(() => {
     one.is_on_ring && !one.text.startsWith('+') && covers_ring(one) ||
     rows.some(other => other !== one && meet(one.box, other.box))).map(one => one.text);
 })()"""
+
+STRIP = "document.querySelector('#history').getBoundingClientRect().toJSON()"
+# The centre of the oldest dot whose title begins with a text.
+DOT = """(box => [box.x + box.width / 2, box.y + box.height / 2])([...document.querySelectorAll('#history title')]
+  .filter(title => title.textContent.startsWith('{}'))
+  .map(title => title.parentNode.querySelector('circle').getBoundingClientRect()).sort((a, b) => a.x - b.x)[0])"""
+WIDE_FONT = "document.body.style.cssText = 'font-family: DejaVu Sans, Verdana; letter-spacing: .04em'"
 
 
 class MemberList(unittest.TestCase):
@@ -219,8 +226,81 @@ class MemberList(unittest.TestCase):
 
         self.assertEqual(self.texts("#services tr")[1].split("\t")[:2], ["api", "25"])
 
+    def scroll_to_strip(self):
+        self.page.value("show(); document.querySelector('#history').scrollIntoView({block: 'center'})")
+
+    def test_a_tap_near_a_mark_selects_it(self):
+        self.page.call("Emulation.setTouchEmulationEnabled", enabled=True)
+        self.addCleanup(self.page.call, "Emulation.setTouchEmulationEnabled", enabled=False)
+        self.open("days")
+        self.page.look(360, 700)
+        for beside, below in (-3, 0), (3, 0), (0, 14):
+            with self.subTest(beside=beside, below=below):
+                self.page.press("Escape")
+                self.scroll_to_strip()
+                x, y = self.page.value(DOT.format("store-3 died"))
+
+                self.page.touch((x + beside, y + below))
+
+                self.assertTrue(self.page.wait_for("view.state === 'past'", 30))
+                self.assertRegex(self.texts("#rows tr")[0], r"^store-3\s+dead")
+
+    def test_the_past_fits_a_narrow_screen_in_a_wide_font(self):
+        for state in "days", "days-300", "long":
+            self.open(state)
+            for width, days in (320, 2), (360, 2), (320, 6.9):
+                with self.subTest(state=state, width=width, days=days):
+                    self.page.look(width, 700)
+                    self.page.value(f"{WIDE_FONT}; go_to(agent_time() - {days} * 86400)")
+                    self.assertLessEqual(self.page.value("document.documentElement.scrollWidth"), width)
+                    back = self.page.value("document.querySelector('#back').getBoundingClientRect().toJSON()")
+                    self.assertTrue(0 < back["left"] < back["right"] <= width, back)
+
+    def test_the_strip_stays_under_the_pointer(self):
+        self.open("days")
+        self.assertEqual(len(self.texts(".case")), 2)
+        for width, height in (1440, 1300), (1024, 700), (390, 700):
+            self.page.look(width, height)
+            self.page.press("Escape")
+            self.scroll_to_strip()
+            strip = self.page.value(STRIP)
+            # A time with data, one without, and the present.
+            for x, state in (strip["width"] / 2, "past"), (2, "past"), (strip["width"] - 2, "live"):
+                with self.subTest(width=width, x=x):
+                    self.page.click(strip["left"] + x, strip["bottom"] - 4)
+                    self.assertEqual(self.page.value("show(), view.state"), state)
+                    self.assertAlmostEqual(self.page.value(STRIP)["top"], strip["top"], delta=1)
+
+    def test_members_that_have_left_are_counted_apart(self):
+        self.open("departed")
+        self.assertEqual(self.texts("h1, #count"), ["All is well: 27 members, no services.", "27 members, 80 left"])
+        self.type("name", "node-2")
+        self.assertEqual(self.texts("#count"), ["8 of 27 members, 3 of 80 left"])
+
+    def test_the_last_show_more_passes_the_focus_to_the_first_new_row(self):
+        self.open("days-300")
+        self.page.value("document.querySelector('#more').focus()")
+        self.page.press("Enter")
+        self.assertEqual(self.page.value("document.activeElement.id"), "more")
+        self.page.press("Enter")
+        self.assertEqual(self.page.value("document.activeElement.textContent"), self.texts("#rows button")[200])
+
+    def test_escape_in_the_past_keeps_the_key(self):
+        self.open("days")
+        self.type("key", "user:1")
+        self.page.value("go_to(agent_time() - 600)")
+        self.page.press("Escape")
+        self.assertEqual(self.page.value("[view.state, document.querySelector('#key').value]"), ["live", "user:1"])
+
+    def test_the_ring_of_an_unknown_service_says_so(self):
+        for query in "?ring=nosuch", "?ring=nosuch&key=a":
+            self.open("well", query)
+            self.assertRegex(self.texts("#owners")[0], r"^There is no such service: nosuch\.")
+        self.open("well", "?ring=db", services=[{"service": "db"}])
+        self.assertEqual(self.texts("#owners, #caption"), ["", "db’s ring. It is empty."])
+
     def test_no_label_covers_the_ring_or_leaves_the_screen(self):
-        for state in "well", "long", "twenty", "long-hundred":
+        for state in "well", "long", "twenty", "long-hundred", "days":
             self.open(state, "?key=a")
             for width in 320, 390, 600, 768, 910, 1024:
                 with self.subTest(state=state, width=width):

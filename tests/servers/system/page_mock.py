@@ -5,7 +5,8 @@
 
 STATE is well, incident, large (500 members), large-well, huge (10,000), alone, empty, minority, removed, doubt, twelve,
 twenty, deploy, cloud, checks (40 members, some unhealthy), three (one unhealthy), hundred, long and long-hundred (long
-names), or hostile (names that try to be HTML).
+names), days and days-300 (a history of six days), departed (80 members have left), or hostile (names that try to be
+HTML).
 """
 
 import contextlib
@@ -215,6 +216,9 @@ STATES = {
     "hostile": hostile,
     "checks": checks,
     "three": three,
+    "days": lambda: five(store_1=("dead", 42), web_2=("suspect", 0.8)),
+    "days-300": lambda: many(300),
+    "departed": lambda: [member(f"node-{i}", "", (), *(("left", 99) if i >= 27 else ())) for i in range(107)],
     "deploy": lambda: five(store_1=("dead", 400), web_2=("suspect", 3)),
 }
 PROBLEMS = {
@@ -264,10 +268,11 @@ def status_of(state, members, services):
         ]
     if state == "removed":
         faults.insert(0, fault(1, PROBLEMS[state].split(". ")[0], ". It tries to return at 14:03:20 UTC.", "store-2"))
+    present = [one for one in members if one["state"] != "left"]
     title = (
         faults[0]["title"] + "."
         if faults
-        else f"All is well: {len(members)} members, {len(services) or 'no'} services."
+        else f"All is well: {len(present)} members, {len(services) or 'no'} services."
     )
     return {
         "exit": max((one["level"] for one in faults), default=0),
@@ -278,11 +283,33 @@ def status_of(state, members, services):
     }
 
 
+def six_days(members, me):
+    """The events of three deaths, a pause of the agent and its restart; and the peers' evidence about the pause."""
+
+    def event(age_s, one, state, **more):
+        member = {**one, "state": state, "since": stamp(age_s), "services": one["services"] if state == "alive" else []}
+        return {"seq": 2, "time": stamp(age_s), "type": state, "member": member, **more}
+
+    events = [
+        event(6 * DAY, me, "alive", seq=1),
+        event(DAY / 2 + 300, me, "left"),
+        event(DAY / 2, me, "alive", seq=1),
+        {"seq": 2, "time": stamp(900), "type": "ring", "pauses": [{"from": stamp(1200), "to": stamp(900)}]},
+    ]
+    for one, age_s in (members[2], 4 * DAY), (members[3], 1.5 * DAY), (members[2], 9000):
+        events += [event(age_s, one, "dead"), event(age_s - 40, one, "alive")]
+    evidence = [
+        {"time": stamp(age_s), "kind": kind, "source": members[2]["name"], "age_ms": 0}
+        for age_s, kind in ((1193, "declared-dead"), (900, "returned"))
+    ]
+    return events, evidence
+
+
 def documents(state):
     members = STATES[state]()
     me = members[1 % len(members)]["name"]
     services = services_of(members)
-    live = [one for one in members if one["state"] != "dead"]
+    live = [one for one in members if one["state"] not in ("dead", "left")]
     if state == "deploy":
         for instance in services[-1]["instances"]:
             instance["state"] = "draining"
@@ -347,6 +374,10 @@ def documents(state):
         for one in members
         if one["state"] != "alive"
     ]
+    own_evidence = []
+    if state.startswith("days"):
+        earlier, own_evidence = six_days(members, members[1])
+        events += earlier
     events.sort(key=lambda event: event["time"])
     ring = {
         "digest": "0",
@@ -365,6 +396,7 @@ def documents(state):
             {"time": stamp(0.5), "kind": "suspected", "source": one["name"], "other": "", "text": ""}
             for one in live[1:6]
         ][:2]
+        + own_evidence
     }
     overview = {
         "info": info,

@@ -46,6 +46,7 @@ window.fetch = (path, {signal}) => new Promise((_, reject) => {
   window.lost_stream ||= path.includes('follow');
   signal.onabort = reject;
 })"""
+MARKS = "[...document.querySelectorAll('#history title')].map(one => one.textContent).sort().join('|')"
 SERVE_WEB = r"""import signal, socket, sys
 client = socket.socket(socket.AF_UNIX)
 client.connect(sys.argv[1])
@@ -71,6 +72,7 @@ class PageState(unittest.TestCase):
 
     def setUp(self):
         root, self.nodes = self.enterContext(agent_folder()), {}
+        self.root = root
         self.http, *ports = free_ports(len(NAMES) + 1)
         for name, port in zip(NAMES, ports):
             command = agent_command(MEMBERD, root, name, port, ports[1 if name == "ash" else 0])
@@ -141,10 +143,7 @@ class PageState(unittest.TestCase):
         self.page.touch(*((360 - 10 * step, y) for step in range(5)))
         self.expect_marked(f"The past: the cluster at {CLOCK}.")
         box = self.page.value("document.querySelector('#back').getBoundingClientRect().toJSON()")
-        for kind in "mousePressed", "mouseReleased":
-            self.page.call(
-                "Input.dispatchMouseEvent", type=kind, x=box["x"] + 9, y=box["y"] + 9, button="left", clickCount=1
-            )
+        self.page.click(box["x"] + 9, box["y"] + 9)
         self.expect_live()
 
     def test_without_its_agent_every_part_is_stale_and_the_counter_stops(self):
@@ -250,9 +249,98 @@ class PageState(unittest.TestCase):
         wait_until(lambda: len(self.ash.ask("members")) == len(NAMES), "ash knows all members")
 
         since = datetime.datetime.fromisoformat(self.ash.member("cedar")["since"]).astimezone()
-        wanted = re.compile(rf"cedar died, (\w+ \d+ )?{since:%H:%M:%S}\|ash started, {CLOCK}")
-        titles = "[...document.querySelectorAll('#history title')].map(one => one.textContent).join('|')"
-        wait_until(lambda: wanted.fullmatch(self.page.value(titles)), lambda: f"{self.page.value(titles)}: {wanted}")
+        wanted = re.compile(rf"ash started, {CLOCK}\|cedar died, (\w+ \d+ )?{since:%H:%M:%S}(\|no data.*)?")
+        wait_until(lambda: wanted.fullmatch(self.page.value(MARKS)), lambda: f"{self.page.value(MARKS)}: {wanted}")
+
+    def look_at(self, unix_s):
+        self.page.value(f"go_to({unix_s})")
+
+    def keep_history(self):
+        self.ash.stop_agent()
+        self.ash.agent.stdout.close()
+        self.ash.command += ["--data-dir", f"{self.root}/ash-data"]
+        self.ash.start_agent()
+
+    def wait_for_death_of_ash(self):
+        wait_until(lambda: self.nodes["birch"].member("ash")["state"] == "dead", "ash is dead")
+
+    def test_a_freeze_of_the_agent_shows_as_its_death_and_has_no_data(self):
+        self.keep_history()
+        self.open()
+        time.sleep(3)
+        frozen_at = time.time()
+        self.ash.agent.send_signal(signal.SIGSTOP)
+        self.wait_for_death_of_ash()
+        time.sleep(max(2, frozen_at + 14 - time.time()))
+        self.ash.agent.send_signal(signal.SIGCONT)
+
+        self.expect("h1", "All is well: 4 members, .*")
+        evidence = self.ash.ask("why", "ash")["evidence"]
+        steps = [(one["kind"], datetime.datetime.fromisoformat(one["time"]).timestamp()) for one in evidence]
+        died, returned = (
+            min(at for kind, at in steps if kind == wanted and at > frozen_at)
+            for wanted in ("declared-dead", "returned")
+        )
+        self.expect("#recoveries", rf"ash was dead for [\d.]+ s, from {CLOCK}\.")
+        death = self.page.value("known.failures.findLast(one => one.name === 'ash')")
+        # Each question dates the peers' evidence anew, by its round trip.
+        self.assertAlmostEqual(death["from"], died, delta=1)
+        self.assertAlmostEqual(death["to"], returned, delta=1)
+        self.assertRegex(self.page.value(MARKS), f"ash died, {CLOCK}.*no data, {CLOCK}")
+        for moment in frozen_at + 1, died + 1:
+            self.look_at(moment)
+            self.expect(
+                "#words",
+                r"No data for that time\.\s+The agent on ash was paused for \d+ s, .*, ash was dead for [\d.]+ s, .*",
+            )
+            self.assertEqual(self.text("#rows button"), "")
+        self.look_at(self.page.value("known.events.findLast(e => e.kind === 'doubt').at"))
+        self.expect("h1", r"No reliable data for that time\.")
+        self.look_at(self.page.value(f"gap_at({died}, known.gaps).from") - 0.1)
+        self.expect("h1", r"4 of 4 members were well\.")
+
+        for name in NAMES:  # The evidence ends with the agents, and the pause stays.
+            self.kill(name)
+        self.ash.start_agent()
+        self.page.open(f"http://127.0.0.1:{self.http}/?again")
+        self.assertTrue(self.page.wait_for("location.search === '?again' && known.gaps.length > 1", 30))
+        self.look_at(frozen_at + 1)
+        self.expect("#words", r"No data for that time\.\s+The agent on ash was paused for \d+ s, .*")
+
+    def test_the_time_between_a_crash_and_the_next_start_has_no_data(self):
+        self.keep_history()
+        self.open()
+        time.sleep(4)  # The history has no event of this time, but the peers know that ash ran.
+        killed_at = time.time()
+        self.kill("ash")
+        self.wait_for_death_of_ash()
+        self.nodes["elm"].stop_agent()
+        wait_until(lambda: self.nodes["birch"].ctl("forget", "elm").returncode == 0, "elm is forgotten")
+        time.sleep(1)
+        self.ash.start_agent()
+
+        self.expect("#recoveries", rf"ash was dead for [\d.]+ s, from {CLOCK}\.")
+        self.look_at(killed_at + 0.5)
+        self.expect("#words", rf"No data for that time\.\s+The agent on ash stopped after {CLOCK}, .*")
+        self.look_at(killed_at - 2.5)
+        self.expect("h1", r"4 of 4 members were well\.")
+        self.page.press("Escape")
+        self.expect("h1", "All is well: 3 members, .*")
+        self.look_at(self.page.value("known.gaps.at(-1).to"))
+        self.expect("#count", f"3 members at {CLOCK}")
+
+    def test_the_members_ring_names_the_share_that_memberctl_why_names(self):
+        self.enterContext(register(self.nodes["birch"], "web"))
+        self.open()
+        self.expect("#services td:first-child", "web")
+
+        self.kill("cedar")
+
+        impact = wait_until(lambda: re.search(r"(\d+ %) of the keys moved", self.ash.ctl("why", "cedar").stdout))
+        self.expect(".case p", rf"cedar died .* {impact[1]} of the keys on the members’ ring moved\.")
+        self.page.open(f"http://127.0.0.1:{self.http}/?ring=web")
+        self.expect("#caption", "web’s ring.*")
+        self.assertNotIn("moved", self.text(".case p"))
 
     def test_the_table_of_services_has_the_counts_of_memberctl(self):
         def of_memberctl():
@@ -308,7 +396,7 @@ class PageState(unittest.TestCase):
         self.page.press("ArrowRight")
         self.assertTrue(0 < seconds_back() < far)
         self.page.press("Home")
-        self.expect("h1", r"No history of that time\.")
+        self.expect("h1", r"No data for that time\.")
         self.page.press("Escape")
         self.expect_live()
 

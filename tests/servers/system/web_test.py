@@ -132,8 +132,7 @@ class Page(unittest.TestCase):
             box = page.value(
                 "(box => [box.left + 12, box.top + 20])(document.querySelector('#history').getBoundingClientRect())"
             )
-            for kind in ["mousePressed", "mouseReleased"]:
-                page.call("Input.dispatchMouseEvent", type=kind, x=box[0], y=box[1], button="left", clickCount=1)
+            page.click(*box)
             self.assertTrue(page.wait_for(f"{draining} === 0"), page.value("document.body.innerText"))
             self.assertEqual(page.problems, [])
         server.shutdown()

@@ -55,7 +55,10 @@ function members_at(moment, {events, members, services}) {
     if (type === 'forgotten') then.delete(member.name);
     else then.set(member.name, member.state === 'dead' ? {...member, services: then.get(member.name)?.services || []} : member);
   }
-  return [...then.values()].filter(m => m.state !== 'left');
+  // A member that was forgotten while the agent was down has no event for that. The agent's next run just never tells of it.
+  const start = events.findLastIndex(e => e.is_start && e.at <= moment);
+  const told = new Set([...events.slice(Math.max(0, start)).map(e => e.member), ...members].map(m => m?.name));
+  return [...then.values()].filter(m => m.state !== 'left' && told.has(m.name));
 }
 
 // The services that a member's tags report as failed, or as declared and missing (PROTOCOL.md, "Status tags").
@@ -96,7 +99,7 @@ function failures_in(events, members, services) {
     add_ready(before, -1);
     add_ready(member, 1);
     if (before.state === 'dead' && member.state === 'left') open.get(`dead ${member.name}`).is_final = true;
-    if (before.state === 'dead' && event.is_learned && is_present(member)) open.get(`dead ${member.name}`).is_end_unseen = true;
+    if (before.state === 'dead' && event.is_learned && !event.is_start && is_present(member)) open.get(`dead ${member.name}`).is_end_unseen = true;
     note('dead', member.name, member.state === 'dead', at);
     const unhealthy = services_of(member, i => is_present(member) && i.state === 'unhealthy' && !i.reason?.startsWith(REASON_STARTING));
     const failed = member.state === 'dead' ? ready_services(before) : [...unhealthy, ...reported_services(member)];

@@ -7,10 +7,12 @@ const OVERVIEW_PAUSE_MS = 10;
 const STATUS_PAUSE_MS = 2;
 const EVENTS_ASKED = 2000;
 const RETRY_MS = 500;
+const EVIDENCE_SETTLES_S = 5;  // Within this time of the agent's return, its peers have recorded that.
 const RECONNECT_AFTER_MS = 5000;  // of silence
 
-const known = {info: null, members: [], registered: [], services: [], ring: {members: [], moved: []}, events: [], has_earlier_events: false,
-  whys: new Map(), versions: new Map(), fault_seen_at: 0};
+const known = {info: null, members: [], registered: [], services: [], ring: {members: [], moved: []}, whys: new Map(), versions: new Map(), fault_seen_at: 0,
+  told_events: [], has_earlier_events: false, own_evidence: [],  // as the agent has answered
+  events: [], gaps: [], failures: []};                           // see derive_history()
 
 // The times are those of Date.now().
 const feed = {
@@ -30,7 +32,7 @@ async function ask(path) {
 }
 
 let asked_at = 0;          // for the status, alone or in an overview
-let events_version = '';   // the agent's epoch and seq that known.events belongs to
+let events_version = '';   // the agent's epoch and seq that known.told_events belongs to
 let is_loading = false;
 
 // Loads until `known` has caught up with the stream.
@@ -58,10 +60,11 @@ async function load_overview() {
   const version = `${info.epoch} ${info.seq} ${info.history?.loading}`;
   const events = version !== events_version && await ask(`v1/events?last=${EVENTS_ASKED}&since_s=${WEEK_S}`).catch(() => null);
   if (events) {
-    Object.assign(known, {events: read_events(events), has_earlier_events: events.length >= EVENTS_ASKED});
+    Object.assign(known, {told_events: read_events(events), has_earlier_events: events.length >= EVENTS_ASKED});
     events_version = version;
   }
-  Object.assign(known, {info, members, registered, ring, failures: failures_in(known.events, members, registered)});
+  Object.assign(known, {info, members, registered, ring});
+  derive_history();
   Object.assign(feed, {lag_s, current_at: began_at});
   take_status(status);
   // Without its events, the page shows the overview, but stays stale.
@@ -72,6 +75,14 @@ async function load_overview() {
   ask_why();  // Not awaited: other members may take a second to answer.
   show();
   if (events === null) throw new Error('no events');
+}
+
+function derive_history() {
+  const {told_events, own_evidence, info, members, registered} = known;
+  const gaps = gaps_in(told_events, info, own_evidence);
+  const self = members.find(m => m.name === info.name);
+  const events = self ? with_own_deaths(told_events, gaps, own_evidence, self) : told_events;
+  Object.assign(known, {gaps, events, failures: failures_in(events, members, registered)});
 }
 
 // A service file gives no instance until its health check has passed once. While the status reports that as a fault, the page
@@ -164,19 +175,32 @@ async function follow() {
   document.addEventListener('visibilitychange', () => { feed.heard_at = Date.now(); follow(); show(); }, {once: true});
 }
 
+// The evidence about the agent's own member, after each time that the agent didn't observe. The agent asks its peers for it.
+let own_evidence_at = 0;  // by the agent's clock
+async function ask_own_evidence() {
+  const now = agent_time();
+  const ends = [...known.gaps.map(gap => gap.to), ...known.told_events.filter(e => e.type === 'problem').map(e => e.at)];
+  if (!ends.some(end => end <= now && own_evidence_at < end + EVIDENCE_SETTLES_S) || now - own_evidence_at < 1) return;
+  try {
+    known.own_evidence = (await ask('v1/why/' + encodeURIComponent(known.info.name))).evidence;
+    own_evidence_at = now;
+  } catch (error) { /* The next call asks again. */ }
+  derive_history();
+}
+
 // The evidence about the members in trouble: at most four, and again only when their state changes.
 let is_asking = false;
 async function ask_why() {
   if (is_asking) return;
   is_asking = true;
   const troubled = known.members.filter(is_troubled).sort(by(m => -time_of(m.since))).slice(0, 4);
-  await Promise.all(troubled.map(async member => {
+  await Promise.all([ask_own_evidence(), ...troubled.map(async member => {
     const key = member.id + member.state;
     const old = known.whys.get(member.name);
     if (old && old.key === key && (member.state === 'dead' || Date.now() - old.at < 2000)) return;
     try {
       known.whys.set(member.name, {key, at: Date.now(), ...await ask('v1/why/' + encodeURIComponent(member.name))});
     } catch (error) { /* The page is complete without it. */ }
-  }));
+  })]);
   is_asking = false;
 }

@@ -30,6 +30,7 @@ async function look_up_key() {
 
 // The sentence, and the owner that the ring marks. An answer is in the present tense only on a live page, and while the agent renews it.
 function lookup_answer() {
+  if (is_ring_unknown()) return {text: ['There is no such service: ', html('b', {}, unbroken(view.ring)), '. Choose another ring in the list.']};
   if (wanted_key === null) return {text: []};
   if (is_too_long(wanted_key)) return {text: [`This key is too long: the limit is ${KEY_BYTES_MAX.toLocaleString('en')} bytes.`]};
   if (view.state === 'past') return {text: ['The agent knows only the present owner.']};

@@ -97,13 +97,21 @@ function member_row(row) {
     cell(member.address), html('td', {class: member.zone ? 'zone' : 'none'}, html('span', {}, member.zone || '–')), cell(version), cell(service_labels(instances))), is_open && details(row)];
 }
 
+// "27 members, 80 left": as in the headline, those that have left don't count as members.
+function count_text(rows, all) {
+  if (!view.has_data) return `No data${as_of()}`;
+  const [matching_left, left] = [rows, all].map(some => some.filter(row => row.condition === 'left').length);
+  const part_of = number => rows.length < all.length ? `${number} of ` : '';
+  return part_of(rows.length - matching_left) + count(all.length - left, 'member') + as_of() + (left ? `, ${part_of(matching_left)}${left} left` : '');
+}
+
 function show_members() {
   const all = all_rows();
   const rows = matching(all);
   const kept = [query.get('member'), document.activeElement.closest('[data-member]')?.dataset.member];
   const shown = rows.filter((row, i) => i < rows_max || kept.includes(row.member.name));
   $('members').hidden = false;
-  patch($('count'), [(rows.length < all.length ? `${rows.length} of ` : '') + count(all.length, 'member') + as_of()]);
+  patch($('count'), [count_text(rows, all)]);
   patch($('share'), [`Share of ${ring_name()}`]);
   patch($('rows'), rows.length ? shown.map(member_row) : [html('tr', {}, html('td', {colspan: 7}, all.length ? 'No member matches the filter.' : 'None are known.'))]);
   $('more').hidden = shown.length === rows.length;
@@ -121,4 +129,11 @@ $('rows').addEventListener('click', ({target}) => {
   set_query('member', query.get('member') === name ? '' : name);
   show_members();
 });
-$('more').addEventListener('click', () => { rows_max *= 2; show_members(); });
+$('more').addEventListener('click', () => {
+  const names = () => [...$('rows').querySelectorAll('button')];
+  const before = new Set(names());
+  rows_max *= 2;
+  show_members();
+  // A hidden button can't keep the focus.
+  if ($('more').hidden) names().find(button => !before.has(button))?.focus();
+});

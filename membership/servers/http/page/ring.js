@@ -210,10 +210,10 @@ function draw_streams(moves, radius) {
     {stroke: colour_of(view.ring), 'stroke-opacity': .6, 'stroke-width': Math.min(14, Math.max(1.5, sum(all.map(m => m.share)) * 250))}));
 }
 
-// The one number inside a quiet ring: the time since the last failure has ended. Of faults that the history lacks, the page knows
-// only those that it has shown.
+// The one number inside a quiet ring: the time since the last failure has ended, as far as the agent has observed that time. Of
+// faults that the history lacks, the page knows only those that it has shown.
 function draw_quiet(radius) {
-  const since = Math.max(history_begins(), known.fault_seen_at, ...known.failures.map(one => one.to ?? one.from));
+  const since = Math.max(history_begins(), known.fault_seen_at, ...[...known.failures, ...known.gaps].map(one => one.to ?? one.from));
   const [number, unit] = duration(view.at - since).split(' ');
   const word = {s: 'second', min: 'minute', h: 'hour', d: 'day'}[unit];
   const whole = Math.floor(Number(number));
@@ -256,9 +256,9 @@ function show_ring(is_minority) {
   if ($('rings').value !== view.ring) $('rings').value = view.ring;
   $('ring').replaceChildren(draw_ring(is_minority));
   const {items, is_large} = drawn_ring;
-  const unit = items.length === 0 ? (view.members.length ? 'It is empty.' : '') : is_large ? 'One tick is one member.'
+  const unit = items.length === 0 ? (view.has_data ? 'It is empty.' : 'No data.') : is_large ? 'One tick is one member.'
     : view.state === 'past' ? 'The arcs show no shares: the agent knows only the present ones.' : view.ring && items.length > 1 ? 'One tick is 1 % of its keys.' : '';
-  patch($('caption'), [`${ring_name().replace(/^the /, 'The ')}${as_of()}. ${unit}`.trim()]);
+  patch($('caption'), [is_ring_unknown() ? 'No ring.' : `${ring_name().replace(/^the /, 'The ')}${as_of()}. ${unit}`.trim()]);
 }
 
 $('rings').addEventListener('change', () => { set_query('ring', $('rings').value); show(); look_up_key(); });

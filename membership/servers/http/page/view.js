@@ -2,7 +2,8 @@
 //
 //   live   The data is as new as the agent's last event. `at` is the present.
 //   stale  The agent is silent, or has changes that the page lacks. `at` is when the data was last new, so all ages stop.
-//   past   The reader has chosen `at` on the history strip. The members and instances are rebuilt from the events.
+//   past   The reader has chosen `at` on the history strip. The members and instances are rebuilt from the events. For a time that
+//          the agent didn't observe, there are none.
 'use strict';
 const SILENCE_MS = 3000;   // The agent sends a line each second.
 const CATCH_UP_MS = 2000;  // The page has this time to load a change. With less, each event would make it flicker.
@@ -26,14 +27,15 @@ const history_begins = () => Math.min(known.has_earlier_events ? Infinity : time
 // The cluster at a moment in the past, or with null as the agent last told it. The agent tells only the present shares, moves and faults.
 function cluster_at(moment) {
   const is_past = moment !== null;
-  const members = !is_past ? known.members : moment < history_begins() ? [] : members_at(moment, known);
+  const has_data = !is_past || moment >= history_begins() && !gap_at(moment, known.gaps);
+  const members = !is_past ? known.members : has_data ? members_at(moment, known) : [];
   const all = is_past
     ? members.flatMap(m => m.services.filter(i => is_for_people(i) && i.state !== 'ended').map(i => ({...i, member: m.name, gone: m.state === 'dead'})))
     : known.services.flatMap(s => s.instances);
   const instances = new Map();  // by member, worst first
   for (const instance of all.map(i => i.gone ? {...i, state: 'gone'} : i).sort(by(i => -badness_of(i)))) add_to(instances, instance.member, instance);
   const services = [...new Set([...known.services, ...all].map(one => one.service))];
-  return {members, instances, services, made_from: [known.status, moment],
+  return {has_data, members, instances, services, made_from: [known.status, known.events, moment],
     faults: is_past ? [] : known.status.faults,
     shares: new Map(is_past ? [] : known.ring.members.map(m => [m.name, m.share])),
     colours: new Map(services.map((service, i) => [service, `var(--s${i % SERVICE_COLOURS})`])),
@@ -42,14 +44,17 @@ function cluster_at(moment) {
 
 function update_view() {
   const state = state_of_page();
-  const [status, moment] = view.made_from || [];
-  const is_same = status === known.status && moment === chosen_at;
+  const [status, events, moment] = view.made_from || [];
+  const is_same = status === known.status && events === known.events && moment === chosen_at;
   view = {...view, cause: null, ...state, ...(known.info && !is_same && cluster_at(chosen_at)), ring: query.get('ring') || ''};
 }
 
 // Ends a heading or a caption, so that each part says of which time it tells.
 const as_of = () => view.state === 'live' ? '' : ` at ${clock(view.at)}`;
 const ring_name = () => view.ring ? `${view.ring}’s ring` : 'the members’ ring';
+// A service without instances still exists if it is declared, or the history tells of it.
+const is_ring_unknown = () => view.ring !== '' && !view.services.includes(view.ring) &&
+  ![...known.status.services, ...known.events.flatMap(e => e.instance || e.member?.services || [])].some(one => one.service === view.ring);
 
 // " for 3 min": how long a member has been in its state, if the history tells.
 const age = member => view.at - time_of(member.since);

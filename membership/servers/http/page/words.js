@@ -2,6 +2,7 @@
 'use strict';
 const SAME_FAULT_S = 3;  // One fault that takes several members is declared in steps.
 const FAULTS_SHOWN = 4;
+const SHARES_SHOWN = 2;  // beside that of the ring that is drawn
 const RECOVERY_SHOWN_S = 86400;
 const RECOVERIES_SHOWN = 3;
 
@@ -10,7 +11,7 @@ function story_of(member) {
   const why = known.whys.get(member.name);
   const pieces = (why && why.evidence || []).filter(e => Math.abs(time_of(e.time) - time_of(member.since)) < 20);
   const step = (kinds, text) => {
-    const found = pieces.filter(e => kinds.includes(e.kind.replaceAll('-', '')));
+    const found = pieces.filter(e => is_of_kind(e, kinds));
     const names = [...new Set(found.map(e => e.source))].sort();
     return found.length > 0 && [Math.min(...found.map(e => time_of(e.time))), text + (names.length < 3 ? list(names) : count(names.length, 'member'))];
   };
@@ -44,18 +45,28 @@ function moved_share(moves, service) {
   return moves.length && is_known && !known.events.some(e => is_change(e) && time_of(e.time) > first_death) ? sum(moves.map(m => m.share)) : 0;
 }
 
+// The share of the members' ring that moved at a member's latest death, as in `memberctl why`. Unlike moved_share(), it stays true when
+// the ring changes again. Undefined if the history doesn't tell: it keeps only the largest transfers of a ring event.
+function recorded_share(name) {
+  const death = known.events.findLastIndex(e => e.type === 'dead' && e.member.name === name);
+  const ring = death >= 0 && !known.events[death].is_learned && known.events.slice(death).find(e => e.type === 'ring');
+  if (!ring?.transfers || !(ring.moved_share - sum(ring.transfers.map(one => one.share)) < 1e-9)) return undefined;
+  return sum(ring.transfers.filter(one => one.from === name && one.to).map(one => one.share)) || undefined;
+}
+
+// The shares that these dead members have lost: always that of the ring that is drawn, and of a few other services.
 function moved_of(names) {
-  const parts = [];
+  const shares = new Map();  // by ring
+  if (!view.ring) shares.set('', names.size === 1 && recorded_share(...names) || moved_share(known.ring.moved.filter(m => names.has(m.from))));
   for (const service of known.services) {
     const gone = new Set(service.instances.filter(i => i.gone && names.has(i.member)).map(i => i.name));
-    const share = moved_share(service.moved.filter(m => gone.has(m.from)), service);
-    if (share > 0) parts.push(`${percent(share)} of ${service.service}’s keys`);
+    shares.set(service.service, moved_share(service.moved.filter(m => gone.has(m.from)), service));
   }
-  if (!known.services.length) {
-    const share = moved_share(known.ring.moved.filter(m => names.has(m.from)));
-    if (share > 0) parts.push(`${percent(share)} of all keys`);
-  }
-  return parts.length > 3 ? `Keys of ${count(parts.length, 'service')} moved.` : parts.length ? `${list(parts)} moved.` : '';
+  const part = ring => `${percent(shares.get(ring))} of ${ring ? `${ring}’s keys` : 'the keys on the members’ ring'}`;
+  const drawn = shares.get(view.ring) > 0 ? [part(view.ring)] : [];
+  const others = [...shares.keys()].filter(ring => ring !== view.ring && shares.get(ring) > 0);
+  const parts = [...drawn, ...others.length > SHARES_SHOWN ? [`${drawn.length ? 'keys' : 'Keys'} of ${count(others.length, 'service')}`] : others.map(part)];
+  return parts.length ? `${list(parts)} moved.` : '';
 }
 
 // Describes a fault that the agent reports. For dead members, the page adds what happened, and where their keys are.
@@ -76,7 +87,7 @@ function fault_case(fault) {
 }
 
 function last_change() {
-  const last = marks().sort(by(mark => mark.from)).at(-1);
+  const last = marks().at(-1);
   return last ? `The last change was ${duration(view.at - last.from)} ago: ${last.text}.` : '';
 }
 
@@ -94,6 +105,17 @@ function recoveries() {
     worst.length > RECOVERIES_SHOWN && html('p', {}, `And ${worst.length - RECOVERIES_SHOWN} more: see “memberctl events --since 1d”.`));
 }
 
+// Why the page has no data for its time, and whether the agent's peers held it dead then.
+function no_data_text() {
+  const gap = gap_at(view.at, known.gaps);
+  if (!gap) return [`The history on this page begins at ${clock(history_begins())}.`];
+  const {name} = known.info;
+  const deaths = known.failures.filter(one => one.kind === 'dead' && one.name === name && one.to !== null && gap_at(one.from, [gap]));
+  return [gap.cause === 'paused' ? `The agent on ${name} was paused for ${duration(gap.to - gap.from)}, from ${clock(gap.from)}.`
+    : `The agent on ${name} stopped after ${clock(gap.from)}, and started again at ${clock(gap.to)}.`,
+  ...deaths.map(({from, to}) => `For the other members, ${name} was dead for ${duration(to - from)}, from ${clock(from)}.`)];
+}
+
 // The page's headline, and the text below it. Only a live page repeats the agent's verdict.
 function words() {
   const {info, status: {exit, title, notes, own_view = []}} = known;
@@ -101,7 +123,9 @@ function words() {
   const sub = text => text && html('p', {class: 'sub'}, unbroken(text));
   const cases = all => [all.slice(0, FAULTS_SHOWN).map(fault_case), all.length > FAULTS_SHOWN && sub(`And ${all.length - FAULTS_SHOWN} more: “memberctl” lists them.`)];
   if (state === 'past') {
-    if (!members.length) return ['No history of that time.', sub(`The history on this page begins at ${clock(history_begins())}.`)];
+    if (!view.has_data) return ['No data for that time.', no_data_text().map(sub)];
+    const doubt = doubt_at(view.at, known.events);
+    if (doubt) return ['No reliable data for that time.', sub(`The agent said: “${doubt}” The page shows what it knew.`), service_table()];
     const well = members.filter(m => m.state === 'alive' && condition_of(m) !== 'unhealthy' && !m.cause).length;
     return [`${well} of ${count(members.length, 'member')} ${well === 1 ? 'was' : 'were'} well.`, service_table()];
   }
