@@ -75,6 +75,8 @@ class History::Store {
         const std::lock_guard lock(mutex_);
         if (pauses_.size() < kPausesPerEventMax) {
             pauses_.push_back(Document{{"from", rfc3339(from)}});
+        } else {
+            pauses_.back()["cause"] = "several";
         }
         pauses_.back()["to"] = rfc3339(to);
     }

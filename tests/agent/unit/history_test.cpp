@@ -210,7 +210,9 @@ TEST_F(HistoryTest, ManyPausesWithoutAnEventLengthenTheLast) {
 
     const Document pauses = history.info()["pauses"];
     ASSERT_EQ(pauses.size(), 8U);
-    EXPECT_EQ(pauses.back(), (Document{{"from", time_of(14)}, {"to", time_of(39)}}));
+    EXPECT_EQ(pauses.back()["from"], time_of(14));
+    EXPECT_EQ(pauses.back()["to"], time_of(39));
+    EXPECT_EQ(pauses.back()["cause"], "several");
 }
 
 TEST_F(HistoryTest, IsWrittenAgainWhenTheDiskIsBack) {

@@ -17,6 +17,7 @@ import urllib.request
 
 from tests.support import browser
 from tests.support.agents import Node, agent_command, agent_folder, free_ports, spawn_program
+from tests.support.fake_clock import FakeClock
 from tests.support.waits import wait_until
 
 NAMES = "ash", "birch", "cedar", "elm"
@@ -306,6 +307,27 @@ class PageState(unittest.TestCase):
         self.assertTrue(self.page.wait_for("location.search === '?again' && known.gaps.length > 1", 30))
         self.look_at(frozen_at + 1)
         self.expect("#words", r"No data for that time\.\s+The agent on ash was paused for \d+ s, .*")
+
+    def restart_with_fake_clock(self, *variables):
+        clock = FakeClock(self.root)
+        self.kill("ash")
+        self.ash.command[:0] = ["env", *variables, *(f"{key}={value}" for key, value in clock.env.items())]
+        self.ash.start_agent()
+        return clock
+
+    def test_many_pauses_are_not_told_as_one_long_pause(self):
+        for name in NAMES[1:]:  # A lone agent has no events between its pauses.
+            self.kill(name)
+        join = self.ash.command.index("--join")
+        del self.ash.command[join : join + 2]
+        clock = self.restart_with_fake_clock()
+        for _ in range(10):
+            clock.jump(3600)
+            self.ash.ask("info")
+        self.page.open(f"http://127.0.0.1:{self.http}/")
+        self.expect("h1", "All is well: 1 member, .*")
+        self.look_at(self.page.value("agent_time() - 1800"))
+        self.expect("#words", r"No data for that time\.\s+The agent on ash was paused several times between .*")
 
     def test_the_time_between_a_crash_and_the_next_start_has_no_data(self):
         self.keep_history()

@@ -16,8 +16,8 @@ function end_of_run(last, start, evidence) {
 // The times in which the agent didn't run, as {from, to, cause}, oldest first. `evidence` is about the agent's own member.
 function gaps_in(events, info, evidence) {
   // A pause moves from `info` to an event, so two answers may both have it.
-  const pauses = new Map([info.history, ...events].flatMap(one => one?.pauses || []).map(({from, to}) => [from, to]));
-  const paused = [...pauses].map(([from, to]) => ({from: time_of(from), to: time_of(to), cause: 'paused'}));
+  const pauses = new Map([info.history, ...events].flatMap(one => one?.pauses || []).map(one => [one.from, one]));
+  const paused = [...pauses.values()].map(({from, to, cause = 'paused'}) => ({from: time_of(from), to: time_of(to), cause}));
   const down = events.flatMap((event, i) => event.is_start && i > 0 ? [{from: end_of_run(events[i - 1], event, evidence), to: event.at, cause: 'down'}] : []);
   return [...paused, ...down].filter(gap => gap.from < gap.to).sort(by(gap => gap.from));
 }

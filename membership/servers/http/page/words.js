@@ -111,9 +111,13 @@ function no_data_text() {
   if (!gap) return [`The history on this page begins at ${clock(history_begins())}.`];
   const {name} = known.info;
   const deaths = known.failures.filter(one => one.kind === 'dead' && one.name === name && one.to !== null && gap_at(one.from, [gap]));
-  return [gap.cause === 'paused' ? `The agent on ${name} was paused for ${duration(gap.to - gap.from)}, from ${clock(gap.from)}.`
-    : `The agent on ${name} stopped after ${clock(gap.from)}, and started again at ${clock(gap.to)}.`,
-  ...deaths.map(({from, to}) => `For the other members, ${name} was dead for ${duration(to - from)}, from ${clock(from)}.`)];
+  const [length, began, ended] = [duration(gap.to - gap.from), clock(gap.from), clock(gap.to)];
+  const reasons = {
+    paused: `The agent on ${name} was paused for ${length}, from ${began}.`,
+    several: `The agent on ${name} was paused several times between ${began} and ${ended}.`,
+    down: `The agent on ${name} stopped after ${began}, and started again at ${ended}.`,
+  };
+  return [reasons[gap.cause], ...deaths.map(({from, to}) => `For the other members, ${name} was dead for ${duration(to - from)}, from ${clock(from)}.`)];
 }
 
 // The page's headline, and the text below it. Only a live page repeats the agent's verdict.
