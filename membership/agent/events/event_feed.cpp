@@ -39,11 +39,16 @@ EventBatch EventFeed::publish() {
 }
 
 void EventFeed::detect_pause() {
-    const Duration gap = core_.now - published_at_.value_or(core_.now);
-    published_at_ = core_.now;
-    if (gap > kIterationGapMax) {
-        history_.add_pause(core_.wall - std::chrono::duration_cast<WallTime::duration>(gap),
-                           core_.wall);
+    const Moment now = core_.moment();
+    const Moment before = std::exchange(published_at_, now).value_or(now);
+    const WallTime began = wall_time_of(before.at, now);
+    // A hypervisor that pauses a machine may stop all its clocks. The only trace of that pause is
+    // the step with which the wall clock catches up.
+    if (clock_change(before, now) > Duration::zero()) {
+        history_.add_pause(before.wall, began, History::PauseCause::ClockStep);
+    }
+    if (now.at - before.at > kIterationGapMax) {
+        history_.add_pause(began, now.wall);
     }
 }
 

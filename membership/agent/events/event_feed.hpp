@@ -12,6 +12,7 @@
 #include "membership/agent/events/publisher.hpp"
 #include "membership/agent/events/start_events.hpp"
 #include "membership/member/core/core.hpp"
+#include "membership/os/os_clock.hpp"
 
 namespace memberd {
 
@@ -58,7 +59,7 @@ class EventFeed {
     StartEvents start_events_;
     std::optional<HistoryReply> reply_;
     SharedMembers published_members_;  // the members at the last publish()
-    std::optional<Instant> published_at_;
+    std::optional<Moment> published_at_;
     bool is_heartbeat_due_ = false;
 };
 

@@ -71,10 +71,13 @@ class History::Store {
 
     void on_event(const Event& event, Retention retention, std::uint64_t drain_seq);
 
-    void on_pause(WallTime from, WallTime to) {
+    void on_pause(WallTime from, WallTime to, PauseCause cause) {
         const std::lock_guard lock(mutex_);
         if (pauses_.size() < kPausesPerEventMax) {
             pauses_.push_back(Document{{"from", rfc3339(from)}});
+            if (cause == PauseCause::ClockStep) {
+                pauses_.back()["cause"] = "clock";
+            }
         } else {
             pauses_.back()["cause"] = "several";
         }
@@ -192,8 +195,8 @@ void History::insert(std::vector<Event> events, std::set<std::uint64_t> churn) {
     }
 }
 
-void History::add_pause(WallTime from, WallTime to) {
-    worker_.post([store = store_, from, to] { store->on_pause(from, to); });
+void History::add_pause(WallTime from, WallTime to, PauseCause cause) {
+    worker_.post([store = store_, from, to, cause] { store->on_pause(from, to, cause); });
 }
 
 std::vector<PackedEvent> History::find(std::string_view since, std::size_t last) const {

@@ -57,8 +57,13 @@ class History {
     // The same for earlier events of this run. They take their place, but only in memory.
     void insert(std::vector<Event> events, std::set<std::uint64_t> churn);
 
+    enum class PauseCause : std::uint8_t {
+        Stall,
+        ClockStep
+    };
+
     // The agent didn't run between these times, so a lack of events says nothing about them.
-    void add_pause(WallTime from, WallTime to);
+    void add_pause(WallTime from, WallTime to, PauseCause cause = PauseCause::Stall);
 
     // The events since this time (RFC 3339, UTC, microseconds), at most the latest `last` of them,
     // oldest first. While the files are loading, the latest events are missing. O(history).

@@ -2,7 +2,7 @@
 
     page_state_test.py MEMBERD MEMBERCTL [TEST]...
 
-Needs the Debian package chromium; exits with 77 without it.
+Needs the Debian packages chromium and faketime; exits with 77 without chromium.
 """
 
 import datetime
@@ -328,6 +328,14 @@ class PageState(unittest.TestCase):
         self.expect("h1", "All is well: 1 member, .*")
         self.look_at(self.page.value("agent_time() - 1800"))
         self.expect("#words", r"No data for that time\.\s+The agent on ash was paused several times between .*")
+
+    def test_a_time_that_the_clock_has_skipped_has_no_data(self):
+        clock = self.restart_with_fake_clock("FAKETIME_DONT_FAKE_MONOTONIC=1")
+        self.open()
+        clock.jump(600)
+        self.assertTrue(self.page.wait_for("feed.lag_s > 500", 30))
+        self.look_at(self.page.value("agent_time() - 300"))
+        self.expect("#words", r"No data for that time\.\s+The clock on ash jumped forward by (9|10) min, .*")
 
     def test_the_time_between_a_crash_and_the_next_start_has_no_data(self):
         self.keep_history()

@@ -114,6 +114,7 @@ function no_data_text() {
   const [length, began, ended] = [duration(gap.to - gap.from), clock(gap.from), clock(gap.to)];
   const reasons = {
     paused: `The agent on ${name} was paused for ${length}, from ${began}.`,
+    clock: `The clock on ${name} jumped forward by ${length}, from ${began}, as it does after a pause of a virtual machine.`,
     several: `The agent on ${name} was paused several times between ${began} and ${ended}.`,
     down: `The agent on ${name} stopped after ${began}, and started again at ${ended}.`,
   };
