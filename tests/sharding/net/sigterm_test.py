@@ -55,6 +55,16 @@ class Sigterm(unittest.TestCase):
                 first, rest = f"from gevent import monkey; {patch}", SIGNAL + "threading.Event().wait()"
                 self.check(f"gevent{number}", rest, ["handoff"], -signal.SIGTERM, first)
 
+    @unittest.skipUnless(importlib.util.find_spec("trio"), "needs trio")
+    def test_trio_runs_without_a_warning_whenever_it_is_imported(self):
+        strict, run = "import warnings; warnings.simplefilter('error')", "trio.run(trio.sleep_forever)"
+        self.check("trio-early", SIGNAL + run, ["handoff"], -signal.SIGTERM, f"import trio; {strict}")
+        self.check("trio-late", "import trio\n" + SIGNAL + run, ["handoff"], -signal.SIGTERM, strict)
+
+    @unittest.skipUnless(importlib.util.find_spec("trio"), "needs trio")
+    def test_a_program_that_only_imports_trio_does_not_outlive_sigterm(self):
+        self.check("trio-unused", SIGNAL + "threading.Event().wait()", ["handoff"], -signal.SIGTERM, "import trio")
+
     def test_an_idle_event_loop_does_not_outlive_sigterm(self):
         self.check("loop", SIGNAL + "asyncio.run(asyncio.Event().wait())", ["handoff"], -signal.SIGTERM)
 

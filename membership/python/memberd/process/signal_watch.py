@@ -16,6 +16,7 @@ import signal
 import sys
 import threading
 import time
+import warnings
 from collections.abc import Callable
 from typing import Any
 
@@ -33,6 +34,9 @@ def watch_signal(number: int, handler: Callable[..., None]) -> None:
 
     An event loop that has the wakeup descriptor, now or later, keeps it: that loop wakes the main thread. So does
     gevent's, if it has patched the threads.
+
+    trio takes the descriptor for its run too, but warns if another one was set. Its import doesn't tell whether it will
+    run: httpx imports it wherever it is installed, and a program may import it later. So the warning is turned off.
     """
     is_patched = "gevent.monkey" in sys.modules and sys.modules["gevent.monkey"].is_module_patched("threading")
     if is_patched or signal.getsignal(WAKE_SIGNAL) not in (signal.SIG_DFL, on_wake):
@@ -45,6 +49,8 @@ def watch_signal(number: int, handler: Callable[..., None]) -> None:
             start_own_thread(read_signals, pipe[0], number, handler, threading.get_ident(), name="memberd-signals")
         if (other := signal.set_wakeup_fd(pipe[1], warn_on_full_buffer=False)) not in (pipe[1], -1):
             signal.set_wakeup_fd(other, warn_on_full_buffer=False)
+        else:
+            warnings.filterwarnings("ignore", category=RuntimeWarning, module=r"trio\._core\._wakeup_socketpair")
 
 
 def on_wake(*_: Any) -> None:
