@@ -181,7 +181,14 @@ class Shard : public UntypedShard {
     [[nodiscard]] T read(std::string_view key,
                          std::chrono::milliseconds wait = std::chrono::seconds(5),
                          std::optional<std::chrono::milliseconds> max_age = {}) const {
-        return *static_cast<const T*>(current(key, wait, max_age).get());
+        const Value value = current(key, wait, max_age);
+        if (value.use_count() == 1) {  // `load` has made it for this read alone.
+            // use_count() orders nothing. Releasing a copy does: other threads have finished
+            // reading.
+            Value{value}.reset();
+            return std::move(*static_cast<T*>(const_cast<void*>(value.get())));
+        }
+        return *static_cast<const T*>(value.get());
     }
 
   private:

@@ -1,4 +1,4 @@
-# Each NAME_bench.cpp is a program, and all but growth_bench and hold_bench use Google Benchmark. These are measurements, not tests.
+# Each NAME_bench.cpp is a program, and all but growth_bench, hold_bench and shard_bench use Google Benchmark. These are measurements, not tests.
 #
 #   cmake --preset bench && cmake --build --preset bench
 #   build/bench/bin/NAME_bench

@@ -83,6 +83,27 @@ TEST_F(ShardTest, AReadHasWhatAnotherProcessHasWrittenUnlessMaxAgeAllowsTheCache
     EXPECT_THROW(add(both), ClusterError);
 }
 
+TEST_F(ShardTest, AConfirmedReadReturnsTheLoadedValueItselfAndACachedOneACopy) {
+    auto options = db.options();
+    const std::string* loaded = nullptr;
+    options.load = [&loaded, load = options.load](const std::string& key) {
+        auto row = load(key);
+        loaded = row.first.data();
+        return row;
+    };
+    db.rows["a"] = {{"one"}, 7};
+    const auto rooms = add(options);
+    const ChatLines first = rooms.read("a");
+    EXPECT_NE(first.data(), loaded);
+    world.run_for(1s);
+
+    const ChatLines confirmed = rooms.read("a");
+
+    EXPECT_EQ(confirmed.data(), loaded);
+    EXPECT_EQ(rooms.read("a", 0s, 1h), ChatLines{"one"});
+    EXPECT_EQ(rooms.read("a", 0s, 1h), ChatLines{"one"});
+}
+
 TEST_F(ShardTest, OnlyAnAcknowledgedHoldChangesAValue) {
     const auto rooms = add(db.options());
     EXPECT_EQ(say_in(rooms, "a", "one"), 1U);
