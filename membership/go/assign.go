@@ -18,13 +18,13 @@ func (r *Ring[T]) Assign(items []string) map[string]*T {
 	// The steps are those of RING.md, "Assign a list of items".
 	var entries []*entry[T]
 	var weightSum int64
-	for _, p := range r.entries.appendTo(nil) {
-		if configured := *p.entry; configured.weight > 0 {
+	for _, e := range r.entries.all() {
+		if configured := *e; configured.weight > 0 {
 			configured.weight = configured.configuredWeight
 			entries, weightSum = append(entries, &configured), weightSum+int64(configured.weight)
 		}
 	}
-	points, assigned := pointsOf(entries), map[string]*T{}
+	points, assigned := pointsOf(entries, r.entries.nameOf), map[string]*T{}
 	if len(points) == 0 {
 		return assigned
 	}
@@ -43,8 +43,9 @@ func (r *Ring[T]) Assign(items []string) map[string]*T {
 	for len(pairs) > 0 {
 		nearest := &pairs[0]
 		tried := points[nearest.point]
-		share := itemCount * int64(tried.entry.weight) // times weightSum
-		if count := counts[tried.entry]; count >= share/weightSum {
+		owner := r.entries.at(tried.slot)
+		share := itemCount * int64(owner.configuredWeight) // times weightSum
+		if count := counts[owner]; count >= share/weightSum {
 			if spare == 0 || count*weightSum >= share {
 				nearest.point = (nearest.point + 1) % len(points)
 				nearest.distance += points[nearest.point].hash - tried.hash
@@ -53,8 +54,8 @@ func (r *Ring[T]) Assign(items []string) map[string]*T {
 			}
 			spare--
 		}
-		counts[tried.entry]++
-		assigned[nearest.item] = tried.entry.value
+		counts[owner]++
+		assigned[nearest.item] = owner.value
 		heap.Pop(&pairs)
 	}
 	return assigned

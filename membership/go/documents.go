@@ -5,6 +5,7 @@ package memberd
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/vmihailenco/msgpack/v5"
@@ -91,6 +92,26 @@ func valueOr(value *float64, otherwise float64) float64 {
 		return otherwise
 	}
 	return *value
+}
+
+// An eventDocument is the rest of a message, from its event on. Finding the event's end, as
+// msgpack.RawMessage does, would cost nearly as much as decoding it.
+type eventDocument []byte
+
+func (d *eventDocument) DecodeMsgpack(decoder *msgpack.Decoder) error {
+	var rest bytes.Buffer
+	_, err := io.Copy(&rest, decoder.Buffered())
+	*d = rest.Bytes()
+	return err
+}
+
+// eventType reads no further than the field "type". It returns nil if there is none.
+func (d eventDocument) eventType() (any, error) {
+	found, err := msgpack.NewDecoder(bytes.NewReader(d)).Query("type")
+	if len(found) == 0 {
+		return nil, err
+	}
+	return found[0], err
 }
 
 // decodeMessage decodes the elements that follow the API's version. It leaves the targets of

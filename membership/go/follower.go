@@ -187,7 +187,7 @@ func (s *session) takeEvents(messages <-chan []byte) error {
 			continue
 		}
 		var epoch, seq uint64
-		var event msgpack.RawMessage
+		var event eventDocument
 		err := decodeMessage(message, &name, &epoch, &seq, &event)
 		if err == nil && epoch == s.view.epoch {
 			s.view.noteHeard(time.Now())
@@ -213,14 +213,12 @@ func (s *session) takeEvents(messages <-chan []byte) error {
 	return nil
 }
 
-func (s *session) takeEvent(event []byte) error {
-	var head struct {
-		Type string `msgpack:"type"`
-	}
-	if err := msgpack.Unmarshal(event, &head); err != nil {
+func (s *session) takeEvent(event eventDocument) error {
+	eventType, err := event.eventType()
+	if err != nil {
 		return err
 	}
-	switch head.Type {
+	switch eventType {
 	case "problem":
 		var body problemDocument
 		if err := msgpack.Unmarshal(event, &body); err != nil {
@@ -235,7 +233,7 @@ func (s *session) takeEvent(event []byte) error {
 			return err
 		}
 		var member *Member
-		if head.Type != "forgotten" {
+		if eventType != "forgotten" {
 			member = body.Member.member()
 		}
 		s.view.update(time.Now(), map[string]*Member{body.Member.Name: member})

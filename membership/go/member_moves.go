@@ -11,7 +11,7 @@ import (
 
 // A lazyRing is the members' ring as one loop has seen it at one moment.
 type lazyRing struct {
-	built *Ring[Member] // has only the points; nil until a move needs it
+	built *Ring[Member] // has only the points and the entries; nil until a move needs it
 
 	// Until then, these lead to it.
 	parent    *lazyRing
@@ -36,17 +36,9 @@ func (r *lazyRing) ring() *Ring[Member] {
 		return r.built
 	}
 	r.skipUnbuilt()
-	var removed, added []*entry[Member]
-	for _, rev := range r.revisions {
-		if rev.before != nil {
-			removed = append(removed, rev.before)
-		}
-		if rev.after != nil {
-			added = append(added, rev.after)
-		}
-	}
-	points := r.parent.built.points.with(pointsOf(removed), pointsOf(added), hashBits)
-	*r = lazyRing{built: &Ring[Member]{points: points}}
+	built := *r.parent.built
+	built.revise(r.revisions)
+	*r = lazyRing{built: &built}
 	return r.built
 }
 
@@ -86,12 +78,12 @@ func (s *ringStep) movesOf(member string) []Move[Member] {
 type moveTracker struct {
 	mutex    sync.Mutex // protects all its lazyRings, because any goroutine may ask a change
 	latest   *lazyRing
-	entries  map[string]*entry[Member] // those of latest
-	unmerged int                       // revisions since the tracker last released unbuilt versions
+	slots    slotAssigner[Member] // has the entries of latest
+	unmerged int                  // revisions since the tracker last released unbuilt versions
 }
 
 func newMoveTracker() *moveTracker {
-	return &moveTracker{latest: &lazyRing{built: new(Ring[Member])}, entries: map[string]*entry[Member]{}}
+	return &moveTracker{latest: &lazyRing{built: new(Ring[Member])}}
 }
 
 func (t *moveTracker) changes(revisions []revision[Member]) iter.Seq[Change] {
@@ -112,23 +104,20 @@ func (t *moveTracker) changes(revisions []revision[Member]) iter.Seq[Change] {
 func (t *moveTracker) nextStep(revisions []revision[Member]) (changes []Change) {
 	t.mutex.Lock()
 	defer t.mutex.Unlock()
-	if t.unmerged > len(t.entries)+backlogMin {
+	if t.unmerged > len(t.slots.entries)+backlogMin {
 		t.latest.skipUnbuilt()
 		t.unmerged = 0
 	}
 	step := &ringStep{mutex: &t.mutex, before: t.latest, after: &lazyRing{parent: t.latest}, gains: map[string]int{}}
 	for _, rev := range revisions {
-		change, before, after := Change{MemberChange: memberChange(rev.before, rev.after)}, t.entries[rev.name], memberEntry(rev.after)
+		change, before, after := Change{MemberChange: memberChange(rev.before, rev.after)}, t.slots.entries[rev.name], memberEntry(rev.after)
 		if gain := after.pointCount() - before.pointCount(); gain != 0 {
 			if step.gains[rev.name] != 0 {
 				break
 			}
 			step.gains[rev.name], change.step = gain, step
 		}
-		if t.entries[rev.name] = after; after == nil {
-			delete(t.entries, rev.name)
-		}
-		step.after.revisions = append(step.after.revisions, revision[entry[Member]]{rev.name, before, after})
+		step.after.revisions = append(step.after.revisions, t.slots.put(rev.name, after))
 		changes = append(changes, change)
 	}
 	t.latest, t.unmerged = step.after, t.unmerged+len(changes)

@@ -29,7 +29,7 @@ func (r *Ring[T]) MovesSince(before *Ring[T]) []Move[T] {
 	// The points of both rings cut the circle into arcs. An arc that ends at a point of both has the
 	// same owner in both, so only the arcs that end at the other points can have moved.
 	var moves []Move[T]
-	for _, end := range slices.Compact(before.points.appendDifferent(&r.points, nil)) {
+	for _, end := range slices.Compact(before.points.appendDifferent(&r.points, before.entries.nameOf, r.entries.nameOf, nil)) {
 		from, to := before.ownerOf(end), r.ownerOf(end)
 		if from.nameOrEmpty() == to.nameOrEmpty() {
 			continue

@@ -13,17 +13,23 @@ const (
 	leafPointsMax = 96
 )
 
-// A point is a virtual node: one position of an entry on the circle of hashes.
-type point[T any] struct {
-	hash  uint64
-	entry *entry[T]
+// A point is a virtual node: one position of an entry on the circle of hashes. It has the entry's
+// slot instead of a pointer. So a new state of an instance changes no point, and the garbage
+// collector needn't look at the points.
+type point struct {
+	hash uint64
+	slot slot
 }
 
-func comparePoints[T any](a, b point[T]) int {
+// A nameOfSlot gives the name of a ring's entry. Of two points with one hash, the smaller name comes first.
+type nameOfSlot func(slot) string
+
+// comparePoints takes points of one ring, or of two.
+func comparePoints(a, b point, nameOfA, nameOfB nameOfSlot) int {
 	if a.hash != b.hash {
 		return cmp.Compare(a.hash, b.hash)
 	}
-	return strings.Compare(a.entry.name, b.entry.name)
+	return strings.Compare(nameOfA(a.slot), nameOfB(b.slot))
 }
 
 // A pointTree is an immutable sorted set of points. An inner node divides its points by the next
@@ -33,57 +39,58 @@ func comparePoints[T any](a, b point[T]) int {
 //
 // The parameter `shift` of the methods is the number of hash bits that the node's ancestors haven't
 // used: hashBits at the root.
-type pointTree[T any] struct {
-	children *[1 << digitBits]pointTree[T] // nil in a leaf; else they have more than leafPointsMax points
-	points   []point[T]
+type pointTree struct {
+	children *[1 << digitBits]pointTree // nil in a leaf; else they have more than leafPointsMax points
+	points   []point
 }
 
 func digit(hash uint64, shift int) int { return int(hash>>(shift-digitBits)) & (1<<digitBits - 1) }
 
 // with returns the set without `removed`, which it must contain, and with `added`. Both are sorted.
-func (t pointTree[T]) with(removed, added []point[T], shift int) pointTree[T] {
+// nameOf is that of the resulting ring.
+func (t pointTree) with(removed, added []point, nameOf nameOfSlot, shift int) pointTree {
 	if len(removed)+len(added) == 0 {
 		return t
 	}
 	if t.children == nil && (len(t.points)-len(removed)+len(added) <= leafPointsMax || shift == 0) {
-		return pointTree[T]{points: mergePoints(t.points, removed, added)}
+		return pointTree{points: mergePoints(t.points, removed, added, nameOf)}
 	}
-	var children [1 << digitBits]pointTree[T]
+	var children [1 << digitBits]pointTree
 	if t.children != nil {
 		children = *t.children
 	} else if len(t.points) > 0 {
-		removed, added = nil, mergePoints(t.points, removed, added)
+		removed, added = nil, mergePoints(t.points, removed, added, nameOf)
 	}
 	count := 0
 	for i := range children {
-		children[i] = children[i].with(cutDigit(&removed, i, shift), cutDigit(&added, i, shift), shift-digitBits)
+		children[i] = children[i].with(cutDigit(&removed, i, shift), cutDigit(&added, i, shift), nameOf, shift-digitBits)
 		if count += len(children[i].points); children[i].children != nil {
 			count += leafPointsMax + 1
 		}
 	}
-	inner := pointTree[T]{children: &children}
+	inner := pointTree{children: &children}
 	if count <= leafPointsMax {
-		return pointTree[T]{points: inner.appendTo(nil)}
+		return pointTree{points: inner.appendTo(nil)}
 	}
 	return inner
 }
 
 // cutDigit removes the leading points that have this digit, and returns them.
-func cutDigit[T any](points *[]point[T], wanted, shift int) []point[T] {
+func cutDigit(points *[]point, wanted, shift int) []point {
 	all := *points
 	count := sort.Search(len(all), func(i int) bool { return digit(all[i].hash, shift) > wanted })
 	*points = all[count:]
 	return all[:count]
 }
 
-func mergePoints[T any](points, removed, added []point[T]) []point[T] {
-	merged := make([]point[T], 0, len(points)-len(removed)+len(added))
+func mergePoints(points, removed, added []point, nameOf nameOfSlot) []point {
+	merged := make([]point, 0, len(points)-len(removed)+len(added))
 	for _, p := range points {
 		if len(removed) > 0 && removed[0] == p {
 			removed = removed[1:]
 			continue
 		}
-		for len(added) > 0 && comparePoints(added[0], p) < 0 {
+		for len(added) > 0 && comparePoints(added[0], p, nameOf, nameOf) < 0 {
 			merged, added = append(merged, added[0]), added[1:]
 		}
 		merged = append(merged, p)
@@ -91,7 +98,7 @@ func mergePoints[T any](points, removed, added []point[T]) []point[T] {
 	return append(merged, added...)
 }
 
-func (t *pointTree[T]) appendTo(points []point[T]) []point[T] {
+func (t *pointTree) appendTo(points []point) []point {
 	if t.children != nil {
 		for i := range t.children {
 			points = t.children[i].appendTo(points)
@@ -101,7 +108,7 @@ func (t *pointTree[T]) appendTo(points []point[T]) []point[T] {
 }
 
 // from returns the first point at or above the hash with the rest of its leaf, or nothing.
-func (t *pointTree[T]) from(hash uint64, shift int) []point[T] {
+func (t *pointTree) from(hash uint64, shift int) []point {
 	if t.children == nil {
 		points := t.points
 		if len(points) == 0 {
@@ -126,7 +133,7 @@ func (t *pointTree[T]) from(hash uint64, shift int) []point[T] {
 }
 
 // following is like from, but goes on from the highest point to the lowest.
-func (t *pointTree[T]) following(hash uint64) []point[T] {
+func (t *pointTree) following(hash uint64) []point {
 	if points := t.from(hash, hashBits); len(points) > 0 {
 		return points
 	}
@@ -134,7 +141,7 @@ func (t *pointTree[T]) following(hash uint64) []point[T] {
 }
 
 // floor returns the highest hash of a point that is at or below this one.
-func (t *pointTree[T]) floor(hash uint64, shift int) (found uint64, ok bool) {
+func (t *pointTree) floor(hash uint64, shift int) (found uint64, ok bool) {
 	for _, p := range slices.Backward(t.points) {
 		if p.hash <= hash {
 			return p.hash, true
@@ -150,10 +157,10 @@ func (t *pointTree[T]) floor(hash uint64, shift int) (found uint64, ok bool) {
 
 // appendDifferent appends, in ascending order, the hashes of the points that only one of the two
 // sets has for an entry of that name. It skips the nodes that the sets share.
-func (t *pointTree[T]) appendDifferent(other *pointTree[T], hashes []uint64) []uint64 {
+func (t *pointTree) appendDifferent(other *pointTree, nameOf, nameOfOther nameOfSlot, hashes []uint64) []uint64 {
 	if t.children != nil && other.children != nil {
 		for i := 0; i < len(t.children) && t.children != other.children; i++ {
-			hashes = t.children[i].appendDifferent(&other.children[i], hashes)
+			hashes = t.children[i].appendDifferent(&other.children[i], nameOf, nameOfOther, hashes)
 		}
 		return hashes
 	}
@@ -162,9 +169,9 @@ func (t *pointTree[T]) appendDifferent(other *pointTree[T], hashes []uint64) []u
 	}
 	for a, b := t.appendTo(nil), other.appendTo(nil); len(a)+len(b) > 0; {
 		switch {
-		case len(b) == 0 || len(a) > 0 && comparePoints(a[0], b[0]) < 0:
+		case len(b) == 0 || len(a) > 0 && comparePoints(a[0], b[0], nameOf, nameOfOther) < 0:
 			hashes, a = append(hashes, a[0].hash), a[1:]
-		case len(a) == 0 || comparePoints(a[0], b[0]) > 0:
+		case len(a) == 0 || comparePoints(a[0], b[0], nameOf, nameOfOther) > 0:
 			hashes, b = append(hashes, b[0].hash), b[1:]
 		default:
 			a, b = a[1:], b[1:]

@@ -29,8 +29,8 @@ func KeyHash(key string) uint64 { return xxh3.HashStringSeed(key, keySeed) }
 // Ownership isn't exclusive: while a change spreads, and during a network partition, two processes
 // can each see themselves as the owner of a key.
 type Ring[T any] struct {
-	points    pointTree[T]
-	entries   pointTree[T]   // one point for each entry, whatever its weight
+	points    pointTree
+	entries   slotTable[T]   // whatever their weight
 	count     int            // of the entries
 	zoneSizes map[string]int // for each zone, the number of machines that have points
 	termSum   uint64
@@ -44,7 +44,7 @@ func (r *Ring[T]) Owner(key string) *T {
 
 func (r *Ring[T]) ownerOf(hash uint64) *entry[T] {
 	if points := r.points.following(hash); len(points) > 0 {
-		return points[0].entry
+		return r.entries.at(points[0].slot)
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func (r *Ring[T]) Owners(key string, count int) []*T {
 	for hash, missing := KeyHash(key), len(owners); missing > 0; {
 		points := r.points.following(hash)
 		for i := 0; i < len(points) && missing > 0; i++ {
-			e := points[i].entry
+			e := r.entries.at(points[i].slot)
 			rank := ranks[e.zone]
 			if rank == len(places) || isMet[e.machine] {
 				continue
@@ -95,11 +95,11 @@ func (r *Ring[T]) Len() int { return r.count }
 
 // All returns the members or instances on the ring, including those of weight 0, sorted by name.
 func (r *Ring[T]) All() []*T {
-	points := r.entries.appendTo(nil)
-	slices.SortFunc(points, func(a, b point[T]) int { return cmp.Compare(a.entry.name, b.entry.name) })
-	all := make([]*T, len(points))
-	for i, p := range points {
-		all[i] = p.entry.value
+	entries := r.entries.all()
+	slices.SortFunc(entries, func(a, b *entry[T]) int { return cmp.Compare(a.name, b.name) })
+	all := make([]*T, len(entries))
+	for i, e := range entries {
+		all[i] = e.value
 	}
 	return all
 }

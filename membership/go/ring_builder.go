@@ -16,7 +16,8 @@ const weightMilliMax = 100_000
 type entry[T any] struct {
 	value                        *T
 	name, address, zone, machine string
-	weight, configuredWeight     int // in thousandths
+	weight, configuredWeight     int  // in thousandths
+	slot                         slot // once a slotAssigner has given it one
 }
 
 func milli(weight float64) int { return int(math.Round(min(max(weight*1000, 0), weightMilliMax))) }
@@ -26,14 +27,14 @@ func memberEntry(m *Member) *entry[Member] {
 	if !m.isLive() {
 		return nil
 	}
-	return &entry[Member]{m, m.Name, m.Address, m.Zone, m.Name, milli(m.Weight), milli(m.ConfiguredWeight)}
+	return &entry[Member]{m, m.Name, m.Address, m.Zone, m.Name, milli(m.Weight), milli(m.ConfiguredWeight), 0}
 }
 
 func instanceEntry(in *Instance) *entry[Instance] {
 	if in == nil {
 		return nil
 	}
-	return &entry[Instance]{in, in.Name, in.Address, in.Zone, in.Member, milli(in.Weight), milli(in.ConfiguredWeight)}
+	return &entry[Instance]{in, in.Name, in.Address, in.Zone, in.Member, milli(in.Weight), milli(in.ConfiguredWeight), 0}
 }
 
 func (e *entry[T]) valueOrNil() *T {
@@ -67,30 +68,41 @@ func (e *entry[T]) term() uint64 {
 }
 
 // pointsOf returns the sorted points of these entries: RING.md section 2.
-func pointsOf[T any](entries []*entry[T]) []point[T] {
+func pointsOf[T any](entries []*entry[T], nameOf nameOfSlot) []point {
 	count := 0
 	for _, e := range entries {
 		count += e.pointCount()
 	}
-	points := make([]point[T], 0, count)
+	points := make([]point, 0, count)
 	for _, e := range entries {
 		name := append(make([]byte, 0, len(e.name)+4), e.name...)
 		for i := range e.pointCount() {
-			points = append(points, point[T]{xxh3.HashSeed(binary.LittleEndian.AppendUint32(name, uint32(i)), pointSeed), e})
+			points = append(points, point{xxh3.HashSeed(binary.LittleEndian.AppendUint32(name, uint32(i)), pointSeed), e.slot})
 		}
 	}
-	slices.SortFunc(points, comparePoints)
+	slices.SortFunc(points, func(a, b point) int { return comparePoints(a, b, nameOf, nameOf) })
 	return points
 }
 
-// namePointsOf returns one point for each entry, so that a pointTree can serve as a set of entries.
-func namePointsOf[T any](entries []*entry[T]) []point[T] {
-	points := make([]point[T], len(entries))
-	for i, e := range entries {
-		points[i] = point[T]{KeyHash(e.name), e}
+// revise changes the points and the entries of a ring that no program has got yet. The revisions
+// are of distinct names.
+func (r *Ring[T]) revise(revisions []revision[entry[T]]) {
+	var removed, added []*entry[T]
+	for _, rev := range revisions {
+		had, has := rev.before.pointCount(), rev.after.pointCount()
+		if had == has && (had == 0 || rev.before.slot == rev.after.slot) {
+			continue
+		}
+		if had > 0 {
+			removed = append(removed, rev.before)
+		}
+		if has > 0 {
+			added = append(added, rev.after)
+		}
 	}
-	slices.SortFunc(points, comparePoints)
-	return points
+	before := r.entries
+	r.entries = before.with(revisions)
+	r.points = r.points.with(pointsOf(removed, before.nameOf), pointsOf(added, r.entries.nameOf), r.entries.nameOf, hashBits)
 }
 
 type placement struct{ zone, machine string }
@@ -99,33 +111,30 @@ type placement struct{ zone, machine string }
 // change. The zero value begins with an empty ring.
 type ringBuilder[T any] struct {
 	latest   Ring[T]
-	entries  map[string]*entry[T]
+	slots    slotAssigner[T]
 	weighted map[placement]int // how many entries of each machine have points
 }
 
 // apply returns the ring with these entries, by name. A nil entry removes that name.
 func (b *ringBuilder[T]) apply(changes map[string]*entry[T]) *Ring[T] {
-	if b.entries == nil {
-		b.entries, b.weighted = map[string]*entry[T]{}, map[placement]int{}
+	if b.weighted == nil {
+		b.weighted = map[placement]int{}
 	}
 	ring := b.latest
 	ring.zoneSizes = make(map[string]int, len(ring.zoneSizes))
 	maps.Copy(ring.zoneSizes, b.latest.zoneSizes)
-	var removed, added []*entry[T]
+	revisions := make([]revision[entry[T]], 0, len(changes))
 	for name, e := range changes {
-		if old := b.entries[name]; old != nil {
-			removed = append(removed, old)
-			delete(b.entries, name)
-			b.count(&ring, old, -1)
+		rev := b.slots.put(name, e)
+		if rev.before != nil {
+			b.count(&ring, rev.before, -1)
 		}
-		if e != nil {
-			added = append(added, e)
-			b.entries[name] = e
-			b.count(&ring, e, +1)
+		if rev.after != nil {
+			b.count(&ring, rev.after, +1)
 		}
+		revisions = append(revisions, rev)
 	}
-	ring.points = ring.points.with(pointsOf(removed), pointsOf(added), hashBits)
-	ring.entries = ring.entries.with(namePointsOf(removed), namePointsOf(added), hashBits)
+	ring.revise(revisions)
 	b.latest = ring
 	return &ring
 }

@@ -127,7 +127,7 @@ func TestTheRingPassesTheVectors(t *testing.T) {
 		}
 		expectEqual(t, "the sum of the points", hex(sum), want.PointSum)
 		for i, first := range want.FirstPoints {
-			expectEqual(t, "a first point", [2]string{hex(points[i].hash), points[i].entry.name}, first)
+			expectEqual(t, "a first point", [2]string{hex(points[i].hash), ring.entries.nameOf(points[i].slot)}, first)
 		}
 		for _, pair := range want.OwnersOfHashes {
 			expectEqual(t, "the owner of "+pair[0], ring.ownerOf(must(strconv.ParseUint(pair[0], 16, 64))).nameOrEmpty(), pair[1])
@@ -152,10 +152,35 @@ func TestTheRingPassesTheVectors(t *testing.T) {
 }
 
 // A plainRing follows RING.md word by word, on one sorted list of points.
-type plainRing []point[Instance]
+type plainRing []plainPoint
+
+type plainPoint struct {
+	hash  uint64
+	entry entry[Instance] // without its slot
+}
+
+func plainRingOf(entries map[string]*entry[Instance]) (ring plainRing) {
+	for _, e := range entries {
+		for _, p := range pointsOf([]*entry[Instance]{e}, func(slot) string { return e.name }) {
+			ring = append(ring, plainPoint{p.hash, *e})
+		}
+	}
+	slices.SortFunc(ring, func(a, b plainPoint) int {
+		return cmp.Or(cmp.Compare(a.hash, b.hash), cmp.Compare(a.entry.name, b.entry.name))
+	})
+	return ring
+}
+
+func (r plainRing) equals(ring *Ring[Instance]) bool {
+	return slices.EqualFunc(r, ring.points.appendTo(nil), func(want plainPoint, got point) bool {
+		e := *ring.entries.at(got.slot)
+		e.slot = 0
+		return want == plainPoint{got.hash, e}
+	})
+}
 
 func (r plainRing) find(hash uint64) int {
-	i, _ := slices.BinarySearchFunc(r, hash, func(p point[Instance], hash uint64) int { return cmp.Compare(p.hash, hash) })
+	i, _ := slices.BinarySearchFunc(r, hash, func(p plainPoint, hash uint64) int { return cmp.Compare(p.hash, hash) })
 	return i
 }
 
@@ -227,8 +252,8 @@ func TestEachVersionOfARingEqualsOneBuiltFromNothing(t *testing.T) {
 				maps.Copy(present, changes)
 				maps.DeleteFunc(present, func(_ string, e *entry[Instance]) bool { return e == nil })
 
-				fresh, plain := new(ringBuilder[Instance]).apply(present), plainRing(pointsOf(slices.Collect(maps.Values(present))))
-				if !slices.Equal(ring.points.appendTo(nil), plain) || !slices.Equal(before.points.appendTo(nil), plainBefore) {
+				fresh, plain := new(ringBuilder[Instance]).apply(present), plainRingOf(present)
+				if !plain.equals(ring) || !plainBefore.equals(before) {
 					t.Fatal("the new or the earlier version has other points than it should")
 				}
 				expectEqual(t, "the digest", ring.Digest(), fresh.Digest())
@@ -245,6 +270,30 @@ func TestEachVersionOfARingEqualsOneBuiltFromNothing(t *testing.T) {
 				before, plainBefore = ring, plain
 			}
 		})
+	}
+}
+
+func TestANewStateOfAnInstanceKeepsItsPointsAndEarlierRings(t *testing.T) {
+	var builder ringBuilder[Instance]
+	in := func(state Health) map[string]*entry[Instance] {
+		return map[string]*entry[Instance]{"a": instanceEntry(&Instance{Name: "a", Weight: 1, State: state})}
+	}
+	before, after := builder.apply(in(Ready)), builder.apply(in(Draining))
+
+	expectEqual(t, "the states", []Health{before.Owner("key").State, after.Owner("key").State}, []Health{Ready, Draining})
+	expectEqual(t, "both share their points", before.points.children == after.points.children, true)
+}
+
+func TestOfTwoInstancesAtOnePointTheSmallerNameOwnsItWhateverItsSlot(t *testing.T) {
+	for _, order := range [][]string{{"btt", "mLB6"}, {"mLB6", "btt"}} { // They have two points in common.
+		var builder ringBuilder[Instance]
+		var ring *Ring[Instance]
+		for _, name := range order {
+			ring = builder.apply(map[string]*entry[Instance]{name: vectorMember{Name: name, Weight: 42_000}.entry()})
+		}
+		expectEqual(t, "the owner", ring.ownerOf(0xa94b6066a97fa460).name, "btt")
+		ring = builder.apply(map[string]*entry[Instance]{order[0]: nil})
+		expectEqual(t, "the next owner", ring.ownerOf(0xa94b6066a97fa460).name, order[1])
 	}
 }
 
