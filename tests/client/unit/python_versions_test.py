@@ -6,6 +6,7 @@ import itertools
 import random
 import struct
 import sys
+import tracemalloc
 import unittest
 
 import xxhash
@@ -13,6 +14,7 @@ import xxhash
 import tests.support  # noqa: F401 (it makes memberd importable)
 
 import memberd
+from memberd.base.frozen_map import FrozenMap
 from memberd.ring import POINT_SEED, Points, moved, point_count
 from memberd.view.members import MemberReader, MemberTable
 
@@ -86,6 +88,35 @@ def lines_in(action):
 
 
 class Versions(unittest.TestCase):
+    def test_each_version_of_a_frozen_map_equals_a_sorted_dict_and_knows_its_changes(self):
+        chance, versions = random.Random(1), [(FrozenMap(), {})]
+        for _ in range(400):
+            changes = {f"m{chance.randrange(90)}": chance.choice([None, [], []]) for _ in range(chance.randint(1, 3))}
+            after = {name: one for name, one in sorted((versions[-1][1] | changes).items()) if one is not None}
+            versions.append((versions[-1][0].changed(changes), after))
+
+        names = [f"m{number}" for number in range(90)]
+        for at, (frozen, plain) in enumerate(versions):
+            earlier, before = versions[max(at - chance.choice([1, 2, 50]), 0)]
+            different = {name: plain.get(name) for name in names if plain.get(name) is not before.get(name)}
+            self.assertEqual(frozen.changes_since(earlier), different)
+            self.assertEqual([name for name in names if name in frozen], [name for name in names if name in plain])
+            self.assertEqual((len(frozen), list(frozen.items())), (len(plain), list(plain.items())))
+
+    def test_a_drain_copies_no_table_of_all_instances(self):
+        def bytes_of_drain(count):
+            view, web = {f"m{i}": member(f"m{i}", {}) for i in range(count)}, memberd.Service(None, "web")
+            web.update(view), web.owners("key", 3)
+            view["m1"] = member("m1", {"state": "draining"})
+            tracemalloc.start()
+            self.addCleanup(tracemalloc.stop)
+            web.update(view, "", ["m1"]), web.owners("key", 3)
+            peak = tracemalloc.get_traced_memory()[1]
+            tracemalloc.stop()
+            return peak
+
+        self.assertLess(bytes_of_drain(2000), 1.5 * bytes_of_drain(200))
+
     def test_changed_points_are_those_of_the_specification(self):
         chance, points, cuts = random.Random(1), Points({}), set()
         for size in 120, 0, 20:

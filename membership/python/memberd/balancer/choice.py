@@ -6,12 +6,13 @@ in Python only for the instances that it affects.
 
 from __future__ import annotations
 
-import bisect
 import collections
 import copy
 import itertools
+import operator
 from collections.abc import Mapping
 
+from ..base.frozen_map import FrozenMap
 from ..ring import Instance, Ring, milli
 from .picking import Requests
 
@@ -32,33 +33,41 @@ def rank_of(instance: Instance | None) -> int:
 
 
 class Choice:
-    """Some instances of a service, sorted by name, and their ring."""
+    """Some instances of a service. Their list and their ring are made when a pick() first needs them."""
 
-    def __init__(self, ring: Ring | None = None) -> None:
-        self.ring = ring or Ring([])
-        self.ready: list[Instance] = []
-        self._names: list[str] = []
-        self._weights: list[int] = []  # thousandths
+    def __init__(self, instances: FrozenMap[Instance], whole: Ring) -> None:
+        self.instances, self._whole = instances, whole
+        self._ring: Ring | None = None  # unless it is the whole one
+        self._ready: list[Instance] = []
         self._weight_sums: list[int] = []
 
     @property
+    def ring(self) -> Ring:
+        if self.instances is not self._whole.instances and not self._ring:
+            self._ring = self._whole.changed(self.instances.changes_since(self._whole.instances))
+        return self._ring or self._whole
+
+    @property
+    def ready(self) -> list[Instance]:
+        """Sorted by name."""
+        self._ready = self._ready or list(self.instances.values())
+        return self._ready
+
+    @property
     def weight_sums(self) -> list[int]:
-        """Up to and including each instance."""
-        self._weight_sums = self._weight_sums or list(itertools.accumulate(self._weights))
+        """In thousandths, up to and including each instance."""
+        if not self._weight_sums:
+            weights = map(milli, map(operator.attrgetter("request_weight"), self.ready))
+            self._weight_sums = list(itertools.accumulate(weights))
         return self._weight_sums
 
     def changed(self, changes: Mapping[str, Instance | None], whole: Ring) -> Choice:
         """`changes` has None for an instance that is not chosen. `whole` is the ring of all instances."""
-        after = Choice(whole)
-        after.ready, after._names, after._weights = self.ready.copy(), self._names.copy(), self._weights.copy()
-        for name, instance in sorted(changes.items()):
-            at = bisect.bisect_left(after._names, name)
-            place = slice(at, at + (name in self.ring.instances))
-            after._names[place] = [name] if instance else []
-            after.ready[place] = [instance] if instance else []
-            after._weights[place] = [milli(instance.request_weight)] if instance else []
-        if len(after.ready) < len(whole.instances):
-            after.ring = self.ring.changed(changes)
+        after = Choice(self.instances.changed(changes), whole)
+        if len(after.instances) == len(whole.instances):
+            after.instances = whole.instances
+        elif self._ring:  # The program picks by key, so build the ring now instead of in its next pick().
+            after._ring = self._ring.changed(changes)
         return after
 
 
@@ -68,12 +77,12 @@ class Choices:
     def __init__(self) -> None:
         self.ring = Ring([])  # of all instances, which are sorted by name
         self.zone = ""  # of this machine
-        self.everywhere = self.near = Choice()  # without and with pick(near=True)
+        self.everywhere = self.near = Choice(self.ring.instances, self.ring)  # without and with pick(near=True)
         self.outliers: frozenset[str] = frozenset()  # The agent has ejected them.
         self.ejected: set[str] = set()  # eligible, but not chosen
         self._ranks: collections.Counter[int] = collections.Counter()
         self._rank = 0  # of the eligible instances
-        self._in_zone = Choice()
+        self._in_zone = self.everywhere
         self._zone_weights: collections.Counter[str] = collections.Counter()  # of the chosen instances
 
     def find_ejected(self, requests: Requests) -> set[str]:
@@ -104,15 +113,12 @@ class Choices:
         self.outliers = self.outliers.difference(changes) | {name for name, one in changes.items() if one and one.rests}
         if changes:
             self.ring = self.ring.changed(changes)
-        if not all(name in known for name in changes):
-            names = sorted(self.ring.instances)
-            self.ring.instances = dict(zip(names, map(self.ring.instances.__getitem__, names)))
 
     def _choose(self, affected: set[str]) -> None:
         chosen: dict[str, Instance | None] = {}
         self._zone_weights = weights = self._zone_weights.copy()
         for name in affected:
-            before, instance = self.everywhere.ring.instances.get(name), self.ring.instances.get(name)
+            before, instance = self.everywhere.instances.get(name), self.ring.instances.get(name)
             chosen[name] = after = instance if rank_of(instance) == self._rank and name not in self.ejected else None
             if before:
                 weights[before.zone] -= milli(before.request_weight)

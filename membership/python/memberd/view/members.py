@@ -8,7 +8,8 @@ import itertools
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from ..ring import HashRing, in_range, key_hash, moved, replaced
+from ..base.frozen_map import FrozenMap
+from ..ring import HashRing, in_range, key_hash, moved
 
 BACKLOG_MAX = 16_384  # A loop that is more changes behind gets only the difference to the present state.
 
@@ -64,7 +65,7 @@ class MemberMove:
 class MemberRing:
     """The members' ring at one moment. It never changes, so all its answers fit together. Cluster.ring() gives it."""
 
-    def __init__(self, members: dict[str, Member], builder: RingBuilder) -> None:
+    def __init__(self, members: FrozenMap[Member], builder: RingBuilder) -> None:
         self._members, self._builder = members, builder
         self._built: HashRing[Placed] | None = None
 
@@ -75,7 +76,7 @@ class MemberRing:
 
     def members(self) -> list[Member]:
         """Those that are alive or suspect, sorted by name."""
-        return [member for _, member in sorted(self._members.items()) if member.is_on_ring]
+        return [member for member in self._members.values() if member.is_on_ring]
 
     def owner(self, key: str | bytes) -> Member | Any:
         """The member that owns a key, or None if no member has a weight."""
@@ -123,14 +124,14 @@ class RingBuilder:
     """Builds each ring from the previous one, so that a change costs only the points that differ."""
 
     def __init__(self) -> None:
-        self._latest: tuple[dict[str, Member], HashRing[Placed]] = {}, HashRing(())
+        self._latest: tuple[FrozenMap[Member], HashRing[Placed]] = FrozenMap(), HashRing(())
 
-    def build(self, members: dict[str, Member]) -> HashRing[Placed]:
+    def build(self, members: FrozenMap[Member]) -> HashRing[Placed]:
         known, ring = self._latest
         ring = ring.changed(
             {
                 name: Placed(name, name, one.zone, one.weight) if one and one.is_on_ring else None
-                for name, one in replaced(known, members).items()
+                for name, one in members.changes_since(known).items()
             }
         )
         self._latest = members, ring
@@ -202,7 +203,7 @@ class MemberTable:
     """The members that this process knows, and their latest changes. The follower's lock protects it."""
 
     def __init__(self, view: Mapping[str, dict[str, Any]]) -> None:
-        self.members = {name: member_of(document) for name, document in view.items()}
+        self.members = FrozenMap({name: member_of(document) for name, document in view.items()})
         self.changes = 0
         self.backlog: collections.deque[tuple[str, Member | None]] = collections.deque(maxlen=BACKLOG_MAX)
         self.builder = RingBuilder()
@@ -213,16 +214,13 @@ class MemberTable:
         member = member_of(document) if document else None
         if is_same(member, self.members.get(name)):
             return
-        if member:
-            self.members[name] = member
-        else:
-            del self.members[name]
+        self.members = self.members.changed({name: member})
         self.backlog.append((name, member))
         self.changes += 1
         self.present_ring = None
 
     def ring(self) -> MemberRing:
-        self.present_ring = self.present_ring or MemberRing(dict(self.members), self.builder)
+        self.present_ring = self.present_ring or MemberRing(self.members, self.builder)
         return self.present_ring
 
 
@@ -232,7 +230,7 @@ class MemberReader:
     def __init__(self) -> None:
         self._table: MemberTable | None = None  # A child has another one after os.fork().
         self._read = 0  # so many of the table's changes
-        self._ring = MemberRing({}, RingBuilder())
+        self._ring = MemberRing(FrozenMap(), RingBuilder())
 
     def progress(self, table: MemberTable) -> int:
         """Grows with each change, and with each read() that has found some, because that may have left others."""
@@ -243,8 +241,9 @@ class MemberReader:
 
         They share a step of the ring. So a mass failure costs one ring, and its keys move once, to a survivor.
         """
-        known, reweighted = dict(self._ring._members), set()
-        ring = MemberRing(known, table.builder)  # No program sees it before `known` is complete.
+        known, reweighted = self._ring._members, set()
+        seen: dict[str, Member | None] = {}
+        ring = MemberRing(known, table.builder)  # No program sees it before it has the changes.
         step, changes = RingStep(self._ring, ring), []
         if table is not self._table or table.changes - self._read > len(table.backlog):
             news = [(name, table.members.get(name)) for name in sorted(known.keys() | table.members.keys())]
@@ -252,7 +251,7 @@ class MemberReader:
         else:
             news = list(itertools.islice(reversed(table.backlog), table.changes - self._read))[::-1]
         for name, after in news:
-            before = known.get(name)
+            before = seen.get(name, known.get(name))
             moves_keys = weight_on_ring(before) != weight_on_ring(after)
             if moves_keys and name in reweighted:
                 break
@@ -261,10 +260,7 @@ class MemberReader:
                 continue
             if moves_keys:
                 reweighted.add(name)
-            if after:
-                known[name] = after
-            else:
-                del known[name]
+            seen[name] = after
             changes.append(MemberChange(name, kind_of(before, after), before, after, step if moves_keys else None))
-        self._ring = ring
+        ring._members, self._ring = known.changed(seen), ring
         return changes

@@ -18,7 +18,8 @@ from ..balancer.machine import MachineRequests
 from ..balancer.picking import Picked, Requests
 from ..base.arguments import as_copies
 from ..base.error import Error
-from ..ring import Instance, Move, MoveTracker, Ring, instance_of, key_hash, milli, replaced, with_changes
+from ..base.frozen_map import FrozenMap
+from ..ring import Instance, Move, MoveTracker, Ring, instance_of, key_hash, milli
 from .assignment import Item, assign
 from .follower import Follower
 from .news import News
@@ -66,7 +67,7 @@ class Service:
         self._report_use_at = 0.0
         # The instances by member, and what lookups read. One assignment replaces both, so that a forked child never
         # inherits half of an update.
-        self._table: tuple[dict[str, list[Instance]], Choices] = {}, Choices()
+        self._table = FrozenMap[list[Instance]](), Choices()
 
     @staticmethod
     def fixed(name: str, view: View) -> Service:
@@ -198,7 +199,7 @@ class Service:
 
         The first ones are all instances that run now. A busy loop gets only the net changes.
         """
-        known: dict[str, Instance] = {}
+        known = FrozenMap[Instance]()
 
         def running(instance: Instance | None) -> Instance | None:
             return instance if instance and instance.state != "ended" else None
@@ -208,7 +209,7 @@ class Service:
             before, known = known, self.ring().instances
             changes = [
                 InstanceChange(running(before.get(name)), running(after))
-                for name, after in sorted(replaced(before, known).items())
+                for name, after in sorted(known.changes_since(before).items())
             ]
             return [one for one in changes if not is_same(one.before, one.after)]
 
@@ -227,14 +228,16 @@ class Service:
         """
         choices = self._present()
         choice = choices.near if near else choices.everywhere
-        ready, ring = choice.ready, choice.ring
-        if not ready:
+        if not choice.instances:
             raise Error(f"no instance of {self.name} is ready")
         value = None if key is None else key_hash(key)
         if by == "requests" or key is not None:
             self._requests.look(choices.ring.instances)
+        if value is not None and (ring := choice.ring).weight_milli:
+            return Picked(self._by_key(ring, value), self._requests, value)
+        ready = choice.ready
         if value is not None:
-            chosen = self._by_key(ring, value) if ring.weight_milli else ready[value % len(ready)]
+            chosen = ready[value % len(ready)]
         elif by == "requests":
             chosen = self._less_busy(ready, random.getrandbits(64))
         elif by == "round_robin":
@@ -301,7 +304,7 @@ class Service:
             return False
         self._ring_version += any(place_of(one) != place_of(known.get(name)) for name, one in changes.items())
         choices = choices.changed(changes, zone, self._requests)
-        self._table = with_changes(by_member, offered), choices
+        self._table = by_member.changed(offered), choices
         self._requests.keep_only(choices.ring.instances)
         return True
 
