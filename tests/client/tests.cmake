@@ -30,6 +30,7 @@ memberd_add_script(net clients 20 net/clients_test.py ${memberd} $<TARGET_FILE:s
 memberd_add_script(net subscribers 6 net/subscribers_test.py ${memberd} ${memberctl} $<TARGET_FILE:subscriber_example>)
 memberd_add_script(net python-follow 14 net/python_follow_test.py ${memberd} ${memberctl})
 memberd_add_script(net python-exit 65 net/python_exit_test.py ${memberd} ${memberctl})
+memberd_add_script(net pools 40 net/pools_test.py ${memberd} ${memberctl})
 memberd_add_script(net host-process 15 net/host_process_test.py ${memberd} $<TARGET_FILE:guest>)
 memberd_add_script(net pick-near 2 net/pick_near_test.py ${memberd})
 

@@ -45,6 +45,7 @@ from .keep.keeping import LoopState, refuse_shared_port
 from .keep.task_alarm import TaskAlarm
 from .local_api.jobs import STILL_DUE
 from .process.hosts import is_end_of_loop_orderly
+from .process.pool_imports import is_imported_by_multiprocessing
 from .shard.aio import Shard
 from .shard.alarm_schedule import MAX_HANDLERS
 from .shard.base import V
@@ -360,6 +361,8 @@ class Cluster:
         The event loop runs `load`, `save` and `on_alarm` if they are `async def`, and otherwise a thread pool of the
         shard does.
         """
+        if is_imported_by_multiprocessing():
+            port, weight, check, listens = memberd.NOT_SERVING
         storage = choose_storage(
             AsyncDatabase,
             self.service(service),
