@@ -1,7 +1,8 @@
 """Finds instances of a service whose databases differ.
 
-Each handoff between them would lose the values of the keys that move. So shard() raises in the later instance. An
-instance that already runs never stops, and only reports a problem.
+Each handoff between them would lose the values of the keys that move. So shard() raises in the later instance.
+Instances that already run when they meet report a problem, and the later one gives up its keys while the earlier one
+has any. But two servers of PostgreSQL may be the two sides of a failover, so their instances keep their keys.
 
 Each instance publishes the identity of its table in a tag, and compares it with those of its peers. A peer without the
 tag, such as one without `database=`, passes. Equal identities prove nothing: a restored backup of PostgreSQL
@@ -24,6 +25,9 @@ from ..local_api.registrar import WEIGHT_MAX
 from ..view.service import Service
 
 TAG = "memberd.database"
+# When the instance has started, in ms since 1970. All instances compare the same numbers, so they agree on the later
+# one even if a clock is wrong. An instance with allow_other_database lacks it, and so displaces none.
+START_TAG = "memberd.database_since"
 TICK_S = 0.25
 # An identity can change under a running instance, as in an upgrade of PostgreSQL or when a file is replaced. So an
 # instance asks for its own again when a peer's differs, and each side allows the other some time for that.
@@ -86,9 +90,11 @@ class Comparison:
 
         If the application's own tags leave no room, the peers let it pass.
         """
+        start = "" if self._is_other_allowed else f"{time.time_ns() // 10**6:013}"
         with contextlib.suppress(TypeError, AttributeError):  # keep() refuses tags that are no strings.
-            if self._own and has_room_for_pins(tagged := {**dict(tags or {}), TAG: self._own}):
-                return tagged
+            for name, value in (TAG, self._own), (START_TAG, start):
+                if value and has_room_for_pins(tagged := {**dict(tags or {}), name: value}):
+                    tags = tagged
         return tags
 
     def _update_tag(self, keeping: Keeping) -> None:
@@ -108,9 +114,9 @@ class Comparison:
             if (differing := self._differing(but=keeping.name)) != known:
                 known, changed_at = differing, time.monotonic()
             if not known:
-                self.problem = ""
+                self.problem = keeping._driver.exclusion = ""
             elif now > changed_at + REPORT_AFTER_S:
-                self._report(keeping.name, min(known))
+                self._report(keeping, known)
             time.sleep(TICK_S)
 
     def _differing(self, but: str = "", has_keys: bool = False) -> dict[str, str]:
@@ -125,7 +131,24 @@ class Comparison:
             and (one.weight > 0 or not has_keys)
         }
 
-    def _report(self, name: str, peer: str) -> None:
-        was_reported, self.problem = self.problem, f"{name} and {peer} seem to use different databases. {ADVICE}"
+    def _earlier_owner(self, name: str) -> str:
+        """The first to start of all instances with keys, if that was before this one. Its database counts."""
+        instances = self._service.ring().instances
+        starts = [
+            (one.tags[START_TAG], one.name)
+            for one in instances.values()
+            if START_TAG in one.tags and one.state != "ended" and (one.weight > 0 or one.name == name)
+        ]
+        return min(starts)[1] if name in (one for _, one in starts) and min(starts)[1] != name else ""
+
+    def _report(self, keeping: Keeping, differing: dict[str, str]) -> None:
+        name, first, was_reported = keeping.name, self._earlier_owner(keeping.name), self.problem
+        if first in differing and (self._is_local or differing[first].startswith("sqlite ")):
+            reason = f"{first} has started earlier, and uses another one"
+            keeping._driver.exclusion = f"its database differs: {name} has given up its keys, because {reason}"
+            self.problem = f"{name} has given up its keys, because its database differs: {reason}. {ADVICE}"
+        else:
+            keeping._driver.exclusion = ""
+            self.problem = f"{name} and {min(differing)} seem to use different databases. {ADVICE}"
         if not was_reported:
             log.error("%s", self.problem)

@@ -37,6 +37,7 @@ class HandoffDriver:
         self._gate, self._instance, self._handoff = gate, gate.instance, gate.handoff
         self._follower, self._service, self._calls = follower, service, calls
         self.ring: RingEpoch | None = None  # of the latest view
+        self.exclusion = ""  # An obstacle that isn't the handoff's. While it is set, the instance is off the ring.
         self._callback_name = ""  # of the latest one
         self._retry_at, self._failure_count = 0.0, 0
 
@@ -120,9 +121,11 @@ class HandoffDriver:
         instance, handoff = self._instance, self._handoff
         with self._gate.mutex:
             wire, notices, obstacle = handoff.wire_state(), handoff.take_notices(), ""
-            is_off_ring = handoff.is_off_ring()
+            is_off_ring = handoff.is_off_ring() or bool(self.exclusion)
             stuck = f"its handoff is stuck: {self._callback_name}() of {instance.name}"
-            if handoff.stuck:
+            if self.exclusion:
+                obstacle = self.exclusion
+            elif handoff.stuck:
                 obstacle = f"{stuck} has not returned within its limit"
             elif handoff.refused_by:
                 copies = handoff.config.copies
