@@ -13,6 +13,7 @@ endif()
 memberd_add_script(unit value-types 3 unit/value_types_test.py)
 memberd_add_script(unit latest-types 1 unit/latest_types_test.py)
 memberd_add_script(unit unknown-fields 2 unit/unknown_fields_test.py)
+memberd_add_script(unit shapes 4 unit/shapes_test.py)
 memberd_add_script(unit group-commit-model 12 unit/group_commit_test.py)
 
 # The invariants of the handoff protocol hold in a model, and Python has the same rules as C++.
@@ -52,6 +53,7 @@ memberd_add_script(system history-alarms-separate-commit 20 system/shard_history
 memberd_add_script(system history-alarms-unsaved-effects 25 system/shard_history_test.py ${programs} --alarms unsaved-effects)
 memberd_add_script(system asgi-conformance 230 system/asgi_conformance_test.py ${memberd})
 memberd_add_script(system python-hosts 95 system/asgi_hosts_test.py ${memberd} ${memberctl})
+memberd_add_script(system server-workers 15 system/server_workers_test.py ${memberd})
 memberd_add_script(system django-pool 50 system/django_pool_test.py ${memberd})
 memberd_add_script(system forward-admission 55 system/forward_admission_test.py ${memberd})
 memberd_add_script(system blocked-loop 150 system/blocked_loop_test.py ${programs})

@@ -17,6 +17,8 @@ TESTS = (
     ["client/unit/python_members_test.py"],
     ["sharding/unit/value_types_test.py"],
     ["sharding/unit/unknown_fields_test.py"],
+    ["sharding/unit/shapes_test.py"],
+    ["client/net/pools_test.py", MEMBERD, MEMBERCTL],
     ["client/net/python_exit_test.py", MEMBERD, MEMBERCTL],
     ["sharding/net/sigterm_test.py", MEMBERD],
     ["embedded/net/join_test.py", MEMBERD, "-k", "fixture", "-k", "sigterm", "-k", "aio"],

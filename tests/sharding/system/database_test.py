@@ -12,6 +12,7 @@ import dataclasses
 import json
 import os
 import re
+import shutil
 import signal
 import socket
 import sqlite3
@@ -78,6 +79,15 @@ class AnyDatabase(Rooms):
         self.assertEqual(list(self.pool.map(lambda _: self.read(rooms, "lobby"), range(20))), [["other"]] * 20)
         self.sql(f"DELETE FROM memberd_shards WHERE service = '{self.service}'")
         self.assertEqual(self.read(rooms, "lobby"), [])
+
+    def test_each_read_returns_a_copy_of_its_own(self):
+        for options in {}, {"type": list[list[str]]}:
+            self.service += "x"
+            rooms = self.shard(**options)
+            self.say(rooms, "lobby", ["hello"])
+            for _ in range(3):
+                self.assertEqual(lines := self.read(rooms, "lobby"), [["hello"]])
+                lines[0].clear()
 
     def test_a_save_keeps_the_fields_of_a_later_release_unless_they_are_dropped(self):
         lot = dataclasses.make_dataclass("Lot", [("price", int, 0)])
@@ -418,6 +428,75 @@ class SqliteThreads(WithSqlite, Threads, unittest.TestCase):
         first._core.set_weight(1)
         self.assertIn("uses another database", str(start.exception(60)))
 
+    def meet_after_start(self, first_url, second_url, **options):
+        """Two shards that have compared nothing at their start, as behind a firewall."""
+        with unittest.mock.patch("memberd.database.identity.Comparison._differing", return_value={}):
+            return self.shard(database=first_url), self.shard(database=second_url, **options)
+
+    def owners_of(self, rooms):
+        return {rooms.owner(str(key)).name for key in range(100)}
+
+    def test_of_two_running_instances_with_different_files_the_later_gives_up_its_keys(self):
+        sqlite = f"sqlite:///{ROOT}/one.db"
+        for urls in (sqlite, f"sqlite:///{ROOT}/two.db"), (sqlite, SERVER.url), (SERVER.url, sqlite):
+            self.service += "x"
+            first, second = self.meet_after_start(*urls)
+            until(lambda: self.owners_of(first) == self.owners_of(second) == {first.name}, "one has all keys", 30)
+            self.assertRegex(second.problem, f"given up its keys.*{first.name} has started earlier")
+            self.assertIn("its database differs", first._service.ring().instances[second.name].reason)
+            for key in range(20):
+                self.say(first, str(key), "hello")
+            self.stop(first)
+            until(lambda: second.is_settled() and not second.problem, "the service has an owner again", 30)
+            self.say(second, "lobby", "hello")
+
+    def test_both_keep_their_keys_with_allow_other_database_or_with_two_servers(self):
+        SERVER.sql("CREATE SCHEMA promoted")
+        for urls, options in (
+            ((f"sqlite:///{ROOT}/one.db", f"sqlite:///{ROOT}/two.db"), {"allow_other_database": True}),
+            ((SERVER.url, f"{SERVER.url}?options=-csearch_path%3Dpromoted"), {}),
+        ):
+            self.service += "x"
+            first, second = self.meet_after_start(*urls, **options)
+            until(lambda: "seem to use different databases" in first.problem, "the first reports it", 30)
+            time.sleep(2)
+            self.assertEqual(self.owners_of(first), {first.name, second.name})
+
+    def test_a_read_follows_a_file_that_is_restored_from_a_backup(self):
+        for mode in "delete", "wal":
+            for restore in os.replace, shutil.copyfile:
+                self.service += "x"
+                path = f"{ROOT}/{self.service}.db"
+                with contextlib.closing(sqlite3.connect(path)) as db:
+                    db.execute(f"PRAGMA journal_mode = {mode}")
+                rooms = self.shard(database=f"sqlite:///{path}")
+                self.say(rooms, "lobby", "hello")
+                shutil.copyfile(path, f"{path}.backup")
+                with contextlib.closing(sqlite3.connect(f"{path}.backup", isolation_level=None)) as db:
+                    db.execute("""UPDATE memberd_shards SET value = '["restored"]', version = 1""")
+                self.assertEqual(self.read(rooms, "lobby"), ["hello"])
+                self.say(rooms, "lobby", "again")  # Now both files have the same change counter.
+                self.assertEqual(self.read(rooms, "lobby"), ["hello", "again"])
+                time.sleep(0.02)  # The times of files have a coarse clock.
+                restore(f"{path}.backup", path)
+                self.assertEqual(self.read(rooms, "lobby"), ["restored"], (mode, restore))
+
+    def test_the_connection_of_reads_outlasts_neither_a_fork_nor_the_shard(self):
+        def is_open():
+            folder = "/proc/self/fd"
+            return f"{ROOT}/forked.db" in [os.path.realpath(f"{folder}/{name}") for name in os.listdir(folder)]
+
+        rooms = self.shard(database=f"sqlite:///{ROOT}/forked.db")
+        for _ in range(2):
+            self.read(rooms, "lobby")
+        self.assertTrue(is_open())
+        if not (child := os.fork()):
+            os._exit(is_open())
+        self.assertEqual(os.waitpid(child, 0)[1], 0)
+        self.read(rooms, "lobby")
+        self.stop(rooms)
+        until(lambda: not is_open(), "the file is closed", 30)
+
     def test_a_file_that_is_replaced_refuses_no_instance(self):
         url = f"sqlite:///{ROOT}/replaced.db"
         first = self.shard(database=url)
@@ -444,6 +523,20 @@ class PostgresThreads(WithPostgres, Threads, unittest.TestCase):
         self.sql(f"INSERT INTO own.memberd_shards VALUES ('{self.service}', 'lobby', '[ \"é\" ]', 0)")
         self.say(self.shard(database=url), "lobby", "hello")
         self.assertEqual(self.sql("SELECT value FROM own.memberd_shards"), [(["é", "hello"],)])
+
+    def test_an_exception_of_a_signal_handler_ends_a_waiting_read_and_no_other(self):
+        def interrupt(*_):
+            raise ZeroDivisionError
+
+        rooms = self.shard(limit=100)
+        self.say(rooms, "lobby", "hello")
+        self.addCleanup(signal.signal, signal.SIGALRM, signal.signal(signal.SIGALRM, interrupt))
+        with SERVER.connect() as other, other.transaction():
+            other.execute("LOCK TABLE memberd_shards")
+            later = self.pool.submit(lambda: (time.sleep(0.5), self.read(rooms, "lobby"))[1])
+            signal.setitimer(signal.ITIMER_REAL, 1)
+            self.assertRaises(ZeroDivisionError, self.read, rooms, "lobby")
+        self.assertEqual(later.result(), ["hello"])
 
     def test_a_silent_first_server_leaves_time_for_the_second(self):
         silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))

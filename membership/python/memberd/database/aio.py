@@ -16,7 +16,7 @@ from typing import Any
 from ..base.threads import start_own_thread, submit
 from .table import Operation, Socket, Write
 from .threaded import LANES, Call, Database, failure_of, finish, take_batch
-from .value_types import JSON, Codec
+from .value_types import JSON, JsonCodec
 
 WORTH_A_STATEMENT = 10  # calls. A statement costs more CPU time than so many of its rows.
 # Turns of the event loop: the server reads a request, its handler runs, and the group's leader calls `save`.
@@ -27,7 +27,7 @@ class AsyncDatabase(Database):
     """Only the shard's event loop may call load() and save()."""
 
     def __init__(
-        self, url: Any, service: str, default: Callable[[], Any] | None, limit: float, codec: Codec = JSON
+        self, url: Any, service: str, default: Callable[[], Any] | None, limit: float, codec: JsonCodec = JSON
     ) -> None:
         super().__init__(url, service, default, limit, codec)
         self._loading, self._saving = Lanes(self._run, self._timeout), Lanes(self._run, self._timeout)

@@ -64,10 +64,16 @@ class Node:
         return compact(result) if self.is_text else result
 
 
-def tree_of(value: Any, annotation: Any, written: Any, stored: Any = None, stored_at: Path = ()) -> Node:
+def unrooted(value: Any, annotation: Any) -> tuple[Any, Any]:
+    """What a root model has inside, with its annotation. Any other value stays as it is."""
     while is_root_model(value):
         [(name, field)] = (fields_of(value.__class__) or {}).items()
         value, annotation = getattr(value, name), field.annotation
+    return value, annotation
+
+
+def tree_of(value: Any, annotation: Any, written: Any, stored: Any = None, stored_at: Path = ()) -> Node:
+    value, annotation = unrooted(value, annotation)
     node = Node(value, opened(written), stored_at, is_text=isinstance(written, str))
     written, stored = node.written, opened(stored)
     parts: dict[Any, Any] = {}

@@ -214,6 +214,9 @@ class PostgresTable:
         rows = yield from self._execute(SELECT % self._parts, parameters, deadline)
         return {key: (text, int(version), int(alarm) if alarm else None) for key, text, version, alarm in rows}
 
+    def try_to_read(self, keys: dict[str, int | None]) -> None:
+        return None
+
     def write(self, writes: list[Write], deadline: float) -> Operation[set[int]]:
         statement, parameters = self._statement_of(writes)
         if self._abandoned_at > self._cleared_at:

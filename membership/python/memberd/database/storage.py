@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
@@ -19,11 +18,9 @@ from ..shard.deep_copy import deep_copy
 from ..view.service import Service
 from .identity import Comparison
 from .threaded import Database
-from .value_types import JSON, Codec, codec_of, encode
+from .value_types import JSON, TEXT, Codec, TextCodec, codec_of, copy_json
 
 KEY_BYTES_MAX = 2000  # An entry of a PostgreSQL index has at most 2,704 bytes.
-
-decode_prefix = json.JSONDecoder().raw_decode  # quicker than json.loads(), for text that encode() has made
 
 
 class Storage(NamedTuple):
@@ -37,7 +34,7 @@ class Storage(NamedTuple):
     comparison: Comparison | None = None
     on_alarm: Callable[..., Any] | None = None
     max_handlers: int = MAX_HANDLERS
-    typed: Codec | None = None
+    copier: Codec | TextCodec | None = None  # unless the application has its own `copy`
     has_default_limit: bool = False
 
     def has_group_commit(self, wish: bool | None, save_after: float | None) -> bool:
@@ -68,8 +65,8 @@ class Storage(NamedTuple):
         keeping = shard._core
         if self.database:
             shard._store = self.database
-            if self.typed:
-                shard._copy_change, shard._track = self.typed.copy_change, self.typed.track
+            if self.copier:
+                shard._copy_change, shard._track = self.copier.copy_change, self.copier.track
             if not shard._entries.save_after:
                 # A hang may move the keys: the database has each acknowledged change, and refuses the hung process's
                 # late save by its version. A program's own `save` may ignore versions, so its keys stay.
@@ -133,11 +130,12 @@ def choose_storage(
         check_function("on_alarm", on_alarm, ["key", "entry"])
     if value_type is not None and copy is not None:
         raise Error("type replaces copy: give one or the other")
-    codec = JSON if value_type is None else codec_of(value_type, default is not None)
-    if dropped:
-        codec.dropped_fields = dropped
-    database = kind(url, service.name, default, limit, codec)
-    copy = checked(copy) if copy else copy_json if codec is JSON else codec.copy
+    copier: Codec | TextCodec | None = None if copy else TEXT
+    if value_type is not None:
+        copier = codec_of(value_type, default is not None)
+        copier.dropped_fields = dropped
+    database = kind(url, service.name, default, limit, copier or JSON)
+    copy = copier.copy if copier else checked(copy)
     return Storage(
         database.load,
         database.save,
@@ -147,7 +145,7 @@ def choose_storage(
         database.new_comparison(service, allow_other_database),
         on_alarm,
         max_handlers,
-        None if codec is JSON else codec,
+        copier,
         has_default_limit=isinstance(limit, DefaultLimit),
     )
 
@@ -159,17 +157,6 @@ def as_field_names(value: Any) -> frozenset[str]:
     return frozenset(names)
 
 
-def copy_json(value: Any) -> Any:
-    """Gives what a load would give after a save.
-
-    So a value that can't be stored fails its own hold, and an eviction changes no value.
-    """
-    copied = decode_prefix(encode(value))[0]
-    if copied != value:
-        check_dict_keys(value)
-    return copied
-
-
 def checked(copy: Callable[[Any], Any]) -> Callable[[Any], Any]:
     """The application's own `copy` must not let a value pass that would come back from the database as another one."""
 
@@ -179,18 +166,6 @@ def checked(copy: Callable[[Any], Any]) -> Callable[[Any], Any]:
 
     check_function("copy", copy, ["value"])
     return copy_and_check
-
-
-def check_dict_keys(value: Any) -> None:
-    """JSON would turn the key 7 into "7", and the next hold wouldn't find it."""
-    if isinstance(value, dict):
-        for key, item in value.items():
-            if not isinstance(key, str):
-                raise TypeError(f"in JSON, the key of a dict must be a str, not {key!r}")
-            check_dict_keys(item)
-    elif isinstance(value, (list, tuple)):
-        for item in value:
-            check_dict_keys(item)
 
 
 def check_key(key: str) -> None:

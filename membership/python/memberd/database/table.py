@@ -87,7 +87,7 @@ def refuse_child(process: int) -> None:
 class Table(Protocol):
     """The rows of one service. Several operations may run at once. Deadlines are times of time.monotonic()."""
 
-    is_local: bool  # identify() sends no query.
+    is_local: bool  # identify() sends no query, and try_to_read() can answer.
     # The statement that would give the user the right to delete. "" if it has that right, and None if that is unknown.
     missing_grant: str | None
 
@@ -113,6 +113,9 @@ class Table(Protocol):
 
     def read(self, keys: dict[str, int | None], deadline: float) -> Operation[dict[str, Stored]]:
         """Has the keys that have a row. A row that has the given version comes without its JSON."""
+
+    def try_to_read(self, keys: dict[str, int | None]) -> dict[str, Stored] | None:
+        """As read(), but None in place of any failure, and of a wait for a lock or a server."""
 
     def write(self, writes: list[Write], deadline: float) -> Operation[set[int]]:
         """One transaction, sent again only after a rollback.

@@ -9,35 +9,43 @@ A load finds these fields, and they stay beside the cached value. In a hold, eac
 Otherwise the block has removed the object, and its fields go with it. But if a new object may be a changed copy of
 it, the hold is refused: a guess could lose the field, or give it to the wrong object. The same holds if the object has
 nothing of its own in common with its replacement, but with another new object.
+
+shapes.py applies the first rule more quickly, for the blocks that need no other.
 """
 
 from __future__ import annotations
 
 import collections
+import contextlib
+import dataclasses
 import json
 from collections.abc import Callable, Collection, Iterator
 from typing import Any, NamedTuple
 
 from .json_tree import Node, Path, compact, has_all_keys, is_container, leaves_of, opened, steps_of, tree_of
 from .round_trip import Lost
-from .value_parts import MISSING, fields_of
+from .shapes import Shape, Snapshot, Unclear, shape_of
+from .value_parts import MISSING, are_identical, fields_of
 
 REPEATS = 20  # A random default with few values often comes out the same twice.
 
 
-class Extended(NamedTuple):
-    """What the cache has in place of a value whose row has unknown fields."""
+@dataclasses.dataclass(slots=True)
+class Encoded:
+    """What the cache has in place of a value. It stands for the same value for ever; the rest is filled in later."""
 
     value: Any
-    text: str  # of the row, with those fields
-    names: frozenset[str]  # theirs
+    text: str = ""  # of the row, with its unknown fields. Without such fields, it is "" until a hold has encoded it.
+    names: frozenset[str] = frozenset()  # of the unknown fields
+    copy_text: str = ""  # Decoding it gives a copy of the value.
+    shape: Shape | None = None
 
 
 class Tracked(NamedTuple):
-    """An Extended at the start of a block. `tree` has the objects that the block has got."""
+    """An Encoded at the start of a block. If it has unknown fields, `objects` are those that the block has got."""
 
-    cached: Extended
-    tree: Node
+    cached: Encoded
+    objects: Snapshot | Node | None
 
 
 class UnknownFields:
@@ -48,8 +56,7 @@ class UnknownFields:
     ) -> None:
         self._kind, self._encode, self._decode, self._dropped = kind, encode, decode, dropped
 
-    def load(self, text: str) -> Any:
-        """The value of a row, or an Extended."""
+    def load(self, text: str) -> Encoded:
         try:
             value = self._decode(text)
         except ValueError as error:
@@ -59,9 +66,9 @@ class UnknownFields:
         try:
             written = self._encode(value)
         except (TypeError, ValueError):  # The row's requests report that.
-            return value
+            return Encoded(value)
         if written == text or has_all_keys(json.loads(written), json.loads(text)):
-            return value
+            return Encoded(value)
         stored, is_read = json.loads(text), dict[str, bool]()
 
         def is_kept(node: Node, name: str) -> bool:
@@ -72,21 +79,28 @@ class UnknownFields:
             return not is_read[label]
 
         tree = tree_of(value, self._kind, json.loads(written), stored)
-        return extended(value, tree) if tree.keep_only(is_kept) else value
+        return extended(value, tree) if tree.keep_only(is_kept) else Encoded(value)
 
-    def track(self, cached: Extended, given: Any) -> Tracked:
-        return Tracked(cached, self._tree_of(given, json.loads(cached.text), cached.names))
+    def track(self, cached: Encoded, given: Any) -> Tracked:
+        # The copy may differ, as when a validator has removed the items that have expired meanwhile.
+        if cached.shape and are_identical([given], [cached.value]):
+            return Tracked(cached, Snapshot(cached.shape, given, self._kind))
+        tree = self._tree_of(given, json.loads(cached.text), cached.names)
+        with contextlib.suppress(Unclear):
+            return Tracked(cached, Snapshot(shape_of(tree), given, self._kind))
+        return Tracked(cached, tree)
 
-    def carry_over(self, began_with: Tracked, left: Any, validated: Any) -> Any:
+    def carry_over(self, began_with: Tracked, left: Any, validated: Any) -> Encoded:
         """What to cache and save, if the block has left this value. Raises Lost."""
-        held = self._tree_of(left, None, ())
-        Transfer(began_with.tree, held).run()
+        held, objects = self._tree_of(left, None, ()), began_with.objects
+        assert objects
+        Transfer(objects.tree() if isinstance(objects, Snapshot) else objects, held).run()
         tree = self._tree_of(validated, held.merged(), began_with.cached.names)
         for node in tree.walk():
             if labels := [label for index in node.rivals for label in labels_at(held, (*node.stored_at, index))]:
                 raise refusal(labels, "a validator has removed one of several items that differ only in it")
         if not (labels := tree.keep_only(lambda node, name: True)):
-            return validated
+            return Encoded(validated)
         for _ in range(2):
             result = extended(validated, tree)
             if not self._changes_value(compact(tree.written), iter([result.text])):
@@ -124,26 +138,29 @@ class UnknownFields:
         Only running the model shows what its validators read. What differs between two runs on the same text, such as
         a time or a random default, doesn't count.
         """
-        before = self._leaves_after_load(text)
+        written = self._encode(self._decode(text))
         for variant in variants:
             try:
-                found = self._leaves_after_load(variant)
+                if (found := self._encode(self._decode(variant))) == written:
+                    continue
             except Exception:
                 return True
-            paths = {path for path, _ in before ^ found}
+            before = leaves_in(written)
+            paths = {path for path, _ in before ^ leaves_in(found)}
             for _ in range(REPEATS):
                 if paths:
-                    paths -= {path for path, _ in before ^ self._leaves_after_load(text)}
+                    paths -= {path for path, _ in before ^ leaves_in(self._encode(self._decode(text)))}
             if paths:
                 return True
         return False
 
-    def _leaves_after_load(self, text: str) -> set[Any]:
-        return set(leaves_of(json.loads(self._encode(self._decode(text)))))
+
+def leaves_in(text: str) -> set[Any]:
+    return set(leaves_of(json.loads(text)))
 
 
-def extended(value: Any, tree: Node) -> Extended:
-    return Extended(value, compact(tree.merged()), frozenset(name for node in tree.walk() for name in node.unknown))
+def extended(value: Any, tree: Node) -> Encoded:
+    return Encoded(value, compact(tree.merged()), frozenset(name for node in tree.walk() for name in node.unknown))
 
 
 def labels_at(node: Node, path: Path) -> list[str]:

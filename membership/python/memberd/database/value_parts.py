@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import array
 import collections
 import contextlib
 import copy
 import dataclasses
 import enum
 import functools
+import itertools
 import math
+import operator
 import typing
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
@@ -166,6 +169,54 @@ def first_difference(one: Any, other: Any) -> str | None:
         if (place := first_difference(child, others.get(name, MISSING))) is not None:
             return step_to(one, name) + place
     return None if len(children) == len(others) else ""
+
+
+def are_identical(ones: list[Any], others: list[Any]) -> bool:
+    """Whether the values in each place have the same classes, order and content. Then first_difference() finds none.
+
+    It compares all parts of one class and field together, so a list of a thousand models takes a few calls.
+    """
+    kinds = list(map(type, ones))
+    if kinds != list(map(type, others)):
+        return False
+    if len(distinct := set(kinds)) == 1:
+        return are_identical_of_kind(kinds[0], ones, others)
+    for kind in distinct:
+        is_of_kind = list(map(operator.is_, kinds, itertools.repeat(kind)))
+        if not are_identical_of_kind(kind, *(list(itertools.compress(side, is_of_kind)) for side in (ones, others))):
+            return False
+    return True
+
+
+def are_identical_of_kind(kind: Any, ones: list[Any], others: list[Any]) -> bool:
+    def agree_in(part_of: Callable[[Any], Any]) -> bool:
+        return are_identical(list(map(part_of, ones)), list(map(part_of, others)))
+
+    def agree_in_items(items_of: Callable[[Any], Any]) -> bool:
+        return are_identical(*(list(itertools.chain.from_iterable(map(items_of, side))) for side in (ones, others)))
+
+    if kind is float:  # 0.0 equals -0.0.
+        return array.array("d", ones).tobytes() == array.array("d", others).tobytes()
+    if kind in SCALARS:
+        return ones == others
+    if (fields := fields_of(kind)) is not None:
+        names = [name for name, field in fields.items() if not field.is_excluded]
+        names += ["__pydantic_extra__"] * hasattr(kind, "__pydantic_extra__")
+        try:
+            has_only_fields = not hasattr(ones[0], "__dict__") or fields.keys() >= set().union(
+                *map(vars, ones + others)
+            )
+            return all(agree_in(operator.attrgetter(name)) for name in names) and (
+                has_only_fields or agree_in(functools.partial(attributes_of, fields=fields))
+            )
+        except AttributeError:  # A field has no value.
+            return False
+    if issubclass(kind, SETS) and SCALARS.issuperset(map(type, itertools.chain(*ones, *others))):
+        return ones == others  # Their order may differ.
+    if issubclass(kind, (Mapping, *SEQUENCES, *SETS)):
+        has_same_items = list(map(len, ones)) == list(map(len, others)) and agree_in_items(iter)
+        return has_same_items and (not issubclass(kind, Mapping) or agree_in_items(operator.methodcaller("values")))
+    return ones == others and agree_in(str)  # Equal times and decimals may differ in their zones and digits.
 
 
 def is_equal(one: Any, other: Any) -> bool:
