@@ -109,6 +109,7 @@ class UntypedShard : public Keeping {
     void enable_group_commit() const;
 
     // Why saves keep failing, or else Registration::problem(). Empty if all is well.
+    // NOLINTNEXTLINE(bugprone-derived-method-shadowing-base-method): a handle isn't polymorphic.
     [[nodiscard]] std::string problem() const;
 
   protected:
