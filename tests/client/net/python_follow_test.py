@@ -26,6 +26,7 @@ MEMBERD, MEMBERCTL = (pathlib.Path(path).resolve() for path in sys.argv[1:3])
 os.environ.update(PATH=f"{MEMBERD.parent}:{os.environ['PATH']}", PYTHONPATH=str(LIBRARY), PYTHONUNBUFFERED="1")
 
 KEYS = [f"user:{number}" for number in range(60)]
+LIBRARY_TAGS = "memberd.database", "memberd.database_since"
 
 
 def collect(items):
@@ -111,12 +112,12 @@ class Following(JoinCase):
         def shown():
             return [(sorted(one.tags), one.tags.get("load")) for one in cluster.service("rooms").instances()]
 
-        self.until(lambda: shown() == [(["memberd.database", "version"], None)])
+        self.until(lambda: shown() == [([*LIBRARY_TAGS, "version"], None)])
         rooms.set_tags({"load": "1", "memberd.pins": "ab"})  # as copied from its Instance during a handoff
         rooms.set_tags({"load": "2"})
         for tags in None, {"load": 3}, {3: "load"}, {"load": "3\n"}:
             self.assertRaisesRegex(memberd.Error, "tags must", rooms.set_tags, tags)
-        self.until(lambda: shown() == [(["load", "memberd.database"], "2")])
+        self.until(lambda: shown() == [(["load", *LIBRARY_TAGS], "2")])
 
         former_id = cluster.local_member().id
         ash.stop_agent(signal.SIGKILL)
@@ -127,7 +128,7 @@ class Following(JoinCase):
         with self.assertLogs("memberd") as logs:
             ash.start_agent()
             self.until(lambda: cluster.local_member().id != former_id)
-            self.until(lambda: shown() == [(["load", "memberd.database"], "2")])
+            self.until(lambda: shown() == [(["load", *LIBRARY_TAGS], "2")])
         self.assertIn("keeps its former tags", str(logs.output))
 
     def test_tags_have_the_same_limits_while_the_agent_is_away(self):

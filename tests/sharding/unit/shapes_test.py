@@ -108,7 +108,8 @@ class Shapes(unittest.TestCase):
 
     def test_items_with_equal_json_that_change_places_take_their_fields_along(self):
         twin = A | {"colour": "blue"}
-        self.assertEqual(after_hold(list[Item], [A, twin], list.reverse, holds=3), [twin, A])
+        row = after_hold(Cart, {"items": [A, twin]}, lambda cart: cart.items.reverse(), holds=3)
+        self.assertEqual(row["items"], [twin, A])
 
     def test_an_item_that_expires_between_two_holds_takes_its_fields_along(self):
         expired = set()
