@@ -23,6 +23,7 @@ from ..handoff.state import has_room_for_pins
 from ..keep.keeping import Keeping
 from ..local_api.registrar import WEIGHT_MAX
 from ..view.service import Service
+from .table import SQLITE
 
 TAG = "memberd.database"
 # When the instance has started, in ms since 1970. All instances compare the same numbers, so they agree on the later
@@ -143,7 +144,7 @@ class Comparison:
 
     def _report(self, keeping: Keeping, differing: dict[str, str]) -> None:
         name, first, was_reported = keeping.name, self._earlier_owner(keeping.name), self.problem
-        if first in differing and (self._is_local or differing[first].startswith("sqlite ")):
+        if first in differing and (self._is_local or differing[first].partition(" ")[0] == SQLITE):
             reason = f"{first} has started earlier, and uses another one"
             keeping._driver.exclusion = f"its database differs: {name} has given up its keys, because {reason}"
             self.problem = f"{name} has given up its keys, because its database differs: {reason}. {ADVICE}"

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, Protocol, TypeVar
 
 T = TypeVar("T")
 TABLE = "memberd_shards"
+SQLITE = "sqlite"  # the first field of the identity of a table in a SQLite file
 # The migration for alarms, in both databases. A table of 0.6.0, or of shards without alarms, lacks the column. A shard
 # without alarms names its columns, and so leaves this one as it is.
 ALARM_INDEX = f"{TABLE}_alarm"
