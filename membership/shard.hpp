@@ -109,6 +109,7 @@ class UntypedShard : public Keeping {
     void enable_group_commit() const;
 
     // Why saves keep failing, or else Registration::problem(). Empty if all is well.
+    // NOLINTNEXTLINE(bugprone-derived-method-shadowing-base-method): a handle isn't polymorphic.
     [[nodiscard]] std::string problem() const;
 
   protected:
@@ -181,7 +182,14 @@ class Shard : public UntypedShard {
     [[nodiscard]] T read(std::string_view key,
                          std::chrono::milliseconds wait = std::chrono::seconds(5),
                          std::optional<std::chrono::milliseconds> max_age = {}) const {
-        return *static_cast<const T*>(current(key, wait, max_age).get());
+        const Value value = current(key, wait, max_age);
+        if (value.use_count() == 1) {  // `load` has made it for this read alone.
+            // use_count() orders nothing. Releasing a copy does: other threads have finished
+            // reading.
+            Value{value}.reset();
+            return std::move(*static_cast<T*>(const_cast<void*>(value.get())));
+        }
+        return *static_cast<const T*>(value.get());
     }
 
   private:
