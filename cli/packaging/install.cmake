@@ -25,7 +25,7 @@ if(TARGET memberd)
 endif()
 
 if(TARGET memberctl)
-  install(TARGETS memberctl memberd-driver-redis RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
+  install(TARGETS memberctl memberctl-job memberd-driver-redis RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
   install(PROGRAMS ${CMAKE_CURRENT_LIST_DIR}/examples/haproxy-servers ${CMAKE_CURRENT_LIST_DIR}/examples/haproxy-ring
           DESTINATION ${CMAKE_INSTALL_DATADIR}/memberd/examples)
   install(FILES ${PROJECT_BINARY_DIR}/cli/memberctl.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)

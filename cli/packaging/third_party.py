@@ -23,7 +23,7 @@ IN_EVERY_MEMBER = [
 ]
 IN_AGENT = [*IN_EVERY_MEMBER, "libcli11-dev", "liblz4-dev"]
 IN_PACKAGE: dict[str, list[str]] = {
-    "memberd": [*IN_AGENT, "libhiredis-dev"],
+    "memberd": [*IN_AGENT, "libc6-dev", "libhiredis-dev"],
     "memberd-dev": [*IN_EVERY_MEMBER, "libzmq3-dev"],
     "python3-memberd": [],
 }

@@ -173,7 +173,7 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
         {"run", "--fence", "COMMAND", &run.fence,
          "a shell command that fences the machine named in $MEMBERD_LOST, for instance by powering "
          "it off. It runs before this machine takes over from an unresponsive holder. If it fails, "
-         "this machine doesn't take over"},
+         "this machine doesn't take over. After 60 s, it is killed with all that it has started"},
         {"run", "--takeover", "TIME", &run.takeover,
          "2s: if this machine fails, another one takes over after 2 s instead of 5.5 s. Needs "
          "three candidate machines, and etcd. A machine that stalls for 1.5 s loses the lease"},
@@ -181,8 +181,8 @@ std::vector<OptionRow> option_table(Options& options, RawValues& raw) {
          "the signal that stops COMMAND, such as INT. Default: TERM. Needs --active or --each"},
         {"run", "--stop-timeout", "TIME", &run.stop_timeout,
          "kills COMMAND and the processes that it has started if they take longer to stop. "
-         "Default: 30s when the service moves to another machine, and with --each. Needs --active "
-         "or --each"},
+         "Default: 30s when the service moves to another machine, and with --each. Without "
+         "--active and --each, there is no default: memberctl waits for them"},
         {"run", "--store", "ADDRESS", &run.store,
          "the lease store: etcd or an S3 bucket. Default: the agent's setting `store`, else the "
          "variable MEMBERD_STORE, else the cluster's own store"},

@@ -478,14 +478,12 @@ class Parser {
         if (!run->each.empty() && std::ranges::none_of(command, has_place)) {
             return wrong_usage("--each needs {} in the command, where the line goes");
         }
-        const bool says_how_to_stop =
-            !raw_.run.stop_signal.empty() || !raw_.run.stop_timeout.empty();
-        const bool can_stop =
-            words == "lock" ? !raw_.run.reports : run->policy.active > 0 || !run->each.empty();
-        if (says_how_to_stop && !can_stop) {
-            return wrong_usage(
-                "--stop-signal and --stop-timeout are for a command of lock, run --active or "
-                "run --each");
+        if (raw_.run.reports && !(raw_.run.stop_signal + raw_.run.stop_timeout).empty()) {
+            return wrong_usage("--stop-signal and --stop-timeout need a command, not --report");
+        }
+        if (!raw_.run.stop_signal.empty() && words != "lock" && run->policy.active == 0 &&
+            run->each.empty()) {
+            return wrong_usage("--stop-signal needs --active or --each");
         }
         options_.run = *std::move(run);
         options_.run.command = std::move(command);

@@ -1,7 +1,7 @@
 // Starts other processes. Part of the client package.
 //
-// memberd's libraries and programs start every process through these functions. Each can fail,
-// because the system may be at its process limit.
+// memberd's libraries and programs start every process through these functions, except a job
+// (os/job.hpp). Each can fail, because the system may be at its process limit.
 #pragma once
 
 #include <string>

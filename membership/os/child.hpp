@@ -1,5 +1,6 @@
-// Runs other programs to their end. The first word of each command is the program. It is searched
-// in PATH if its name has no slash.
+// Runs other programs to their end, each below a job (job.hpp). The first word of each command is
+// the program. It is searched in PATH if its name has no slash. A program that ends in time may
+// leave a daemon behind.
 #pragma once
 
 #include <chrono>
@@ -22,7 +23,8 @@ struct Ran {
     std::string output;  // stdout and stderr
 };
 
-// Runs the program with `input` on its stdin, and captures its output. Kills it after `limit`.
+// Runs the program with `input` on its stdin, and captures its output until that is closed. Kills
+// it after `limit`, with all that it has started.
 Ran run_to_end(const std::vector<std::string>& command,
                std::chrono::seconds limit,
                const std::string& input = "");
@@ -39,7 +41,7 @@ struct RunResult {
 };
 
 // Runs the program with `input` as its standard input. If the limit is over, or if `interrupt`
-// becomes readable, its whole process group gets SIGTERM, and SIGKILL 2 s later. Returns an Error
+// becomes readable, it and its orphans get SIGTERM, and SIGKILL 2 s later. Returns an Error
 // (NotFound) if it can't be started, or (System) if its exit status is unknown.
 Result<RunResult> run_limited(const std::vector<std::string>& command,
                               const std::string& input,

@@ -10,8 +10,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <fmt/format.h>
-
 #include "detector/base/owned_fd.hpp"
 #include "membership/base/process.hpp"
 
@@ -40,22 +38,16 @@ std::vector<char*> pointers_to(const std::vector<std::string>& strings) {
     return pointers;
 }
 
-std::vector<std::string> environment_with(const Environment& changed) {
-    std::vector<std::string> result;
+// Adds the variables of this process that are not in `changed`.
+void add_inherited(const Environment& changed, std::vector<char*>& environment) {
     for (char** entry = environ; *entry != nullptr; ++entry) {
         const std::string_view text = *entry;
         const std::string_view name = text.substr(0, text.find('='));
         if (std::ranges::none_of(changed,
                                  [name](const auto& change) { return change.first == name; })) {
-            result.emplace_back(text);
+            environment.insert(environment.end() - 1, *entry);
         }
     }
-    for (const auto& [name, value] : changed) {
-        if (!value.empty()) {
-            result.push_back(fmt::format("{}={}", name, value));
-        }
-    }
-    return result;
 }
 
 // Reports the error through the pipe. If that fails, the exit code still carries it.
@@ -75,8 +67,11 @@ std::vector<std::string> environment_with(const Environment& changed) {
     if (group >= 0 && ::write(group, "0", 1) != 1) {
         end_unstarted(errno, report);
     }
-    if (program.is_helper) {
+    if (program.has_own_group) {
         ::setpgid(0, 0);
+    }
+    if (program.is_helper) {
+        ::prctl(PR_SET_CHILD_SUBREAPER, 1);
         const OwnedFd nothing(::open("/dev/null", O_RDONLY));
         ::dup2(nothing.get(), STDIN_FILENO);
     }
@@ -99,6 +94,7 @@ std::string environment_variable(const char* name) {
 CommandLine shell_command_line(const std::string& line) {
     return {{"/bin/sh", "-c", "eval \"unset MEMBERD_COMMAND; $MEMBERD_COMMAND\""},
             true,
+            true,
             -1,
             {{"MEMBERD_COMMAND", line}}};
 }
@@ -111,8 +107,14 @@ Spawned spawn(const CommandLine& program, const Environment& changed, int death_
     const std::vector<char*> arguments = pointers_to(program.arguments);
     Environment all = changed;
     all.insert(all.end(), program.environment.begin(), program.environment.end());
-    const std::vector<std::string> variables = environment_with(all);
-    const std::vector<char*> environment = pointers_to(variables);
+    std::vector<std::string> variables;
+    for (const auto& [name, value] : all) {
+        if (!value.empty()) {
+            variables.emplace_back(name).append("=").append(value);
+        }
+    }
+    std::vector<char*> environment = pointers_to(variables);
+    add_inherited(all, environment);
     const pid_t pid = copy_process();
     if (pid == 0) {
         execute(program, arguments.data(), environment.data(), death_signal, group,

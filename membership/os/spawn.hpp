@@ -19,8 +19,9 @@ std::string environment_variable(const char* name);
 
 struct CommandLine {
     std::vector<std::string> arguments;  // The first is looked up in PATH.
-    // A helper has a process group of its own, so that it can be killed with its children, and
-    // reads nothing from the terminal.
+    bool has_own_group = false;          // a process group, which the terminal's signals miss
+    // A helper is a shell that reads nothing from the terminal. It is the subreaper of its
+    // processes, so that kill_helper() finds them all.
     bool is_helper = false;
     int output = -1;               // where it writes; -1: where this process writes
     Environment environment = {};  // added to that of this process

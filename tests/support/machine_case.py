@@ -9,7 +9,7 @@ import subprocess
 import unittest
 
 from tests.support import SOURCES
-from tests.support.machines import BareMachine, mount_folder, remove_folder, until
+from tests.support.machines import BareMachine, mount_folder, programs_in, remove_folder, until
 
 CLONE_NEWNS, LIMIT_S = 0x20000, 60
 
@@ -42,8 +42,8 @@ class MachineCase(unittest.TestCase):
     @classmethod
     def install_memberd(cls, folder, settings):
         """Does what the package does."""
-        for name in ("memberd", "memberctl"):
-            shutil.copy(folder / name, cls.root / "usr/bin")
+        for program in programs_in(folder):
+            shutil.copy(program, cls.root / "usr/bin")
         (cls.root / "etc/memberd").mkdir()
         (cls.root / "etc/memberd/memberd.toml").write_text(settings)
         cls.write_unit(

@@ -99,6 +99,12 @@ def remove_folder(folder):
     folder.rmdir()
 
 
+def programs_in(binaries):
+    """memberd, memberctl, and memberctl-job if that release has it."""
+    folder = pathlib.Path(binaries)
+    return [folder / "memberd", folder / "memberctl", *folder.glob("memberctl-job")]
+
+
 class Machines:
     """Use it with `with`. Requires enter_own_world()."""
 
@@ -112,11 +118,7 @@ class Machines:
         hosts = "127.0.0.1 localhost\n" + "".join(
             f"{NETWORK}.{number} {name}\n" for number, name in enumerate(names, 1)
         )
-        programs = (
-            [pathlib.Path(binaries) / "memberd", pathlib.Path(binaries) / "memberctl", *more_programs]
-            if binaries
-            else []
-        )
+        programs = [*programs_in(binaries), *more_programs] if binaries else []
         self.all = [
             Machine(self.folder / name, name, f"{NETWORK}.{number}", hosts, programs, system)
             for number, name in enumerate(names, 1)

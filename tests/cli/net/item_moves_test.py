@@ -200,8 +200,8 @@ class Stops(WorkItemsCase):
     def test_a_stop_that_overtakes_the_report_of_a_start_waits_for_the_whole_item(self):
         (ash,) = self.start_agents("ash")
         self.write_items(1)
-        script = '[ "$1" = camera-0 ] && echo $PPID >"$3.subreaper" && exec sleep 9999; ' + STUBBORN
-        (pid_file := self.root / "journal.subreaper").touch()
+        script = '[ "$1" = camera-0 ] && echo $PPID >"$3.job" && exec sleep 9999; ' + STUBBORN
+        (pid_file := self.root / "journal.job").touch()
         runner = self.share(ash, "--stop-timeout", "2s", script=script)
         watchdog = parent_of(int(wait_until(pid_file.read_text, "the first item runs")))
         freeze(watchdog)
@@ -307,7 +307,7 @@ class Orphans(WorkItemsCase):
         self.assertEqual(runner.wait(20), -signal.SIGTERM)
         self.assertEqual(self.journal.read_text().count("clean"), 2)
 
-    def test_a_frozen_subreaper_does_not_prevent_the_stop(self):
+    def test_a_frozen_job_does_not_prevent_the_stop(self):
         runner, shell = self.start_wrapped_item("--stop-timeout", "1s")
         freeze(parent_of(shell))
         runner.terminate()
@@ -318,12 +318,25 @@ class Orphans(WorkItemsCase):
         runner.send_signal(signal.SIGUSR1)
         self.expect_a_restart_after_the_stop()
 
+    def test_a_signal_for_an_item_that_is_starting_is_delivered(self):
+        runner, shell = self.start_wrapped_item()
+        watchdog = parent_of(parent_of(shell))
+        freeze(watchdog)
+        self.write_items(2)
+        wait_until(lambda: "runs 2 of 2" in self.said(self.ash), "memberctl wants the second item")
+        runner.send_signal(signal.SIGUSR1)
+        status = pathlib.Path(f"/proc/{runner.pid}/status")
+        wait_until(lambda: "ShdPnd:\t" + "0" * 16 in status.read_text(), "memberctl has taken the signal")
+        os.kill(watchdog, signal.SIGCONT)
+        killed = f"camera-1: the command was killed by signal {signal.SIGUSR1:d}"
+        wait_until(lambda: killed in self.said(self.ash), "the second item has got it too")
+
     def test_a_crash_of_the_shell_stops_its_worker(self):
         _, shell = self.start_wrapped_item()
         os.kill(shell, signal.SIGKILL)
         self.expect_a_restart_after_the_stop()
 
-    def test_a_killed_subreaper_leaves_no_process(self):
+    def test_a_killed_job_leaves_no_process(self):
         runner, shell = self.start_wrapped_item()
         processes = descendants_of(runner.pid)
         os.kill(parent_of(shell), signal.SIGKILL)

@@ -297,7 +297,7 @@ TEST(CtlOptions, ACommandIsToldToStopByTheSignalThatItWants) {
          {Words{"lock", "x", "--stop-signal", "KILLL", "--", "true"},
           Words{"lock", "x", "--stop-signal", "0", "--", "true"},
           Words{"lock", "x", "--stop-signal", "INT", "--report"},
-          Words{"run", "--service", "x", "--stop-timeout", "1s", "--", "true"}}) {
+          Words{"run", "--service", "x", "--stop-signal", "INT", "--", "true"}}) {
         EXPECT_EQ(parse_command_line(wrong).exit_code, kExitOwnFailure);
     }
 }

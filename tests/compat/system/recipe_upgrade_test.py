@@ -20,7 +20,7 @@ from tests.support.machines import NETWORK, Machines, enter_own_world, form_clus
 from tests.support.recipes import blocks, follow
 from tests.support.scenario import run_scenarios
 
-PROGRAMS = "memberd", "memberctl", "memberd-driver-redis"
+PROGRAMS = "memberd", "memberctl", "memberctl-job", "memberd-driver-redis"
 
 
 class Upgrade:
@@ -75,7 +75,7 @@ class Upgrade:
     def step_the_upgrade_stops_nothing(self):
         for machine in self.all:
             for program in PROGRAMS:
-                (machine.root / "usr/bin" / program).unlink()
+                (machine.root / "usr/bin" / program).unlink(missing_ok=True)
                 shutil.copy(BIN / program, machine.root / "usr/bin")
             machine.must("systemctl", "restart", "memberd")
             machine.must("systemctl", "reload", "memberd")  # It fails if a service file is refused.

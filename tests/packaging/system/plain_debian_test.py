@@ -80,7 +80,7 @@ def check_programs(root):
     expect("-manylinux_2_34_" in wheel, f"the wheel's tag is manylinux_2_34: {wheel}")
     must(sys.executable, "-m", "zipfile", "-e", wheel, root / "opt/wheel")
     (root / "opt/wheel/memberd/bin/memberd").chmod(0o755)
-    names = "memberd", "memberctl", "memberd-driver-redis"
+    names = "memberd", "memberctl", "memberctl-job", "memberd-driver-redis"
     programs = [f"{folder}/bin/{name}" for folder in ("/usr", "/opt/memberd") for name in names]
     for program in *programs, "/opt/wheel/memberd/bin/memberd":
         said = run(*inside(root, [program, "--help"], LD_BIND_NOW=1))[1]

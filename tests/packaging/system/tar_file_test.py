@@ -140,6 +140,7 @@ class TarFile(unittest.TestCase):
         top = self.elm.root / "srv/memberd"
         files = [path for path in top.rglob("*") if path.is_file() and path.read_bytes().startswith(b"\x7fELF")]
         self.assertIn(top / "bin/memberd-driver-redis", files)
+        self.assertIn(top / "bin/memberctl-job", files)
         needs = set(re.findall(r"Name: (GLIBC|GLIBCXX|CXXABI|GCC)_(\S+)", must("readelf", "--version-info", *files)))
         self.assertIn(("GLIBC", "2.34"), needs)
         for family, number in needs:

@@ -12,6 +12,8 @@
 #include <unistd.h>
 #include <utility>
 
+#include "membership/os/process_tree.hpp"
+
 namespace memberd::failover {
 namespace {
 
@@ -88,19 +90,6 @@ Error group_error(const std::string& path, int error) {
             "the control group " + path + ": " + std::generic_category().message(error)};
 }
 
-// The group of a process, or of "self", as a path below the root. A line of /proc/self/cgroup is
-// "NUMBER:CONTROLLERS:PATH", and "0::PATH" for the groups that matter here.
-std::string group_of(const std::string& process) {
-    const std::string file = "/proc/" + process + "/cgroup";
-    std::istringstream lines(read_group_file(AT_FDCWD, file.c_str()).text);
-    for (std::string line; std::getline(lines, line);) {
-        if (line.starts_with("0::/")) {
-            return line.substr(3);
-        }
-    }
-    return "";
-}
-
 }  // namespace
 
 std::string control_group_root() {
@@ -110,15 +99,6 @@ std::string control_group_root() {
         }
     }
     return "";
-}
-
-bool has_left_unit(pid_t pid) {
-    const std::string own = group_of("self");
-    const std::string its = group_of(std::to_string(pid));
-    if (own == "/") {
-        return its.starts_with("/..");  // outside this cgroup namespace
-    }
-    return !its.empty() && !(its + '/').starts_with(own + '/');
 }
 
 Result<ControlGroup> ControlGroup::open(const std::string& path) {
@@ -135,7 +115,7 @@ Result<ControlGroup> ControlGroup::open(const std::string& path) {
 
 Result<ControlGroup> ControlGroup::create() {
     const std::string root = control_group_root();
-    const std::string own = group_of("self");
+    const std::string own = control_group_of("self");
     if (root.empty() || own.empty()) {
         return Error{ErrorCode::Unsupported, "this machine shows no control groups"};
     }

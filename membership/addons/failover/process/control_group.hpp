@@ -59,8 +59,4 @@ class ControlGroup {
 // The mount point of cgroup v2: /sys/fs/cgroup, or a subfolder beside cgroup v1. Empty: none.
 std::string control_group_root();
 
-// Whether that process is neither in the cgroup of this one nor below it. The signals that systemd
-// sends to a unit miss such a process: `su`, for example, moves to the cgroup of a login session.
-bool has_left_unit(pid_t pid);
-
 }  // namespace memberd::failover

@@ -5,6 +5,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "membership/config/words.hpp"
+
 namespace memberd::failover {
 
 bool ended_early(int status, Duration ran) {
@@ -18,6 +20,11 @@ std::string failure_text(int status) {
 
 std::string end_text(int status) {
     return (WIFSIGNALED(status) ? "was " : "ended with ") + failure_text(status);
+}
+
+std::string overdue_text(Duration stop_timeout) {
+    return "the command has not stopped within " + duration_text(stop_timeout) +
+           ", so it is killed";
 }
 
 int end_like(int status) {

@@ -1,7 +1,7 @@
 // Runs programs under the watchdog: a small process that outlives a frozen or killed supervisor
 // just long enough to kill them all.
 //
-//     supervisor  --- socket --->  watchdog  --- parent of --->  command, checks, hooks
+//     supervisor  --- socket --->  watchdog  --- parent of --->  the command's job, checks, hooks
 //
 // The watchdog kills all programs when the lease's deadline passes or the supervisor dies, so that
 // none runs beside the next holder's. A frozen supervisor can't extend the deadline.
@@ -34,9 +34,9 @@
 #include "detector/base/time.hpp"
 #include "membership/addons/failover/process/control_group.hpp"
 #include "membership/addons/failover/process/mounts.hpp"
-#include "membership/addons/failover/process/orderly_stop.hpp"
 #include "membership/addons/failover/process/programs.hpp"
 #include "membership/addons/failover/process/survivors.hpp"
+#include "membership/os/orderly_stop.hpp"
 #include "membership/os/spawn.hpp"
 
 namespace memberd::failover {
@@ -44,17 +44,14 @@ namespace memberd::failover {
 struct WatchdogOptions {
     std::vector<CommandLine> programs;  // The supervisor names them by their index.
     Environment environment;            // for all of them
-    // False: the watchdog kills no program, and only sends them SIGTERM if the supervisor dies.
+    // False: the watchdog never kills the command. Its job stops it if the supervisor dies.
     bool contains = false;
-    // The command runs once for each work item, as a helper: see Watchdog::start_item(). No lease
-    // depends on these processes, so they keep the machine's mounts, and may gain privileges.
+    // The command runs once for each work item: see Watchdog::start_item(). No lease depends
+    // on these processes, so they keep the machine's mounts, and may gain privileges.
     bool runs_items = false;
     bool may_change_addresses = true;   // False: programs lose CAP_NET_ADMIN.
     std::vector<std::size_t> captured;  // see Watchdog::take_output()
-    int stop_signal = SIGTERM;          // what the command gets instead of SIGTERM
-    // How long the command and its descendants may take to end after `stop_signal`. Empty: the
-    // supervisor decides.
-    std::optional<Duration> stop_timeout;
+    StopRules stop;                     // of the command
     // Set if systemd runs the command. The watchdog calls this; after its death, the supervisor.
     std::function<std::unique_ptr<OutsideCommand>()> make_outside = nullptr;
     Fencing fencing = Fencing::Kill;  // KillHolder requires `make_outside`.
@@ -71,7 +68,7 @@ struct WatchdogAction {
         StartItem,  // The work item follows in the same message.
         Deadline,
         Signal,
-        SignalIfAlone,
+        SignalFromSystemd,
         KillAll,
         Leave
     };
@@ -120,11 +117,8 @@ class Watchdog {
     [[nodiscard]] bool start_item(std::string_view item);
     // The watchdog fences the command at `deadline`, unless the supervisor extends it first.
     void set_deadline(Instant deadline);
-    // Sends a signal to a program if it runs; to a helper's whole process group.
-    void signal(std::size_t program, int number);
-    // Like signal(), but the watchdog drops a signal that it has received too: then the sender has
-    // signalled all processes, and the program would get the signal twice.
-    void signal_if_alone(std::size_t program, int number);
+    // Sends a signal to a program if it runs: to a helper's process group, or as signal_job() does.
+    void signal(std::size_t program, int number, bool is_from_systemd = false);
     // Kills every process. Gone is reported with this number when the last has ended.
     void kill_all(std::int32_t number);
 
@@ -137,7 +131,7 @@ class Watchdog {
     // it returns true: then no process is left, except those of a spared unit.
     bool destroy();
 
-    // All processes that the watchdog has started, and their descendants.
+    // All programs that the watchdog has started, and their descendants.
     [[nodiscard]] std::vector<pid_t> programs() const;
 
     // The processes that are left a second after kill_all() or destroy(). The supervisor finds them
@@ -160,7 +154,6 @@ class Watchdog {
     OutsideCommand* outside();  // null: the command is a program, or was never started
     void send(const WatchdogAction& action) const;
     [[nodiscard]] bool is_command_spared() const;
-    bool finish_command_stop();
 
     OwnedFd socket_;
     Processes processes_;

@@ -115,15 +115,12 @@ std::optional<Signal> Host::next_signal() {
     if (number == SIGHUP && (is_from_terminal || (had_terminal_ && !has_terminal()))) {
         return Signal{SIGTERM, false};
     }
-    return Signal{number, is_from_terminal,
-                  process_name(static_cast<pid_t>(info.ssi_pid)) == "systemd"};
+    return Signal{number, is_from_terminal, is_systemd(static_cast<pid_t>(info.ssi_pid))};
 }
 
 void Host::pass_on(const Signal& signal) {
-    if (signal.is_from_systemd) {
-        watchdog_.signal_if_alone(kCommand, signal.number);
-    } else if (!signal.is_from_terminal) {
-        watchdog_.signal(kCommand, signal.number);
+    if (!signal.is_from_terminal) {
+        watchdog_.signal(kCommand, signal.number, signal.is_from_systemd);
     }
 }
 
