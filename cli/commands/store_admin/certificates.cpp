@@ -74,7 +74,9 @@ Identity issue(const std::string& unit, const std::string& names, const Identity
         add_extension(NID_authority_key_identifier, "keyid") &&
         add_extension(NID_basic_constraints,
                       is_authority ? "critical,CA:TRUE" : "critical,CA:FALSE") &&
-        (is_authority || add_extension(NID_ext_key_usage, "serverAuth,clientAuth")) &&
+        // Strict clients, such as Python since 3.13, refuse an authority without a key usage.
+        (is_authority ? add_extension(NID_key_usage, "critical,keyCertSign,cRLSign")
+                      : add_extension(NID_ext_key_usage, "serverAuth,clientAuth")) &&
         (names.empty() || add_extension(NID_subject_alt_name, names)) &&
         X509_sign(certificate, issuer.key.get(), EVP_sha256()) > 0;
     return is_made ? std::move(made) : Identity();

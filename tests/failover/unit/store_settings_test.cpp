@@ -198,6 +198,15 @@ TEST_F(StoreCertificates, AreForTheMachinesAddressesOnly) {
     EXPECT_NE(verify("-purpose sslserver -verify_ip 10.0.0.2"), 0);
 }
 
+// Python 3.13 and later verify so.
+TEST_F(StoreCertificates, PassAStrictVerification) {
+    ASSERT_TRUE(make_authority(folder_));
+
+    certify();
+
+    EXPECT_EQ(verify("-x509_strict -purpose sslserver"), 0);
+}
+
 TEST_F(StoreCertificates, AnAuthorityIsMadeOnlyOnce) {
     ASSERT_TRUE(make_authority(folder_));
     certify();
