@@ -94,6 +94,20 @@ TEST(DropIns, StartAHotStandbyOnlyOnTheMountsThatPrecedeIt) {
     EXPECT_THAT(texts.at("/etc/srv-data.mount.d/memberd.conf"), Not(HasSubstr("IsMountPoint")));
 }
 
+TEST(DropIns, GuardTheAutomaticRestartsOfAHotStandbyToo) {
+    const std::vector<std::string> units = {"srv-my\\x2ddb.mount", "db.service"};
+    services::ServiceFile file = file_of("db.toml", units);
+    file.policy.is_hot = true;
+    UnitState unit_state = known(units);
+    unit_state.units["db.service"].restart = "always";
+    unit_state.units["db.service"].pulls = {units[0]};
+
+    EXPECT_THAT(drop_ins_of({file}, unit_state, "/etc").texts.at("/etc/db.service.d/memberd.conf"),
+                HasSubstr(R"(ExecCondition=+/bin/sh -c 'test -e \'/run/memberd-here/db~cleared\' )"
+                          R"(&& test ! -e \'/run/memberd-here/db~unclaimed/srv-my\\x2ddb.mount\' )"
+                          R"(&& command -p mountpoint -q /srv/my-db || )"));
+}
+
 TEST(DropIns, LeaveTheOrderOfTheBootAlone) {
     const std::vector<std::string> early = {"srv-data.mount", "db.socket", "dev-sdb2.swap"};
     for (const auto& [path, text] :

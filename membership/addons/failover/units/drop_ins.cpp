@@ -18,6 +18,7 @@
 #include "membership/addons/failover/units/wait_notes.hpp"
 #include "membership/addons/services/files/failover_mistakes.hpp"
 #include "membership/addons/services/systemd/systemd.hpp"
+#include "membership/config/words.hpp"
 #include "membership/os/atomic_file.hpp"
 #include "membership/os/child.hpp"
 #include "membership/os/text_lines.hpp"
@@ -36,42 +37,66 @@ constexpr const char* kNoAnswer =
     "systemd doesn't answer, so the service files are applied only in part. Reload memberd again "
     "when it does";
 
-// Since systemd 254, an automatic restart skips ConditionPathExists=. If memberd's stop order is
-// late, systemd would start the killed unit again while another machine holds the lease.
+// What must hold for a unit to start, in the two forms that systemd needs.
+struct StartGuard {
+    std::string condition;  // a line of [Unit]
+    std::string test;       // the same for the shell
+};
+
+StartGuard file_guard(const std::string& path) {
+    return {"ConditionPathExists=" + path, "test -e " + shell_word(path)};
+}
+
+// In a unit file, $$ is the shell's $, and a backslash escapes as in C.
+std::string shell_line(const std::string& start, const std::string& command) {
+    std::string line = start + "+/bin/sh -c '";
+    for (const char c : command) {
+        line += c == '$' ? "$" : c == '\\' || c == '\'' ? "\\" : "";
+        line += c;
+    }
+    return line + "'\n";
+}
+
+// Since systemd 254, an automatic restart skips the conditions of [Unit]. If memberd's stop order
+// is late, systemd would start a killed unit again while another machine has the lease or the disk.
 // ExecCondition= counts for every start, but it runs in the unit's own view of the file system.
 // There it would prevent every start of a unit that has no /bin/sh, or another /run.
 // The condition passes with each exit code of the unit's SuccessExitStatus=, which often has 1. So
 // it refuses with a code that neither programs nor systemd use. 255 would make the unit fail.
-std::string restart_guard(const std::string& name,
+std::string restart_guard(const std::vector<StartGuard>& guards,
                           const UnitState& unit_state,
                           const std::string& id) {
     const bool needs_it = std::ranges::any_of(unit_state.units, [&id](const auto& each) {
         const Unit& unit = each.second;
         return unit.id == id && !unit.restart.empty() && unit.restart != "no" && !unit.has_own_root;
     });
-    return needs_it ? fmt::format(
-                          "[Service]\nExecCondition=+/bin/sh -c 'test -e {} || test ! -d {} || "
-                          "exit 251'\n",
-                          permission_of(name), permission_of(""))
-                    : "";
+    std::string tests;
+    for (const StartGuard& guard : guards) {
+        tests += (tests.empty() ? "" : " && ") + guard.test;
+    }
+    return needs_it && !tests.empty()
+               ? shell_line("[Service]\nExecCondition=",
+                            fmt::format("{} || test ! -d {} || exit 251", tests, permission_of("")))
+               : "";
 }
 
 // Keeps systemd from starting a hot standby whose disk another machine may have. See DiskClaims.
-std::string claim_guard(const std::string& name,
-                        const UnitState& unit_state,
-                        const std::vector<std::string>& ids,
-                        const std::string& id) {
+std::vector<StartGuard> claim_guards(const std::string& name,
+                                     const UnitState& unit_state,
+                                     const std::vector<std::string>& ids,
+                                     const std::string& id) {
     if (std::ranges::none_of(ids, is_disk_unit)) {
-        return "";
+        return {};
     }
-    std::string result = fmt::format("ConditionPathExists={}\n", cleared_file(permission_of(name)));
+    std::vector<StartGuard> result{file_guard(cleared_file(permission_of(name)))};
     for (const std::string& disk : ids) {
         const auto pulls_disk = [&](const Unit* unit) {
             return unit->id == id && std::ranges::contains(unit->pulls, disk);
         };
         if (is_disk_unit(disk) &&
             (disk == id || std::ranges::any_of(unit_state.all_own(), pulls_disk))) {
-            result += "ConditionPathExists=!" + unclaimed_file(permission_of(name), disk) + '\n';
+            const std::string path = unclaimed_file(permission_of(name), disk);
+            result.push_back({"ConditionPathExists=!" + path, "test ! -e " + shell_word(path)});
         }
     }
     return result;
@@ -79,10 +104,10 @@ std::string claim_guard(const std::string& name,
 
 // The boot skips a barred mount, and then starts even the units that require it. So a hot standby's
 // unit starts only on the mounts that precede it in `unit`, unless such a mount pulls it in.
-std::string mount_guard(const UnitState& unit_state,
-                        const std::vector<std::string>& named,
-                        const std::string& id) {
-    std::string result;
+std::vector<StartGuard> mount_guards(const UnitState& unit_state,
+                                     const std::vector<std::string>& named,
+                                     const std::string& id) {
+    std::vector<StartGuard> result;
     for (const std::string& name : named) {
         const std::vector<const Unit*> own = unit_state.with_own_parts(name);
         if (name == id || std::ranges::contains(own, id, &Unit::id)) {
@@ -91,19 +116,25 @@ std::string mount_guard(const UnitState& unit_state,
         const std::string path = mount_of(name);
         if (!path.empty() && !path.contains('%') &&
             (own.empty() || !std::ranges::contains(own.front()->pulls, id))) {
-            result += "ConditionPathIsMountPoint=" + path + '\n';
+            // The unit may have a PATH of its own.
+            result.push_back({"ConditionPathIsMountPoint=" + path,
+                              "command -p mountpoint -q " + shell_word(path)});
         }
     }
     return result;
 }
 
-// In a unit file, $$ is the shell's $.
-std::string shell_line(const std::string& setting, const std::string& command) {
-    std::string line = setting + "=-+/bin/sh -c '";
-    for (const char c : command) {
-        line.append(c == '$' ? 2 : 1, c);
+// A hot standby runs on every machine, so only its disks hold it back.
+std::vector<StartGuard> guards_of(const services::ServiceFile& file,
+                                  const UnitState& unit_state,
+                                  const std::vector<std::string>& ids,
+                                  const std::string& id) {
+    if (!file.policy.is_hot) {
+        return {file_guard(permission_of(name_of(file)))};
     }
-    return line + "'\n";
+    std::vector<StartGuard> result = claim_guards(name_of(file), unit_state, ids, id);
+    result.append_range(mount_guards(unit_state, file.policy.units, id));
+    return result;
 }
 
 // With a driver, a unit starts and stops only outside a term: a new run may have old data, and an
@@ -112,8 +143,8 @@ std::string term_guards(const std::string& name, const std::string& unit) {
     if (!unit.ends_with(".service")) {
         return "";
     }
-    return "[Service]\n" + shell_line("ExecStartPre", announce_run_command(name)) +
-           shell_line("ExecStop", await_standby_command(name));
+    return "[Service]\n" + shell_line("ExecStartPre=-", announce_run_command(name)) +
+           shell_line("ExecStop=-", await_standby_command(name));
 }
 
 bool is_simple(const std::string& name) {
@@ -133,10 +164,14 @@ std::string drop_in_path(const std::string& folder, const std::string& unit) {
 // The drop-in has no After=. systemd mounts disks and opens sockets early in the boot, so an order
 // after memberd-unit@, which starts late, would be a cycle, and systemd drops other units to break
 // it. Only a .service pulls in memberd-unit@: a mount would start it even in rescue mode.
-std::string text_of(const std::string& name, const std::string& unit, bool is_hot) {
-    // A hot standby runs on every machine.
-    const std::string condition =
-        is_hot ? "" : fmt::format("ConditionPathExists={}\n", permission_of(name));
+std::string text_of(const std::string& name,
+                    const std::string& unit,
+                    bool is_hot,
+                    const std::vector<StartGuard>& guards) {
+    std::string conditions;
+    for (const StartGuard& guard : guards) {
+        conditions += guard.condition + '\n';
+    }
     std::string wants;
     if (unit.ends_with(".service")) {
         wants = fmt::format("Wants=memberd-unit@{}.service\n", name);
@@ -149,7 +184,7 @@ std::string text_of(const std::string& name, const std::string& unit, bool is_ho
         "{}{}",
         kMark, name,
         is_hot ? "it may run and get no role." : "systemd starts the unit on every machine.",
-        condition, wants);
+        is_hot ? wants : conditions, is_hot ? conditions : wants);
 }
 
 // No program makes the file of this condition.
@@ -392,11 +427,10 @@ DropIns drop_ins_of(const std::vector<services::ServiceFile>& files,
         }
         const std::vector<std::string> ids = ids_of_file(file);
         for (const std::string& unit : ids) {
+            const std::vector<StartGuard> guards = guards_of(file, unit_state, ids, unit);
             result.texts[drop_in_path(folder, unit)] =
-                text_of(name, unit, file.policy.is_hot) +
-                (file.policy.is_hot ? claim_guard(name, unit_state, ids, unit) +
-                                          mount_guard(unit_state, file.policy.units, unit)
-                                    : restart_guard(name, unit_state, unit)) +
+                text_of(name, unit, file.policy.is_hot, guards) +
+                restart_guard(guards, unit_state, unit) +
                 (file.policy.prepare_move.empty() ? "" : term_guards(name, unit));
         }
         // Even a service without units gets a drop-in, on its target: apply() finds services by
