@@ -2,8 +2,12 @@
 
 #include <algorithm>
 #include <chrono>
+#include <fcntl.h>
 #include <filesystem>
+#include <linux/fs.h>
 #include <mutex>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
 #include <system_error>
 #include <thread>
 #include <unistd.h>
@@ -11,6 +15,7 @@
 
 #include <fmt/format.h>
 
+#include "detector/base/owned_fd.hpp"
 #include "membership/addons/failover/process/mounts.hpp"
 #include "membership/addons/failover/units/disks.hpp"
 #include "membership/addons/failover/units/runner.hpp"
@@ -48,6 +53,30 @@ bool is_still_used(const WritableDisk& disk) {
     return path.empty() ? disk.is_in_use
                         : std::ranges::contains(failover::read_mount_table("/proc/1/mountinfo"),
                                                 path, &failover::Mount::path);
+}
+
+// The option `ro` doesn't keep a file system from replaying another machine's journal. Only a
+// read-only device does, and for an image file, mount(8) then sets up such a loop device. Blocks.
+bool is_unwritable(const WritableDisk& disk) {
+    const OwnedFd source(::open(disk.source.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    using FileStatus = struct stat;
+    FileStatus file{};
+    int is_read_only = 0;
+    return disk.has_ro_option && ::fstat(source.get(), &file) == 0 &&
+           (S_ISREG(file.st_mode) ||
+            (S_ISBLK(file.st_mode) && ::ioctl(source.get(), BLKROGET, &is_read_only) == 0 &&
+             is_read_only != 0));
+}
+
+std::string conflict_text(const WritableDisk& disk, const std::string& owner) {
+    const char* const remedy =
+        disk.has_ro_option
+            ? "`ro` still writes a journal, so run `blockdev --setro` on the device, and add a "
+              "udev rule for it"
+            : "a shared disk needs active = 1 and cold standbys, and a clone a new UUID "
+              "(tune2fs -U)";
+    return fmt::format("{}: {} has the file system of {}", remedy, failover::name_from_store(owner),
+                       disk.unit);
 }
 
 // The newest revision of the leases' records. Nothing: a lease has a holder, or the service is off.
@@ -234,9 +263,13 @@ void DiskClaims::note_holders(const failover::Entries* entries) {
     }
 }
 
-DiskClaims::Probe DiskClaims::probe(const std::string& source) {
+DiskClaims::Probe DiskClaims::probe(const WritableDisk& disk) {
+    const std::string& source = disk.source;
     if (!source_opens(source)) {
         return {};
+    }
+    if (is_unwritable(disk)) {
+        return {true, "", true};
     }
     // Its exit code 2 means that it knows no such file system, and 8 that it has found several.
     const Ran ran = run_to_end({"blkid", "-p", "-s", "UUID", "-o", "value", source}, kBlkidLimit);
@@ -253,14 +286,14 @@ void DiskClaims::probe_disks(Instant now) {
         Probe& known = probes_[unit];
         probe_at_ = probe.uuid ? probe_at_ : std::min(probe_at_, now + kProbeSoon);
         claim_at_ = probe.uuid && probe.uuid != known.uuid ? now : claim_at_;
-        known = {probe.opens, probe.uuid ? probe.uuid : known.uuid};
+        known = {probe.opens, probe.uuid ? probe.uuid : known.uuid, probe.is_unwritable};
     }
     if (now >= probe_at_) {
         probe_at_ = now + (probes_.size() < disks_->size() ? kProbeSoon : kProbeAgain);
         probing_.start([disks = *disks_] {
             Probes result;
             for (const WritableDisk& disk : disks) {
-                result[disk.unit] = probe(disk.source);
+                result[disk.unit] = probe(disk);
             }
             return result;
         });
@@ -273,13 +306,16 @@ void DiskClaims::claim(Instant now) {
     }
     std::set<std::string> uuids;
     for (const auto& [unit, probe] : probes_) {
-        uuids.insert(probe.uuid.value_or(""));
+        if (!probe.is_unwritable) {
+            uuids.insert(probe.uuid.value_or(""));
+        }
     }
     // A disk whose UUID is unknown may be mounted under one of the other claims.
     const bool are_all_read = probes_.size() >= disks_->size() && !uuids.contains("");
     const OtherClaims others = are_all_read ? OtherClaims::GiveUp : OtherClaims::Keep;
     uuids.erase("");
-    if (now < claim_at_ || uuids.empty()) {
+    // A claim from before the device became read-only would keep its writer out.
+    if (now < claim_at_ || (uuids.empty() && (owners_.empty() || !are_all_read))) {
         return;
     }
     const auto is_known = [this](const std::string& uuid) { return owners_.contains(uuid); };
@@ -337,11 +373,10 @@ void DiskClaims::decide() {
         if (!disk.is_in_use) {
             unclaimed.insert(disk.unit);
         }
-        if (owner != owners_.end() && owner->second != member_) {
-            (disk.is_in_use ? conflict_ : refusal) = fmt::format(
-                "a shared disk needs active = 1 and cold standbys, and a clone a new UUID "
-                "(tune2fs -U): {} has the file system of {}",
-                failover::name_from_store(owner->second), disk.unit);
+        if (probe.is_unwritable) {
+            unclaimed.erase(disk.unit);
+        } else if (owner != owners_.end() && owner->second != member_) {
+            (disk.is_in_use ? conflict_ : refusal) = conflict_text(disk, owner->second);
         } else if (disk.is_in_use) {
             continue;
         } else if (!cold_holder_) {

@@ -4,7 +4,7 @@
 // Invariant: memberd mounts a file system for such a service only while the lease store names this
 // machine under the file system's UUID. A conditional write lets only one machine make that claim.
 // A claim never expires, because a silent machine may still write. Its supervisor removes it when
-// it exits with the disk unmounted.
+// it exits with the disk unmounted. Only a mount that the kernel can't write through needs none.
 //
 // The supervisor makes the claims, and tells the watchdog's Runner by a file what may start.
 // systemd also starts a hot standby by itself, as at boot. So the units' drop-ins bar every start
@@ -100,12 +100,13 @@ class DiskClaims {
     struct Probe {
         bool opens = false;
         std::optional<std::string> uuid = {};  // Empty: it has none. Nothing: blkid has failed.
+        bool is_unwritable = false;            // so its UUID isn't read
     };
 
     using Probes = std::map<std::string, Probe>;  // by unit
     struct Store;
 
-    static Probe probe(const std::string& source);
+    static Probe probe(const WritableDisk& disk);
     void probe_disks(Instant now);
     void claim(Instant now);
     void decide();

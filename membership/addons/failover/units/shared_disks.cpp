@@ -114,12 +114,11 @@ std::optional<std::vector<WritableDisk>> list_writable_disks(const UnitState& un
     }
     std::vector<WritableDisk> result;
     for (const Unit* const unit : units) {
-        if (const std::string source = path_of_source(unit->what);
-            !source.empty() && !has_mount_option(*unit, "ro")) {
+        if (const std::string source = path_of_source(unit->what); !source.empty()) {
             // Each device of a list such as /dev/sdb:/dev/sdc has the file system's UUID.
             result.push_back({unit->id, source.substr(0, source.find(":/")),
                               unit->active != "inactive" && unit->active != "failed",
-                              unit->type.starts_with("fuse.")});
+                              unit->type.starts_with("fuse."), has_mount_option(*unit, "ro")});
         }
     }
     return result;

@@ -26,11 +26,12 @@ struct WritableDisk {
     std::string source;  // a path
     bool is_in_use = false;
     bool may_never_open = false;  // A FUSE program may take a pattern, such as /mnt/disk*.
+    bool has_ro_option = false;   // ext4 and XFS still replay their journal to a writable device.
 
     bool operator==(const WritableDisk&) const = default;
 };
 
-// The disks of mounts_shared_disk(), without those that are mounted read-only. Nothing: unknown.
+// The disks of mounts_shared_disk(). Nothing: unknown.
 std::optional<std::vector<WritableDisk>> list_writable_disks(const UnitState& unit_state);
 
 }  // namespace memberd::units
