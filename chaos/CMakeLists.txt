@@ -36,6 +36,10 @@ target_link_libraries(failover_model PRIVATE memberd_options)
 add_executable(new_lock_model model/new_lock_model.cpp)
 memberd_compile_for_speed(new_lock_model)
 target_link_libraries(new_lock_model PRIVATE memberd_options)
+# The same for one name in two lease stores.
+add_executable(two_stores_model model/two_stores_model.cpp)
+memberd_compile_for_speed(two_stores_model)
+target_link_libraries(two_stores_model PRIVATE memberd_options)
 # Schedules of faults on three hot standbys, with the product's supervisor.
 file(GLOB SUPERVISOR_MODEL_SOURCES CONFIGURE_DEPENDS model/supervisor/*.cpp)
 add_executable(supervisor_model ${SUPERVISOR_MODEL_SOURCES})

@@ -89,6 +89,13 @@ Result<AgentConfig> read_config(const Flags& flags, const SystemDefaults& defaul
     if (!config) {
         return config;
     }
+    if (config->store) {  // All local users can read it, and a wrong one may have a password.
+        const auto store = failover::parse_store_address(*config->store);
+        if (!store) {
+            return store.error();
+        }
+        config->store_identity = failover::identity_in(*store);
+    }
     choose_helper(flags, *file, *config);
     config->overridden = overridden_settings(*file, given);
     for (const std::string& sentence : config->overridden) {
@@ -115,11 +122,6 @@ int check_config(const Flags& flags) {
                         fmt::format("--dns would refuse all questions, because the cluster's name "
                                     "\"{}\" can't be part of a DNS name",
                                     config->cluster));
-    }
-    if (config->store) {
-        if (const auto store = failover::parse_store_address(*config->store); !store) {
-            return end_with(ExitCode::Usage, store.error().text);
-        }
     }
     services::ServiceFolder services;
     if (flags.config_file) {

@@ -17,6 +17,7 @@ class FakeAgent {
           witness_(started_at) {}
 
     // What a test may change at any time.
+    std::string id = "id";  // of its data directory
     bool is_frozen = false;
     bool is_in_maintenance = false;
     bool omits_clock = false;
@@ -34,7 +35,7 @@ class FakeAgent {
                       witness_.grant_takeover(now, lease, asker, question.newest_write);
         return {question.number,
                 member_,
-                "id",
+                id,
                 is_yes,
                 is_in_maintenance,
                 witness_.candidates(now, lease),

@@ -156,6 +156,7 @@ std::vector<CommandRow> command_table(Options& options, RawValues& raw) {
         {"store", store::run_store, kStoreEntry},
         {"store assign", store::run_store_assign, unlisted(store::kHelp), {{"NAME", lease_name}}},
         {"store check", store::run_store_check, unlisted(store::kHelp)},
+        {"store identify", store::run_store_identify, unlisted(store::kHelp)},
         {"store may-start", store::run_store_may_start, unlisted(store::kHelp)},
         {"store backup", store::run_store_backup, kStoreBackupEntry, {{"FILE", backup}}},
         {"store restore",

@@ -312,6 +312,8 @@ failover::LeaseMachineOptions lease_options(Session& session, const StoreChoice&
     result.member = choice.member.empty() ? host_name() : choice.member;
     result.has_agent = !choice.member.empty();
     result.cluster = choice.cluster;
+    result.store_address = choice.address_digest;
+    result.is_store_explicit = choice.is_named && !choice.is_setting;
     result.find_cluster = cluster_finder(session.options().runtime_dir);
     // An exit would stop a hot standby's program, and systemd would restart a unit's supervisor.
     result.awaits_own_name = options.policy.is_hot || is_of_service_file(options);

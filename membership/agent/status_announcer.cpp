@@ -8,6 +8,7 @@
 #include <mntent.h>
 #include <optional>
 #include <set>
+#include <sstream>
 #include <string>
 #include <string_view>
 #include <sys/stat.h>
@@ -26,6 +27,7 @@
 #include "membership/member/core/forget_member.hpp"
 #include "membership/member/diagnosis/lost_members.hpp"
 #include "membership/os/atomic_file.hpp"
+#include "membership/os/child.hpp"
 #include "membership/os/folder_owner.hpp"
 #include "membership/os/worker.hpp"
 
@@ -35,6 +37,9 @@ namespace {
 // A rising failure count is announced at most this often, so that a crash loop can't flood gossip.
 constexpr Duration kCountEvery = std::chrono::seconds(5);
 constexpr Duration kDiskCheckInterval = std::chrono::seconds(10);
+// A busy lock may change its claim faster than gossip should carry it.
+constexpr Duration kBetweenClaims = std::chrono::milliseconds(100);
+constexpr std::chrono::seconds kIdentifyLimit{20};
 constexpr std::size_t kFullDisksMax = 3;
 constexpr Duration kHolderPingTimeout = std::chrono::seconds(3);
 // Tells the cookie of a holder's ping from those of the request `ping`, which count up from 1.
@@ -198,6 +203,9 @@ void StatusAnnouncer::restore(const DeclarationLedger::Saved& declarations) {
     };
     parts_.keeper.restore(declarations, is_own);
     accounted_before_ = parts_.keeper.accounted();
+    parts_.files->load_lines(jobs_file_, [this](std::string_view line) {
+        return failed_jobs_.restore(line, core_.moment());
+    });
 }
 
 StatusTags StatusAnnouncer::facts() const {
@@ -312,6 +320,11 @@ LocalFacts StatusAnnouncer::local_facts() const {
         findings.push_back({finding::kServer, "", sentence.get<std::string>()});
     }
     findings.append_range(failed_jobs_.findings());
+    for (const auto& [kind, lease, member] : parts_.requests.lease_stores().mismatches()) {
+        constexpr std::array kByKind{finding::kOtherStore, finding::kFormerStore,
+                                     finding::kTwoStores};
+        findings.push_back({kByKind.at(static_cast<std::size_t>(kind)), lease, member});
+    }
     if (!core_.config.has_service_files) {
         local.declared.emplace();
     } else if (const Document* const files = parts_.services.declared()) {
@@ -340,7 +353,8 @@ void StatusAnnouncer::tick() {
         told_ = std::move(now);
     }
     compare_keys();
-    failed_jobs_.observe(parts_.services.job_results(), core_.recorder.view().members());
+    observe_jobs();
+    identify_store();
     parts_.keeper.observe(core_.recorder.shared_view(), core_.moment());
     parts_.keeper.account_for(core_.saved.peers);
     forget_ephemeral_members();
@@ -353,9 +367,13 @@ void StatusAnnouncer::tick() {
     for (std::size_t i = 0; lost > 0 && i + 1 < choices.size(); ++i) {  // The last must always fit.
         choices[i].emplace_back(kLostTag, std::to_string(lost));
     }
-    const std::string settled = settled_jobs_text(parts_.services.job_results());
+    const std::string settled = failed_jobs_.settled_text();
     for (std::size_t i = 0; !settled.empty() && i + 1 < choices.size(); ++i) {
         choices[i].emplace_back(kSettledJobsTag, settled);
+    }
+    announced_stores_ = parts_.requests.lease_stores().tags(core_.now);
+    for (std::size_t i = 0; i + 1 < choices.size(); ++i) {
+        choices[i].append_range(announced_stores_);
     }
     announce(with_ended_terms(std::move(choices), announced_terms_));
     ping_returned_holders();
@@ -364,6 +382,46 @@ void StatusAnnouncer::tick() {
     if (save_pace_.allows(core_.now) &&
         (churn_pace_.allows(core_.now) || !parts_.keeper.ledger().has_only_churn_unsaved())) {
         save();
+    }
+}
+
+bool StatusAnnouncer::detect_new_claims() {
+    if (core_.now < compare_claims_at_ || core_.first_list == FirstList::Arriving) {
+        return false;
+    }
+    LeaseStores& stores = parts_.requests.lease_stores();
+    if (!stores.pop_change() || stores.tags(core_.now) == announced_stores_) {
+        return false;
+    }
+    compare_claims_at_ = core_.now + kBetweenClaims;
+    return true;
+}
+
+// The agent has no client for the lease store, so memberctl asks it.
+void StatusAnnouncer::identify_store() {
+    if (core_.config.helper.empty() ||
+        !parts_.requests.lease_stores().pop_identification(core_.now)) {
+        return;
+    }
+    const std::vector<std::string> command{core_.config.helper.front(), "--runtime-dir",
+                                           runtime_dir_, "store", "identify"};
+    // `this` is only used in the loop. After a failure, pop_identification() asks again.
+    [[maybe_unused]] const bool is_begun = Worker::do_apart([this, command, inbox = inbox_] {
+        const Ran ran = run_to_end(command, kIdentifyLimit);
+        LeaseStores::AgentStore found;
+        if (ran.exit_code == 0 && std::istringstream(ran.output) >> found.address >> found.store) {
+            inbox->put([this, found] { parts_.requests.lease_stores().on_identified(found); });
+        }
+    });
+}
+
+void StatusAnnouncer::observe_jobs() {
+    failed_jobs_.observe(core_.now, parts_.services.job_results(), core_.recorder.view().members());
+    if (auto text = failed_jobs_.take_unsaved(core_.moment())) {
+        parts_.saving.disk().save(
+            jobs_file_.path, [file = jobs_file_, files = parts_.files, whole = *std::move(text)] {
+                return files->replace(file, whole);
+            });
     }
 }
 

@@ -40,7 +40,7 @@ class StatusAnnouncer {
         OwnMetadata& metadata;
         Saving& saving;
         const OfferedServices& services;
-        const Requests& requests;
+        Requests& requests;
         const SnapshotMaker& snapshots;
         const ConnectionCheck& connections;
         const PeerFaults& peer_faults;
@@ -58,10 +58,12 @@ class StatusAnnouncer {
         : core_(core),
           parts_(parts),
           inbox_(std::move(inbox)),
+          runtime_dir_(runtime_dir),
+          jobs_file_{core.config.data_dir.value_or(runtime_dir) + "/jobs"},
           vips_path_(runtime_dir + "/vips"),
           held_vips_(core.now) {}
 
-    // Loads the declarations that an earlier run has saved. Call this before the first tick().
+    // Loads what an earlier run has saved. Call this before the first tick().
     void restore(const DeclarationLedger::Saved& declarations);
 
     // True if the earlier run knew an ephemeral member at this address, or one with a declaration.
@@ -75,17 +77,21 @@ class StatusAnnouncer {
     // Ignores the results of pings that this object hasn't sent.
     void on_probe_result(const ProbeResult& result);
 
-    // Saves the declarations now. tick() paces that by the size of their file.
-    void save_at_exit() { save(); }
+    // Saves the declarations now, which tick() paces by the size of their file, and job results.
+    void save_at_exit() {
+        observe_jobs();
+        save();
+    }
 
-    // Call this in each iteration. Four things can't wait for the next tick: changed service
+    // Call this in each iteration. Five things can't wait for the next tick: changed service
     // files and the end of a term, since the member may stop right afterwards; a failed save, which
-    // a command has just reported; and a holder's death, which may be over within a second.
+    // a command has just reported; a holder's death, which may be over within a second; and a claim
+    // to a lease, for which a candidate of another store may be waiting.
     void advance() {
         if (parts_.services.declared() != announced_files_ ||
             parts_.services.ended_terms() != announced_terms_ ||
             parts_.saving.error() != announced_error_ ||
-            parts_.keeper.has_lost_holder(core_.recorder.view())) {
+            parts_.keeper.has_lost_holder(core_.recorder.view()) || detect_new_claims()) {
             tick();
         }
     }
@@ -107,6 +113,9 @@ class StatusAnnouncer {
     [[nodiscard]] LocalFacts local_facts() const;
     void add_saving_findings(std::vector<MemberFinding>& findings) const;
     void announce(const std::vector<TagList>& choices);
+    bool detect_new_claims();
+    void identify_store();
+    void observe_jobs();
     void compare_keys();
     void log_limits();
     void check_disks();
@@ -135,6 +144,10 @@ class StatusAnnouncer {
     bool has_dropped_tombstones_ = false;
     Instant next_disk_check_;  // kNever while a thread checks the disks
     std::vector<MemberFinding> on_disks_;
+    TagList announced_stores_;
+    Instant compare_claims_at_;
+    const std::string runtime_dir_;
+    const SavedFile jobs_file_;
     const std::string vips_path_;
     HeldVips held_vips_;
     FailedJobs failed_jobs_;

@@ -68,6 +68,7 @@ struct AgentConfig {
     std::optional<ServerAddress> dns;
     std::optional<ServerAddress> consul;    // where the agent serves Consul's API
     std::optional<std::string> store;       // of `memberctl run --active`, such as etcd://HOST:2379
+    std::string store_identity;             // as far as that address tells it
     std::optional<std::uint64_t> expected;  // members that the cluster should have
     std::vector<std::string> roster;        // their names
     // The command of the helper process, which follows service files and runs checks. Empty: none.

@@ -38,6 +38,7 @@ class FakeEtcd:
         self.password.flush()
         os.chmod(self.password.name, 0o644)  # for tests with an ordinary user
         self.address = f"etcd://{self.login[0]}@127.0.0.1:{port}?password={self.password.name}"
+        self.cluster_id = str(port)
         self.revision, self.entries, self.history = 1, {}, []  # history: the events of each change
         self.changed, self.server, self.is_full = threading.Condition(), None, False
         self.has_login, self.refusal = True, None  # refusal: the status and text of every answer
@@ -110,7 +111,7 @@ class FakeEtcd:
                 self.history.append(events)
                 self.changed.notify_all()
             return {
-                "header": {"revision": str(self.revision)},
+                "header": {"cluster_id": self.cluster_id, "revision": str(self.revision)},
                 **({"succeeded": True} if succeeded else {}),
                 "responses": responses,
             }
@@ -179,7 +180,7 @@ class FakeGateway(http.server.BaseHTTPRequestHandler):
             time.sleep(store.read_takes_s)
             self.answer({"header": {}})
         elif self.path == "/v3/maintenance/status" and is_known:  # Before 3.6.9, etcd wants no login for these two.
-            self.answer({"header": {"cluster_id": str(store.port)}, "version": "3.6.17"})
+            self.answer({"header": {"cluster_id": store.cluster_id}, "version": "3.6.17"})
         elif self.path == "/v3/maintenance/alarm" and is_known and store.alarms is None:
             self.fail(403, "permission denied")
         elif self.path == "/v3/maintenance/alarm" and is_known:

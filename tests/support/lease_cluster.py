@@ -24,24 +24,26 @@ class LeaseCluster(unittest.TestCase):
         self.etcd = FakeEtcd(store_port)
         stack.callback(self.etcd.close)
         self.free_lease("db")
-        config = pathlib.Path(self.root, "memberd.toml")
-        config.write_text(f'store = "{self.etcd.address}"\n')
         self.ash, self.birch, self.cedar = self.nodes = [
             Node(
                 name,
                 f"{self.root}/{name}",
                 [
                     *agent_command(memberd, self.root, name, port, ports[0]),
-                    *("--data-dir", f"{self.root}/{name}-data", "--config", config),
+                    *("--data-dir", f"{self.root}/{name}-data", "--config", f"{self.root}/{name}.toml"),
                 ],
                 memberctl,
             )
             for name, port in zip(("ash", "birch", "cedar"), ports, strict=True)
         ]
         for node in self.nodes:
+            self.config(node).write_text(f'store = "{self.etcd.address}"\n')
             stack.enter_context(node)
             stack.callback(node.end_programs)
         wait_until(lambda: all(len(node.ask("members")) == 3 for node in self.nodes), "the cluster is whole")
+
+    def config(self, node):
+        return pathlib.Path(self.root, f"{node.name}.toml")
 
     def free_lease(self, name):
         """Makes the first use of a name as quick as later ones."""

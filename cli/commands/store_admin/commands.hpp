@@ -31,6 +31,7 @@ int run_store_assign(ctl::Session& session);
 int run_store_backup(ctl::Session& session);
 int run_store_restore(ctl::Session& session);
 int run_store_check(ctl::Session& session);
+int run_store_identify(ctl::Session& session);
 int run_store_may_start(ctl::Session& session);
 
 inline constexpr std::string_view kHelp =
@@ -39,6 +40,7 @@ inline constexpr std::string_view kHelp =
        memberctl store restore [FILE]
        memberctl store assign NAME
        memberctl store check
+       memberctl store identify
        memberctl store may-start
 
 Shows the cluster's own lease store (etcd), which `run --active`, locks and leases need: which
@@ -58,8 +60,9 @@ assign gives the name of a lock or service to this machine's cluster, as after t
 renaming. A name belongs to the first cluster that has acquired it, and others can't use it. A
 holder that runs isn't stopped.
 
-check and may-start are internal. The agent runs check every 30 s. systemd runs may-start before
-etcd: its exit code is 1 on a clone of a machine whose etcd answers.
+check, identify and may-start are internal. The agent runs check every 30 s, and identify to learn
+whether another member's address names the same store. systemd runs may-start before etcd: its exit
+code is 1 on a clone of a machine whose etcd answers.
 
 Examples
   memberctl setup --store

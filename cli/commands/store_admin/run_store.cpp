@@ -16,6 +16,7 @@
 #include "membership/addons/failover/lease_client/links.hpp"
 #include "membership/addons/failover/process/async_task.hpp"
 #include "membership/addons/leases/rules/lease_record.hpp"
+#include "membership/addons/leases/rules/store_claims.hpp"
 #include "membership/client.hpp"
 #include "membership/config/own_services.hpp"
 #include "membership/os/os_clock.hpp"
@@ -202,6 +203,7 @@ StoreChoice find_store(Session& session) {
     }
     if (!named.empty()) {
         StoreChoice result{failover::parse_store_address(named), member, false, is_setting, true};
+        result.address_digest = failover::short_digest(named);
         if (info && result.address) {
             result.clock_behind = clock_behind_of(*info);
             result.cluster = result.address->names_prefix ? "" : text_at(*info, "cluster");
@@ -228,6 +230,7 @@ StoreChoice find_store(Session& session) {
                                           uptime_of(*info) < kAlone);
     result.clock_behind = clock_behind_of(*info);
     result.cluster = text_at(*info, "cluster");
+    result.address_digest = failover::short_digest("");
     return result;
 }
 

@@ -23,6 +23,8 @@ struct StoreChoice {
     // The cluster that must own the names in the store. Empty: no agent answers, or the address
     // names a prefix, which clusters may share.
     std::string cluster = {};
+    // See StoreUse::address. The cluster's own store has that of the empty text.
+    std::string address_digest = {};
 
     // Fails if these are the records of another cluster's lock or service.
     [[nodiscard]] Status check_owner(const failover::Entries& entries) const;

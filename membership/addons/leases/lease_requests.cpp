@@ -8,6 +8,7 @@
 
 #include "gossip/wire/msgpack.hpp"
 #include "membership/addons/leases/rules/lease_timing.hpp"
+#include "membership/local_api/json_fields.hpp"
 #include "membership/member/core/arguments.hpp"
 #include "membership/member_info.hpp"
 #include "membership/os/os_clock.hpp"
@@ -34,6 +35,10 @@ std::optional<FailoverKind> kind_in(const std::string& word) {
 // True if the text is valid as a name in a message between members.
 bool is_name(const std::string& text) {
     return !text.empty() && text.size() <= kNameBytesMax && wire::is_plain_text(text);
+}
+
+bool is_digest(const std::string& text) {
+    return is_name(text) && text.find_first_not_of("0123456789abcdef") == std::string::npos;
 }
 
 // Maps a name from the lease store, which writes '_' for a space or comma, to the member's name.
@@ -64,9 +69,49 @@ LeaseRequests::LeaseRequests(AgentCore& core, Clock clock)
       clock_(clock),
       clock_begin_(clock_begin()),
       witness_(clock()),
-      open_(kOpenMax) {}
+      open_(kOpenMax),
+      stores_(core.config.name, core.now) {}
+
+LeaseStores& LeaseRequests::stores() {
+    const std::optional<std::string>& setting = core_.config.store;
+    stores_.set_setting(
+        {setting ? failover::short_digest(*setting) : "", core_.config.store_identity});
+    stores_.observe(core_.now, core_.recorder.view().members(),
+                    core_.first_list == FirstList::Shown);
+    return stores_;
+}
+
+void LeaseRequests::serve_claim(const Requester& requester, const local::Request& request) {
+    using failover::kClaimWords;
+    Arguments arguments(request.arguments);
+    static_cast<void>(arguments.text("question"));
+    const std::string lease = arguments.text("service");
+    failover::StoreUse use{arguments.text("run"), arguments.text("store"),
+                           arguments.text("address"), arguments.number("explicit", 0, 1, 0) == 1};
+    const auto* const word = std::ranges::find(kClaimWords, arguments.text("claim"));
+    if (!core_.replies.accept(requester, arguments)) {
+        return;
+    }
+    if (word == kClaimWords.end() || !is_name(lease) || !is_name(use.run) ||
+        !is_digest(use.store) || !is_digest(use.address)) {
+        core_.replies.refuse(requester, "bad_request",
+                             "\"claim\" must be none, wanted, cleared or held, \"service\" and "
+                             "\"run\" must have 1 to 64 bytes, and \"store\" and \"address\" as "
+                             "many hex digits");
+        return;
+    }
+    use.claim = static_cast<failover::StoreClaim>(word - kClaimWords.begin());
+    const auto [verdict, rival] = stores().on_use(core_.now, lease, use);
+    core_.replies.reply(requester,
+                        {{"verdict", failover::kVerdictWords.at(static_cast<std::size_t>(verdict))},
+                         {"rival", rival}});
+}
 
 void LeaseRequests::serve(const Requester& requester, const local::Request& request) {
+    if (text_at(request.arguments, "question") == "claim") {
+        serve_claim(requester, request);
+        return;
+    }
     Arguments arguments(request.arguments);
     const std::string& own_name = core_.config.name;
     const std::optional<FailoverKind> kind = kind_in(arguments.text("question"));

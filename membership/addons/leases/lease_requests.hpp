@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "gossip/core/output.hpp"
+#include "membership/addons/leases/lease_stores.hpp"
 #include "membership/addons/leases/rules/witness.hpp"
 #include "membership/member/core/core.hpp"
 #include "membership/member/core/pending.hpp"
@@ -54,6 +55,9 @@ class LeaseRequests {
     // The longest time that a local candidate has been waiting for a lock. Nothing: none waits.
     [[nodiscard]] std::optional<Duration> wait_for_lock() const;
 
+    // With the present setting and members.
+    LeaseStores& stores();
+
   private:
     struct Open {
         Requester requester;
@@ -72,6 +76,7 @@ class LeaseRequests {
         Instant overdue_until;
     };
 
+    void serve_claim(const Requester& requester, const local::Request& request);
     void note_user(const std::string& service, std::uint64_t silent_s, const std::string& role);
     [[nodiscard]] LeaseAnswer answer_to(const LeaseQuestion& question, const std::string& asker);
     void reply(const Requester& requester, const std::string& member, const LeaseAnswer& answer);
@@ -81,6 +86,7 @@ class LeaseRequests {
     const std::uint64_t clock_begin_;  // of LeaseAnswer::clock_ms; 0: unknown
     LeaseWitness witness_;
     Pending<Open> open_;
+    LeaseStores stores_;
     std::map<std::string, StoreUser> store_users_;  // by service or lock
 };
 

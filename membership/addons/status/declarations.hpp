@@ -85,6 +85,9 @@ inline constexpr const char* kUnchecked = "unchecked";    // `detail`: why its d
 // The subject is a job of `lock --once`.
 inline constexpr const char* kOverdue = "overdue";       // It still runs here, and is due again.
 inline constexpr const char* kFailedJob = "failed-job";  // `detail`: where, when and why
+// The subject is a service or a lock.
+inline constexpr const char* kFormerStore = "former-store";  // isn't in this agent's store here
+inline constexpr const char* kTwoStores = "two-stores";      // `detail` holds it in another store
 // The subject is a lease that an application holds.
 inline constexpr const char* kFrozenHolder = "frozen-holder";  // `detail`: its process id
 // The subject is a member that answers, but to which new connections fail.
@@ -105,7 +108,8 @@ inline constexpr const char* kServer = "server";        // for HTTP, DNS or Cons
 inline constexpr const char* kStalled = "stalled";      // the process that runs the health checks
 inline constexpr const char* kRemoved = "removed";      // declared dead repeatedly, so owns no keys
 inline constexpr const char* kPermanent = "permanent";  // `detail`: why it can't be ephemeral
-inline constexpr const char* kCrowded = "crowded";      // the status doesn't fit into its tags
+inline constexpr const char* kOtherStore = "other-store";  // `detail`: a member with the usual one
+inline constexpr const char* kCrowded = "crowded";         // the status doesn't fit into its tags
 
 }  // namespace finding
 

@@ -56,6 +56,19 @@ constexpr std::array kFindingWords{
                  "The job {1} has failed {2}. No machine repeats it. Run it again, or let it count "
                  "as done with `memberctl lock NAME --dismiss`.",
                  "memberctl lock {0} --once TIME --retry -- COMMAND"},
+    FindingWords{finding::kOtherStore,
+                 "The agents use different lease stores: that of {0} isn't that of {2}. A job may "
+                 "run once in each, and no service fails over between them. Give all the same "
+                 "store and prefix.",
+                 "grep store /etc/memberd/memberd.toml"},
+    FindingWords{finding::kFormerStore,
+                 "On {0}, {1} uses another lease store than the agent does. A running memberctl "
+                 "keeps its store, so restart it, or undo the change of the setting store.",
+                 "pgrep -af memberctl"},
+    FindingWords{finding::kTwoStores,
+                 "Different lease stores have {1}: {2} holds it in another lease store than the "
+                 "one that {0} uses.",
+                 "memberctl store; pgrep -af memberctl"},
     FindingWords{finding::kFrozenHolder,
                  "The holder of the lease {1} is frozen on {0}: process {2} has stopped reading "
                  "its renewals, but still holds it. Resume or kill that process.",

@@ -2,14 +2,15 @@
 //
 // Each agent whose programs have seen a failure announces it, so that it outlasts the machine on
 // which the job ran. A later success or a dismissal may happen on any machine. That machine's agent
-// announces it in the tag kSettledJobsTag, and the others then withdraw the failure for good.
+// announces it in the tag kSettledJobsTag, and the others then withdraw the failure for good. The
+// agent saves both, because no program may read the job's records again before the job is due.
 //
 // No clock, socket, thread or file.
 #pragma once
 
-#include <cstdint>
-#include <map>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "membership/addons/services/registry/program_reports.hpp"
@@ -22,18 +23,26 @@ namespace memberd {
 // failure that no longer counts.
 inline constexpr const char* kSettledJobsTag = "memberd-settled-jobs";
 
-// The value of that tag. Empty: the member needs none.
-std::string settled_jobs_text(const ReportedJobs& reported);
-
 class FailedJobs {
   public:
+    // Reads a line of take_unsaved(). False if it is malformed.
+    bool restore(std::string_view line, const Moment& now);
+    // What to save for restore(). Nothing if no result has changed since the last call.
+    std::optional<std::string> take_unsaved(const Moment& now);
+
     // Reads the members' tags only while this member announces a failure.
-    void observe(const ReportedJobs& reported, const SharedMembers& members);
+    void observe(Instant now, const ReportedJobs& reported, const SharedMembers& members);
+
+    // The value of kSettledJobsTag. Empty: the member needs none.
+    [[nodiscard]] std::string settled_text() const;
 
     [[nodiscard]] const std::vector<MemberFinding>& findings() const { return findings_; }
 
   private:
-    std::map<std::string, std::uint64_t> withdrawn_;  // ReportedJob::ended_s, by job
+    void merge(const std::string& name, const ReportedJob& job);
+
+    ReportedJobs jobs_;
+    bool is_unsaved_ = false;
     std::vector<MemberFinding> findings_;
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "membership/addons/leases/lease_stores.hpp"
 #include "membership/addons/status/status_index.hpp"
 #include "membership/client/subscription/port_checks.hpp"
 #include "membership/config/ephemeral_tag.hpp"
@@ -23,7 +24,8 @@ bool runs_all_declared(const MemberInfo& member, const Declaration& declaration)
 bool is_plain(const MemberInfo& member, const Declaration* declaration) {
     const auto is_report = [](const auto& tag) {
         return tag.first.starts_with(kStatusTagPrefix) && !tag.first.starts_with(kDeclaresTag) &&
-               tag.first != kEphemeralTag;
+               tag.first != kEphemeralTag && tag.first != kOwnStoreTag &&
+               tag.first != kStoreClaimsTag;
     };
     const auto is_well = [&member](const ServiceInstance& instance) {
         return instance.state == ServiceState::Ready && instance.problem.empty() &&

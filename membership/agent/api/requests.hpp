@@ -86,6 +86,8 @@ class Requests {
         return failover_.wait_for_lock();
     }
 
+    LeaseStores& lease_stores() { return failover_.stores(); }
+
     // Answers the requests that have timed out, or have waited for the initial sync. Call this in
     // each iteration.
     void advance();

@@ -200,10 +200,11 @@ TEST(LastRelease, AFailedJobAndItsDismissalAreReadFromTags) {
     for (const char* name : {"backup", "mail"}) {
         reported[name].failure = findings[0].detail;
         reported[name].ended_s = 1;
+        reported[name].expires_at = kNever;
     }
     FailedJobs jobs;
 
-    jobs.observe(reported, SharedView(View(1, 1, "", {{ash.name, ash}})).members());
+    jobs.observe(Instant(), reported, SharedView(View(1, 1, "", {{ash.name, ash}})).members());
 
     EXPECT_THAT(jobs.findings(), testing::ElementsAre(MemberFinding{finding::kFailedJob, "mail",
                                                                     findings[0].detail}));

@@ -97,6 +97,31 @@ class JobResults(LeaseCluster):
         self.await_no_failure()
         self.expect(self.birch.ctl("lock", "mail", "--dismiss"), 125, "no failure")
 
+    def restart_agents(self):
+        for node in self.nodes:
+            node.stop_agent()
+            node.agent.stdout.close()
+            node.start_agent()
+        wait_until(
+            lambda: all(len(node.ask("members", "--state", "alive")) == 3 for node in self.nodes), "all are back"
+        )
+
+    def test_a_failure_outlasts_the_agents_until_it_is_dismissed_or_its_time_has_passed(self):
+        self.free_lease("mail")
+        self.expect(self.ash.ctl("lock", "mail", "--once", "15s", "--", "false"), 1)
+        self.expect(self.job(self.ash, "exit 3"), 3)
+        self.restart_agents()
+        self.await_failure("The job db has failed on ash at ")
+
+        self.ash.stop_agent()
+        self.ash.agent.stdout.close()
+        self.expect(self.birch.ctl("lock", "db", "--dismiss"), 0)
+        self.birch.stop_agent()
+        self.birch.agent.stdout.close()
+        self.birch.start_agent()
+        self.ash.start_agent()
+        self.await_no_failure()
+
     def test_the_way_in_which_a_program_ends_decides_the_result_of_its_job(self):
         done, failed, due = "JobDone", "JobFailed the job", "it runs"
         for number, (form, body, result) in enumerate(
@@ -166,7 +191,7 @@ class JobResults(LeaseCluster):
         (port,) = free_ports(1)
         command = agent_command(sys.argv[2], self.root, "elm", port, port)
         command[command.index("--cluster") + 1] = "staging"
-        command += "--data-dir", f"{self.root}/elm-data", "--config", f"{self.root}/memberd.toml"
+        command += "--data-dir", f"{self.root}/elm-data", "--config", self.config(self.ash)
         elm = self.enterContext(Node("elm", f"{self.root}/elm", command, sys.argv[1]))
         wait_until(lambda: elm.ask("info"), "its agent answers")
         self.expect(self.job(elm, "echo staging"), 0, "staging")

@@ -157,6 +157,22 @@ TEST_F(FailoverRequestsTest, AreListedWithTheirHolders) {
     EXPECT_EQ(list[0].at("holder"), "elm");
 }
 
+TEST_F(FailoverRequestsTest, GetAVerdictOnAWellFormedClaim) {
+    const auto claim = [this](const Document& more) {
+        Document arguments{{"question", "claim"}, {"service", "db"}, {"run", "7"},
+                           {"store", "aaaaaa"},   {"address", "01"}, {"claim", "held"}};
+        arguments.update(more);
+        requests.serve(rig.program, request("failover_question", arguments));
+        return *rig.reply();
+    };
+
+    EXPECT_EQ(claim(Document::object()), (Document{{"verdict", "clear"}, {"rival", ""}}));
+    EXPECT_EQ(claim({{"run", "8"}, {"store", "bbbbbb"}, {"claim", "wanted"}}),
+              (Document{{"verdict", "blocked"}, {"rival", "me"}}));
+    EXPECT_EQ(claim({{"store", "a: *"}}), "bad_request");
+    EXPECT_EQ(claim({{"claim", "mine"}}), "bad_request");
+}
+
 TEST_F(FailoverRequestsTest, AreRefusedIfNoMemberWouldUnderstandThem) {
     EXPECT_EQ(*ask("leave"), "bad_request");
     EXPECT_EQ(*ask("take", {{"slot", ""}}), "bad_request");

@@ -63,6 +63,68 @@ TEST(Standbys, AnUnfitOneTakesOverOnlyByForce) {
     EXPECT_TRUE(pair.elm.serves());
 }
 
+// The records go on naming both as having the data.
+void power_off_both(ReplicaPair& pair) {
+    pair.elm.power_off();
+    pair.ash.power_off();
+    pair.cluster.pass(seconds(30));
+}
+
+TEST(Standbys, AReinstalledMachineTakesOverOnlyByForce) {
+    for (const bool is_holder : {true, false}) {
+        for (const char* const data_id : {"new", ""}) {
+            ReplicaPair pair;
+            FakeMachine& machine = is_holder ? pair.ash : pair.elm;
+            FakeMachine& witness = is_holder ? pair.elm : pair.ash;
+            power_off_both(pair);
+            witness.agent.emplace(witness.name, witness.now());
+            machine.next_data_id = data_id;
+            for (int boot = 0; boot < 2; ++boot) {
+                machine.boot_again();
+                pair.cluster.pass(seconds(30));
+                ASSERT_FALSE(machine.serves()) << machine.name;
+            }
+            EXPECT_TRUE(machine.said.back().contains("has lost its data directory"));
+
+            pair.cluster.store.write("move", "asked " + machine.name + " slot/000 force");
+            pair.cluster.pass(seconds(2));
+            EXPECT_TRUE(machine.serves());
+            machine.boot_again();
+            pair.cluster.pass(seconds(30));
+            EXPECT_TRUE(machine.serves());
+        }
+    }
+}
+
+TEST(Standbys, AReinstalledHolderBecomesAFitStandbyOfItsSuccessor) {
+    for (const StoreProperties& store : {kEtcdProperties, kS3Properties}) {
+        ReplicaPair pair(replica_options(), store);
+        power_off_both(pair);
+        pair.ash.next_data_id = "new";
+        pair.ash.boot_again();
+        pair.elm.boot_again();
+        pair.cluster.pass(minutes(2));
+        ASSERT_TRUE(pair.elm.serves()) << store.name;
+
+        pair.elm.power_off();
+        pair.cluster.pass(seconds(30));
+        EXPECT_TRUE(pair.ash.serves()) << store.name;
+    }
+}
+
+TEST(Standbys, TheLastHolderCountsByNameIfItsReportHasNoId) {
+    ReplicaPair pair;
+    power_off_both(pair);
+    pair.elm.agent.emplace("elm", pair.elm.now());
+    pair.cluster.store.write("standby/ash", "active");  // as 0.14.0 writes it
+    pair.ash.next_data_id = "new";
+
+    pair.ash.boot_again();
+    pair.cluster.pass(seconds(30));
+
+    EXPECT_TRUE(pair.ash.serves());
+}
+
 SupervisorOptions unchecked_options() {
     SupervisorOptions result = replica_options();
     result.lease.standbys.lacks_check = true;

@@ -12,6 +12,7 @@ import time
 
 from tests.compat.system.release_build import build_release
 from tests.status.system.small_site import run_checks
+from tests.support.waits import wait_until
 
 ANNOUNCED_WITHIN_S = 16
 
@@ -248,7 +249,14 @@ def check_read_only_credentials(site):
 
 def check_two_stores(site):
     _, birch, cedar = with_holder(site)
-    supervise(birch, "--store", site.add_store())
+    other = site.add_store()
+    supervise(birch, "--store", other)
+    expect_obstacle(cedar, "ash uses this name in another lease store")
+    birch.end_programs()
+    birch.stop_agent()  # Without its agent, a candidate knows of no other store.
+    supervise(birch, "--store", other, script=f"touch {site.folder}/second; exec sleep 900")
+    wait_until((site.folder / "second").exists, "a second holder runs")
+    birch.start_agent()
     cedar.expect("", "db has 2 holders instead of 1: ash and birch", "exit 1")
     cedar.expect("why --service db", "db has 2 holders")
     birch.end_programs()

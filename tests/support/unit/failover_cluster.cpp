@@ -104,6 +104,7 @@ void FakeMachine::step() {
         is_paused = is_frozen = is_powered_off = false;
         can_be_killed = true;
         agent.emplace(name, now());
+        agent->id = next_data_id.value_or(agent->id);
         agent->clock_begin = static_cast<std::uint64_t>(boot_) << 40U;
         start_again();
     }

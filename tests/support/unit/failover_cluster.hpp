@@ -67,7 +67,8 @@ class FakeMachine final {
     bool is_withdrawn = false;
     std::optional<bool> shares_disk = false;
     std::string takeover_obstacle;
-    bool is_powered_off = false;  // Set by power_off(), until boot_again().
+    std::optional<std::string> next_data_id;  // Its agent has it after boot_again().
+    bool is_powered_off = false;              // Set by power_off(), until boot_again().
     // What --on-active switches on outside the program, and only --on-standby switches off.
     bool is_switched_on = false;
     bool start_fails = false;  // as a unit's does, which reports no start

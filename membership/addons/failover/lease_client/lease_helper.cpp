@@ -129,13 +129,14 @@ class LeaseHelper {
             }
             say("done");
             is_ending_ = true;
+            step(now);
             return;
         }
         if (lease_.is_refused()) {
             lose(lease_.problem());
             return;
         }
-        if (lease_.is_held() && now < lease_.ttl_start(now) + kStartWithin) {
+        if (lease_.is_held() && lease_.may_start(now)) {
             is_granted_ = true;
             step(now);
             return;
@@ -195,7 +196,9 @@ class LeaseHelper {
                               : is_granted_       ? lease_.ttl_start(now) + kStopAfter
                               : give_up_at_ > now ? give_up_at_
                                                   : give_up_at_ + extra_store_wait(options_.wait);
-        return std::min(lease_.wake_at(), limit);
+        // The agent's pending verdict may prolong the wait beyond its limit.
+        return std::min(lease_.wake_at(),
+                        limit > now || is_ending_ || is_granted_ ? limit : kNever);
     }
 
     void wait(Instant until) {

@@ -11,6 +11,7 @@
 #include <thread>
 #include <utility>
 
+#include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/local_stream.hpp"
 #include "membership/os/os_clock.hpp"
 #include "membership/os/worker.hpp"
@@ -47,6 +48,16 @@ constexpr std::size_t kOpenMax = 256;
 local::MessageBytes request_for(std::uint64_t id,
                                 const Question& question,
                                 const std::string& service) {
+    if (const auto& use = question.use) {
+        Document claim{{"question", "claim"},
+                       {"service", service},
+                       {"run", use->run},
+                       {"store", use->store},
+                       {"address", use->address},
+                       {"explicit", use->is_explicit ? 1U : 0U},
+                       {"claim", kClaimWords.at(static_cast<std::size_t>(use->claim))}};
+        return local::encode(local::Request{id, "failover_question", std::move(claim)});
+    }
     const char* const word = question.kind == Question::Kind::Extend     ? "promise"
                              : question.kind == Question::Kind::Takeover ? "take"
                                                                          : "tell";
@@ -94,6 +105,23 @@ std::optional<Answer> answer_in(const local::Reply& reply, std::uint64_t number)
     }
 }
 
+// An agent of 0.14.0 refuses the question as a bad request. It knows no claims, so none blocks.
+std::optional<Answer> verdict_in(const local::Reply& reply, std::uint64_t number) {
+    Answer answer;
+    answer.number = number;
+    if (reply.status != local::ReplyStatus::Ok) {
+        return text_at(reply.payload, "code") == "bad_request" ? std::optional(answer)
+                                                               : std::nullopt;
+    }
+    const auto* const word = std::ranges::find(kVerdictWords, text_at(reply.payload, "verdict"));
+    if (word == kVerdictWords.end()) {
+        return std::nullopt;
+    }
+    answer.verdict = static_cast<StoreVerdict>(word - kVerdictWords.begin());
+    answer.rival = text_at(reply.payload, "rival");
+    return answer;
+}
+
 // The pending requests to witnesses, and the connection to the local agent that relays them.
 class OpenQuestions {
   public:
@@ -122,7 +150,8 @@ class OpenQuestions {
             if (question == open_.end()) {
                 continue;
             }
-            if (auto answer = answer_in(*reply, question->second.question.number)) {
+            const Question& asked = question->second.question;
+            if (auto answer = (asked.use ? verdict_in : answer_in)(*reply, asked.number)) {
                 answers.push_back(*std::move(answer));
             }
             open_.erase(question);

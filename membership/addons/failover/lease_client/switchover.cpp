@@ -213,7 +213,7 @@ std::string unfit_text(const std::string& service, const Entries& entries, const
         return to + " is unfit: it has no standby check (standby_check, or --standby-check)";
     }
     if (fitness == Fitness::Barred) {
-        return to + " has the setting needs_force";
+        return to + " has the setting needs_force, or its agent has lost its data directory";
     }
     const bool is_stale = fitness == Fitness::Fit && set && !set->members.contains(move.to) &&
                           parse_record(value_in(entries, move.lease)).member != move.to;

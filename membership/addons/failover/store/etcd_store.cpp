@@ -14,6 +14,7 @@
 #include "membership/addons/failover/store/etcd_age.hpp"
 #include "membership/addons/failover/store/etcd_client.hpp"
 #include "membership/addons/failover/store/etcd_gateway.hpp"
+#include "membership/addons/failover/store/etcd_identity.hpp"
 #include "membership/addons/failover/store/http_client.hpp"
 #include "membership/addons/failover/store/store_address.hpp"
 #include "membership/addons/failover/store/store_client.hpp"
@@ -142,6 +143,9 @@ class EtcdStore final : public StoreClient {
             result.entries[key] = entry;
         }
         result.is_answered = true;
+        if (transaction.asks_for_identity) {
+            result.identity = identify(text_at(at(answer, "header"), "cluster_id"), result.entries);
+        }
         if (transaction.asks_for_age &&
             value_in(result.entries, lease_key(0)) == kUnreservedRecord) {
             result.age = find_age({lease_key(0), result.entries.at(lease_key(0)).revision});
@@ -186,15 +190,32 @@ class EtcdStore final : public StoreClient {
     }
 
   private:
-    // Without an age, the candidate only waits longer. So a failure isn't reported.
+    // Asks again only if the store may be another, or may have lost its keys: the `count` that it
+    // had is then missing or rewritten.
+    const std::string& identify(const std::string& cluster_id, const Entries& entries) {
+        const auto count = entries.find(keys::kCount);
+        const std::pair<std::string, std::uint64_t> basis(
+            cluster_id, count == entries.end() ? 0 : count->second.revision);
+        const auto known = std::exchange(identified_for_, basis);
+        if (!known || known->first != cluster_id || (known->second != 0 && *known != basis)) {
+            identity_ = find_etcd_identity(quiet_asker(), address_, cluster_id);
+        }
+        return identity_;
+    }
+
+    // Without an age, the candidate only waits longer.
     std::optional<Duration> find_age(const Transaction::Condition& unchanged) {
-        const AskEtcd ask_etcd = [this](const char* path, const Document& request) {
+        return find_etcd_age(quiet_asker(), address_.prefix, comparison_of(unchanged, prefix_));
+    }
+
+    // For requests whose failure isn't reported.
+    AskEtcd quiet_asker() {
+        return [this](const char* path, const Document& request) {
             return parse_json(asked_
                                   .post({path, request.dump(), "", answer_limit_},
                                         EtcdClient::Relogin::AfterJitter)
                                   .text);
         };
-        return find_etcd_age(ask_etcd, address_.prefix, comparison_of(unchanged, prefix_));
     }
 
     // Returns the answer's text.
@@ -225,6 +246,9 @@ class EtcdStore final : public StoreClient {
     std::atomic<bool> is_working_{false};  // run()
     std::string problem_;                  // the latest
     bool is_refused_ = false;              // the latest request
+    std::string identity_;
+    // The etcd cluster's id and the revision of `count`, when `identity_` was found.
+    std::optional<std::pair<std::string, std::uint64_t>> identified_for_;
 };
 
 }  // namespace

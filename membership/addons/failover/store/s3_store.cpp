@@ -50,7 +50,8 @@ class S3Store final : public StoreClient {
   public:
     S3Store(const S3Address& address, const std::string& service)
         : storage_(address),
-          name_(address.prefix() + service + ".json") {}
+          name_(address.prefix() + service + ".json"),
+          identity_(identity_in(address)) {}
 
     StoreReply run(const Transaction& transaction) override {
         const bool is_write = !transaction.writes.empty() || !transaction.removed.empty() ||
@@ -69,7 +70,9 @@ class S3Store final : public StoreClient {
             }
             if (known_) {
                 silent_count_ = os_now() < begin + kBucketQuick ? 0 : silent_count_;
-                return {true, known_->entries, "", known_->number};
+                StoreReply reply{true, known_->entries, "", known_->number};
+                reply.identity = transaction.asks_for_identity ? identity_ : "";
+                return reply;
             }
             std::this_thread::sleep_for(kBucketPause);  // Another write was faster.
         }
@@ -181,6 +184,7 @@ class S3Store final : public StoreClient {
 
     S3Client storage_;
     const std::string name_;
+    const std::string identity_;
     std::optional<Content> known_;
     bool is_refused_ = false;  // the latest request
     bool was_there_ = false;   // the object, when the storage last spoke of it

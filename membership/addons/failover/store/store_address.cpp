@@ -5,6 +5,8 @@
 #include <sstream>
 #include <utility>
 
+#include "membership/addons/leases/rules/store_claims.hpp"
+
 namespace memberd::failover {
 namespace {
 
@@ -136,6 +138,14 @@ Result<StoreAddress> parse_store_address(const std::string& text) {
         begin = end + 1;
     }
     return result;
+}
+
+std::string identity_in(const StoreAddress& address) {
+    return address.bucket ? identity_in(*address.bucket) : short_digest(address.prefix);
+}
+
+std::string identity_in(const S3Address& bucket) {
+    return short_digest("s3://" + bucket.name) + short_digest(bucket.prefix());
 }
 
 std::string to_text(const StoreAddress& address) {

@@ -77,4 +77,9 @@ Result<StoreAddress> parse_store_address(const std::string& text);
 
 std::string to_text(const StoreAddress& address);
 
+// As much of the store's identity as its address tells; see leases/rules/store_claims.hpp. A bucket
+// is known by its name and folder, since one storage may have many endpoints.
+std::string identity_in(const StoreAddress& address);
+std::string identity_in(const S3Address& bucket);
+
 }  // namespace memberd::failover

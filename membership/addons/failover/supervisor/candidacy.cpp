@@ -167,6 +167,11 @@ std::string Candidacy::explain_standing(Instant now,
         case Standing::Off:
             return "it is switched off. To switch it on: memberctl start " + service_;
         case Standing::Stale:
+            if (lease.has_lost_data()) {
+                return "this machine's agent has lost its data directory, so the service's data "
+                       "may be lost too. Start a fit standby, or go on with the data here: " +
+                       force();
+            }
             if (const std::string first = lease.first_applicant(); !first.empty()) {
                 return first + " has applied first, so it becomes the first holder. To begin " +
                        "with this machine's data instead: " + force();

@@ -10,15 +10,20 @@ namespace memberd::failover {
 LeaseMachine::LeaseMachine(LeaseMachineOptions options)
     : view_(std::move(options)),
       holder_(view_.options.store),
-      schedule_(std::hash<std::string>()(view_.options.run)) {}
+      schedule_(std::hash<std::string>()(view_.options.run)),
+      clearance_(
+          {view_.options.run, "", view_.options.store_address, view_.options.is_store_explicit},
+          view_.options.has_agent) {}
 
 std::optional<Transaction> LeaseMachine::next_transaction(Instant now) {
+    clearance_.update(now, needed_claim(now));
     if (!store_.may_send(now)) {
         return std::nullopt;
     }
     auto result = is_held() ? holder_.next_transaction(now, view_, store_) : next_as_candidate(now);
     if (result) {
         result->asks_for_age = is_wanted_ && view_.trusts_store_age();
+        result->asks_for_identity = true;
         store_.on_sent(now);
     }
     return result;
@@ -77,7 +82,8 @@ std::optional<Transaction> LeaseMachine::next_as_candidate(Instant now) {
         return answer;
     }
     for (const auto& [key, entry] : view_.entries) {
-        if (is_lease_key(key) && now >= candidate_.acquirable_at(view_, key)) {
+        if (is_lease_key(key) && now >= candidate_.acquirable_at(view_, key) &&
+            clearance_.allows(now)) {
             return candidate_.acquire(now, view_, key, holder_.write_acquisition(now, view_, key));
         }
     }
@@ -89,7 +95,7 @@ Instant LeaseMachine::next_as_candidate_at() const {
         return store_.read_at();
     }
     Instant result = std::min(store_.read_at(), view_.standbys.report_at(view_.entries));
-    if (is_wanted_ && !view_.has_other_count()) {
+    if (is_wanted_ && !view_.has_other_count() && clearance_.is_cleared()) {
         for (const auto& [key, entry] : view_.entries) {
             result =
                 is_lease_key(key) ? std::min(result, candidate_.acquirable_at(view_, key)) : result;
@@ -99,7 +105,7 @@ Instant LeaseMachine::next_as_candidate_at() const {
 }
 
 Instant LeaseMachine::wake_at() const {
-    const Instant ask_at = schedule_.wake_at(asker());
+    const Instant ask_at = std::min(schedule_.wake_at(asker()), clearance_.wake_at());
     if (store_.is_in_flight()) {
         return ask_at;
     }
@@ -114,6 +120,7 @@ void LeaseMachine::on_store_reply(Instant now, const StoreReply& reply) {
         holder_.on_store_failure(now, store_);
         return;
     }
+    clearance_.set_store(reply.identity);
     if (store_.newest_write() != known_write && !view_.options.store.has_watch) {
         schedule_.ask_at_once(now);  // The questions pass the new revision on to the witnesses.
     }
@@ -192,6 +199,11 @@ std::vector<Question> LeaseMachine::questions(Instant now) {
     if (schedule_.is_report_due(now, asker())) {
         result.push_back(schedule_.report(now, asker(), role(now)));
     }
+    clearance_.update(now, needed_claim(now));
+    if (const auto use = clearance_.next_use(now)) {
+        result.push_back(schedule_.ask_verdict(now, *use));
+        clearance_.on_asked(now, result.back());
+    }
     schedule_.add_fast_questions(now, asker(), result);
     schedule_.add_questions(now, asker(), result);
     return result;
@@ -201,6 +213,13 @@ void LeaseMachine::on_answer(Instant now, const Answer& answer) {
     const auto asked = schedule_.on_answer(answer);
     if (!asked) {
         return;
+    }
+    if (asked->question.use) {
+        clearance_.on_answer(now, answer);
+        return;
+    }
+    if (asked->question.member.empty()) {
+        view_.standbys.set_data_id(answer.id);
     }
     store_.on_revision_announced(now, answer.newest_write, view_);
     view_.standbys.on_candidates(now, answer.candidates);
@@ -224,6 +243,28 @@ void LeaseMachine::on_fast_answer(Instant now,
         candidate_.fast_grants().on_answer(now, asked, answer, parse_record(entry->second.value),
                                            entry->second.revision, view_.seen.at(key).first_at);
     }
+}
+
+// A process claims its name only while it runs the command, or could acquire the lease. So one that
+// is left behind with a store that is gone, or in which the service is off, blocks no other store.
+StoreClaim LeaseMachine::needed_claim(Instant now) const {
+    if (is_held() && (is_stuck() || now < ttl_start(now) + kLeaseTtl)) {
+        return StoreClaim::Held;
+    }
+    bool may_take = is_held();
+    for (std::uint32_t index = 0; is_wanted_ && !may_take && index < view_.options.count; ++index) {
+        may_take = view_.may_take(lease_key(index)) && !view_.has_other_count() && !is_refused() &&
+                   !is_job_done(now);
+    }
+    return may_take && store_.silence(now) < kTakeoverDelay ? StoreClaim::Wanted : StoreClaim::None;
+}
+
+std::string LeaseMachine::obstacle() const {
+    const std::string& rival = clearance_.rival();
+    return rival.empty() ? candidate_.problem(view_, store_.replied_at())
+                         : rival +
+                               " uses this name in another lease store. Give both the same store "
+                               "and prefix, and restart the memberctl that had the wrong one";
 }
 
 std::string LeaseMachine::role(Instant now) const {

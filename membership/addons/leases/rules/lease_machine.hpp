@@ -11,6 +11,7 @@
 //     StoreSync          keeps the view up to date, and paces the requests to the store
 //     LeaseCandidate     when a lease may be acquired
 //     LeaseHolder        the holder's writes, and the deadlines of its command
+//     StoreClearance     whether the name is in use in another lease store
 //     QuestionSchedule   what to ask the witnesses, and when
 #pragma once
 
@@ -28,6 +29,7 @@
 #include "membership/addons/leases/rules/lease_view.hpp"
 #include "membership/addons/leases/rules/question_schedule.hpp"
 #include "membership/addons/leases/rules/store.hpp"
+#include "membership/addons/leases/rules/store_clearance.hpp"
 #include "membership/addons/leases/rules/store_sync.hpp"
 #include "membership/addons/leases/rules/witness_messages.hpp"
 #include "membership/addons/leases/rules/witnesses.hpp"
@@ -141,20 +143,22 @@ class LeaseMachine {
 
     // Whether a process that has not started its command must give up. Its `wait` ends at `end`,
     // also if it holds a lease that is too old for a start. While only the store's next reply is
-    // missing, a shorter wait lasts kStoreWaitMin.
+    // missing, a shorter wait lasts kStoreWaitMin. A pending verdict of the agent prolongs it too.
     [[nodiscard]] bool is_wait_over(Instant now,
                                     Instant end,
                                     const std::optional<Duration>& wait) const {
         const bool is_close = is_held() || may_acquire_soon(now);
-        return now - (is_close ? extra_store_wait(wait) : Duration::zero()) >= end;
+        return now - (is_close ? extra_store_wait(wait) : Duration::zero()) >= end &&
+               !(is_close && clearance_.delays(now));
     }
 
     // True from the acquisition until the store shows `free` or another holder, also past the TTL.
     [[nodiscard]] bool is_held() const { return holder_.is_held(); }
 
-    // True while the process should not exit: a write or a notice to witnesses is outstanding.
+    // True while the process should not exit: a write or a notice to an agent is outstanding.
     [[nodiscard]] bool is_busy() const {
-        return store_.is_in_flight() || must_write_note_ || schedule_.is_notifying();
+        return store_.is_in_flight() || must_write_note_ || schedule_.is_notifying() ||
+               clearance_.is_busy();
     }
 
     [[nodiscard]] bool is_releasing() const { return holder_.is_releasing(); }
@@ -170,7 +174,9 @@ class LeaseMachine {
 
     [[nodiscard]] Instant kill_at(Instant now) const { return holder_.kill_at(now); }
 
-    [[nodiscard]] bool may_start(Instant now) const { return holder_.may_start(now); }
+    [[nodiscard]] bool may_start(Instant now) const {
+        return holder_.may_start(now) && clearance_.allows(now);
+    }
 
     // Why the holder must stop, as a sentence without a full stop.
     [[nodiscard]] std::string stop_reason(Instant now) const { return holder_.stop_reason(now); }
@@ -222,6 +228,9 @@ class LeaseMachine {
 
     [[nodiscard]] bool needs_force() const { return view_.options.standbys.needs_force; }
 
+    // See Standbys::has_lost_data().
+    [[nodiscard]] bool has_lost_data() const { return view_.standbys.has_lost_data(); }
+
     [[nodiscard]] bool is_job() const { return view_.options.once.has_value(); }
 
     // True if a service already uses this lock's name, or another cluster the name. The candidate
@@ -232,9 +241,7 @@ class LeaseMachine {
     [[nodiscard]] const Entries& entries() const { return view_.entries; }
 
     // Why this candidate can't acquire a lease, in words. Empty if there is just another holder.
-    [[nodiscard]] std::string obstacle() const {
-        return candidate_.problem(view_, store_.replied_at());
-    }
+    [[nodiscard]] std::string obstacle() const;
 
     // The obstacle or, with `explains_all_waits`, the reason for an ordinary wait.
     [[nodiscard]] std::string problem() const {
@@ -281,6 +288,7 @@ class LeaseMachine {
     void on_entries_changed(Instant now);
     void on_lease_lost(Instant now);
     void on_fast_answer(Instant now, const Questions::Asked& asked, const Answer& answer);
+    [[nodiscard]] StoreClaim needed_claim(Instant now) const;
     [[nodiscard]] std::string role(Instant now) const;
     [[nodiscard]] bool is_job_overdue(Instant now) const;
     [[nodiscard]] std::string ordinary_wait() const;
@@ -294,6 +302,7 @@ class LeaseMachine {
     LeaseCandidate candidate_;
     LeaseHolder holder_;
     QuestionSchedule schedule_;
+    StoreClearance clearance_;
     bool is_wanted_ = false;
     bool must_write_note_ = false;      // See request_silence_note().
     bool has_seen_move_asked_ = false;  // of the pending move; see explain_move()

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <utility>
 
 namespace memberd::failover {
 namespace {
@@ -18,11 +19,18 @@ constexpr std::size_t kQuestionsMax = 32;  // add_questions() fills its list onl
 }  // namespace
 
 Question QuestionSchedule::report(Instant now, const Asker& asker, const std::string& role) {
-    report_at_ = now + kReportInterval;
-    Question result = questions_.add(
-        now, {Question::Kind::Notify, 0, "", kNoLease, 0, asker.store.silence(now), role});
+    const bool has_role = asker.holder.is_held() || asker.is_wanted;
+    (has_role ? report_at_ : ask_id_at_) = now + kReportInterval;
+    Question result = questions_.add(now, {Question::Kind::Notify, 0, "", kNoLease, 0,
+                                           asker.store.silence(now), has_role ? role : ""});
     result.holder = asker.holder.is_held() ? "" : asker.view.renewing_holder(now);
     return result;
+}
+
+Question QuestionSchedule::ask_verdict(Instant now, const StoreUse& use) {
+    Question question{Question::Kind::Notify, 0, "", kNoLease};
+    question.use = use;
+    return questions_.add(now, std::move(question));
 }
 
 void QuestionSchedule::add_questions(Instant now, const Asker& asker, std::vector<Question>& out) {

@@ -42,6 +42,9 @@ class QuestionSchedule {
     // lease store has not answered.
     Question report(Instant now, const Asker& asker, const std::string& role);
 
+    // Asks the local agent for a verdict; see StoreClearance.
+    Question ask_verdict(Instant now, const StoreUse& use);
+
     // Each appends the questions that are due.
     void add_fast_questions(Instant now, const Asker& asker, std::vector<Question>& out);
     void add_questions(Instant now, const Asker& asker, std::vector<Question>& out);
@@ -70,13 +73,16 @@ class QuestionSchedule {
         std::function<void(Question::Kind kind, const std::string& member, const std::string& key)>;
 
     [[nodiscard]] Instant report_at(const Asker& asker) const {
-        return asker.holder.is_held() || asker.is_wanted ? report_at_ : kNever;
+        return asker.holder.is_held() || asker.is_wanted ? report_at_
+               : asker.view.standbys.awaits_data_id()    ? ask_id_at_
+                                                         : kNever;
     }
 
     void ask_for_grants(Instant now, const LeaseView& view, const Ask& ask);
 
     Questions questions_;
     Instant report_at_;
+    Instant ask_id_at_;  // of a report without a role, whose answer has the agent's id
     Instant ask_fast_at_;
     Instant ask_at_;
     std::set<std::string> unnotified_;  // members that don't know yet that `lost_key_` has ended

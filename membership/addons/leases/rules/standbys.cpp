@@ -31,11 +31,21 @@ constexpr Duration kReportOverdue = kAfterBurst + std::chrono::seconds(1);
 constexpr Duration kBehindAfter = std::chrono::seconds(10);
 
 constexpr const char* kStatelessSuffix = " stateless";  // of a report
+constexpr std::string_view kDataIdMark = " data=";      // of a report
 constexpr const char* kRestoredPrefix = "restored-";    // of a run
 
-std::string report_text(Fitness fitness, const StandbyRules& rules) {
+std::string report_text(Fitness fitness, const StandbyRules& rules, const std::string& data_id) {
     return std::string(kFitnessWords.at(static_cast<std::size_t>(fitness))) +
+           (data_id.empty() ? "" : std::string(kDataIdMark) + data_id) +
            (rules.takeover == Takeover::InSyncOrFit ? kStatelessSuffix : "");
+}
+
+// Empty if 0.14.0 has written the report, or a supervisor whose agent has no data directory.
+std::string data_id_in(const std::string& report) {
+    const std::size_t mark = report.find(kDataIdMark);
+    const std::string rest =
+        mark == std::string::npos ? "" : report.substr(mark + kDataIdMark.size());
+    return rest.substr(0, rest.find(' '));
 }
 
 std::string set_key(const std::string& lease) {
@@ -179,6 +189,32 @@ void Standbys::on_entries(Instant now, const Entries& entries) {
     }
     changed_at_ = std::exchange(newest_revision_, newest) == newest ? changed_at_ : now;
     note_holder_without_set(now, entries);
+    stored_data_id_ = data_id_in(value_in(entries, keys::kStandbyPrefix + member_));
+    is_named_ = !stored_data_id_.empty() && is_named_in(entries);
+}
+
+bool Standbys::is_named_in(const Entries& entries) const {
+    return std::ranges::any_of(entries, [&](const auto& entry) {
+        const auto set =
+            is_lease_key(entry.first) ? in_sync_set(entries, entry.first) : std::nullopt;
+        return set && (set->members.contains(member_) ||
+                       parse_record(entry.second.value).member == member_);
+    });
+}
+
+// Until the agent has told its id, this machine may be a stranger too.
+bool Standbys::is_stranger() const {
+    return rules_.takeover == Takeover::InSync && is_named_ && stored_data_id_ != data_id_;
+}
+
+std::string Standbys::own_data_id() const {
+    return rules_.takeover == Takeover::InSync ? data_id_.value_or("") : "";
+}
+
+// A stranger goes on reporting its predecessor's id until no record names it. Otherwise its next
+// supervisor would inherit the predecessor's right to the lease.
+std::string Standbys::data_id_to_report() const {
+    return is_stranger() ? stored_data_id_ : own_data_id();
 }
 
 void Standbys::note_holder_without_set(Instant now, const Entries& entries) {
@@ -208,6 +244,7 @@ void Standbys::on_candidates(Instant now, const std::vector<std::string>& candid
 void Standbys::set_fitness(Instant now, std::optional<Fitness> fitness) {
     fitness_ = rules_.takeover == Takeover::Any ? std::nullopt : fitness;
     fitness_ = rules_.needs_force && is_fit() ? Fitness::Barred : fitness_;
+    fitness_ = has_lost_data() && is_fit() ? Fitness::Barred : fitness_;
     fitness_ = rules_.lacks_check && is_fit() ? Fitness::Unchecked : fitness_;
     const bool is_unfit =
         fitness_ == Fitness::Unfit || fitness_ == Fitness::Failing || is_unchecked();
@@ -221,7 +258,8 @@ Instant Standbys::report_at(const Entries& entries) const {
         return kNever;
     }
     const auto own = entries.find(keys::kStandbyPrefix + member_);
-    bool is_news = fitness_in(entries, member_).value_or(Fitness::Ended) != *fitness_;
+    bool is_news = fitness_in(entries, member_).value_or(Fitness::Ended) != *fitness_ ||
+                   (is_fit() && stored_data_id_ != data_id_to_report());
     for (const auto& [key, entry] : entries) {
         // A fit standby outside the in-sync set reports again after each write of the set, because
         // the holder admits a standby only for a report that is newer than the set.
@@ -245,7 +283,8 @@ bool Standbys::is_report_overdue(Instant now, const Entries& entries) const {
 
 void Standbys::add_report(Instant now, Transaction& transaction) {
     if (fitness_) {
-        transaction.writes[keys::kStandbyPrefix + member_] = report_text(*fitness_, rules_);
+        transaction.writes[keys::kStandbyPrefix + member_] =
+            report_text(*fitness_, rules_, data_id_to_report());
         reported_at_ = now;
     }
 }
@@ -258,6 +297,9 @@ bool Standbys::may_take(const Entries& entries, const std::string& lease) const 
         return true;
     }
     if (rules_.takeover == Takeover::Fit) {
+        return false;
+    }
+    if (is_stranger()) {
         return false;
     }
     // A standby in the in-sync set of any of the service's leases may acquire this one: the leases
@@ -329,7 +371,7 @@ void Standbys::add_to_acquisition(const Entries& entries,
         }
         return;
     }
-    to.writes[keys::kStandbyPrefix + member_] = report_text(Fitness::Active, rules_);
+    to.writes[keys::kStandbyPrefix + member_] = report_text(Fitness::Active, rules_, own_data_id());
     if (auto set = in_sync_set(entries, lease); set && rules_.takeover != Takeover::Fit) {
         if (!is_restored(set->run)) {
             set->members.insert(parse_record(value_in(entries, lease)).member);
@@ -346,6 +388,12 @@ void Standbys::add_to_renewal(const Entries& entries,
                               Transaction& to) const {
     if (const auto set = set_to_write(entries, lease)) {
         to.writes[set_key(lease)] = set_text(*set);
+    }
+    // The holder has the data, also if its agent has got another data directory meanwhile.
+    if (data_id_ && stored_data_id_ != own_data_id() &&
+        fitness_in(entries, member_) == Fitness::Active) {
+        to.writes[keys::kStandbyPrefix + member_] =
+            report_text(Fitness::Active, rules_, own_data_id());
     }
 }
 

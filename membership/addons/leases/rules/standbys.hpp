@@ -118,6 +118,17 @@ class Standbys {
     // Sets the fitness that this standby reports. Nothing: it leaves its report in the store as is.
     void set_fitness(Instant now, std::optional<Fitness> fitness);
 
+    // The id of the agent's data directory. Empty: the agent has none.
+    void set_data_id(const std::string& id) { data_id_ = id; }
+
+    [[nodiscard]] bool awaits_data_id() const {
+        return rules_.takeover == StandbyRules::Takeover::InSync && !data_id_;
+    }
+
+    // True if the records vouch for this member's data, but its last report came with another data
+    // directory than its agent has now. So the machine may have been reinstalled.
+    [[nodiscard]] bool has_lost_data() const { return data_id_ && is_stranger(); }
+
     [[nodiscard]] bool is_fit() const { return fitness_ == Fitness::Fit; }
 
     [[nodiscard]] bool is_unchecked() const { return fitness_ == Fitness::Unchecked; }
@@ -190,6 +201,10 @@ class Standbys {
     // True if the standby has shown no life for too long after `since`. `token` is the holder's.
     [[nodiscard]] bool is_silent(const Report& report, std::uint64_t token, Instant since) const;
     void note_holder_without_set(Instant now, const Entries& entries);
+    [[nodiscard]] bool is_named_in(const Entries& entries) const;
+    [[nodiscard]] bool is_stranger() const;
+    [[nodiscard]] std::string own_data_id() const;
+    [[nodiscard]] std::string data_id_to_report() const;
 
     StandbyRules rules_;
     std::string member_;
@@ -211,6 +226,9 @@ class Standbys {
     Instant promoting_since_ = kNever;
     std::optional<std::set<std::string>> confirmed_;  // until the lease ends, or serves again
     bool has_seen_record_ = false;
+    std::optional<std::string> data_id_;  // Nothing: the agent hasn't answered yet.
+    std::string stored_data_id_;          // in this member's report
+    bool is_named_ = false;               // as a last holder, or in an in-sync set
 };
 
 }  // namespace memberd::failover

@@ -3,10 +3,12 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "detector/base/time.hpp"
+#include "membership/addons/leases/rules/store_claims.hpp"
 
 namespace memberd::failover {
 
@@ -33,6 +35,8 @@ struct Question {
     std::string role = {};
     // A candidate tells its own agent which member it has just seen renew a lease.
     std::string holder = {};
+    // If set, the sender asks its own agent only for a verdict on this claim.
+    std::optional<StoreUse> use = std::nullopt;
 };
 
 struct Answer {
@@ -45,6 +49,8 @@ struct Answer {
     std::uint64_t newest_write = 0;       // the highest revision that this witness was told
     // The witness's clock, so that a holder notices a pause of its own. 0: the answer has none.
     std::uint64_t clock_ms = 0;
+    StoreVerdict verdict = StoreVerdict::Clear;  // on Question::use
+    std::string rival = {};                      // the member that blocks that claim
 };
 
 }  // namespace memberd::failover

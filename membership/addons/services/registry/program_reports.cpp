@@ -50,7 +50,6 @@ void ProgramReports::on_job_ended(Instant now, const Document& job) {
     }
 }
 
-// A report that is late replaces neither a newer failure nor the end of its own.
 void ProgramReports::on_job_result(Instant now, const Document& result) {
     constexpr std::size_t kFaultTextBytesMax = 200;
     const std::string name = wire::plain_text(text_at(result, "name"), kFaultTextBytesMax);
@@ -61,8 +60,7 @@ void ProgramReports::on_job_result(Instant now, const Document& result) {
                          count_at(result, "ended_s").value_or(0),
                          now + std::chrono::seconds(uint32_at(result, "lasts_s"))};
     ReportedJob& known = job_results_[name];
-    if (reported.ended_s > known.ended_s ||
-        (reported.ended_s == known.ended_s && reported.failure.empty())) {
+    if (reported.replaces(known)) {
         known = std::move(reported);
     }
 }

@@ -47,6 +47,11 @@ struct ReportedJob {
     std::string failure;        // where, when and why. Empty: it no longer counts
     std::uint64_t ended_s = 0;  // orders the failures of a job
     Instant expires_at;
+
+    // A report that is late replaces neither a newer failure nor the end of its own.
+    [[nodiscard]] bool replaces(const ReportedJob& known) const {
+        return ended_s > known.ended_s || (ended_s == known.ended_s && failure.empty());
+    }
 };
 
 using ReportedJobs = std::map<std::string, ReportedJob>;  // by job
