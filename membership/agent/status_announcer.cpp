@@ -183,6 +183,13 @@ void add_hook_errors(const Document& errors, std::vector<MemberFinding>& finding
     }
 }
 
+void add_store_mismatches(const LeaseStores& stores, std::vector<MemberFinding>& findings) {
+    constexpr std::array kByKind{finding::kOtherStore, finding::kFormerStore, finding::kTwoStores};
+    for (const auto& [kind, lease, member] : stores.mismatches()) {
+        findings.push_back({kByKind.at(static_cast<std::size_t>(kind)), lease, member});
+    }
+}
+
 MemberFinding saved_file_finding(const SavedFileProblem& problem) {
     using Kind = SavedFileProblem::Kind;
     if (problem.kind != Kind::Foreign) {
@@ -320,11 +327,7 @@ LocalFacts StatusAnnouncer::local_facts() const {
         findings.push_back({finding::kServer, "", sentence.get<std::string>()});
     }
     findings.append_range(failed_jobs_.findings());
-    for (const auto& [kind, lease, member] : parts_.requests.lease_stores().mismatches()) {
-        constexpr std::array kByKind{finding::kOtherStore, finding::kFormerStore,
-                                     finding::kTwoStores};
-        findings.push_back({kByKind.at(static_cast<std::size_t>(kind)), lease, member});
-    }
+    add_store_mismatches(parts_.requests.lease_stores(), findings);
     if (!core_.config.has_service_files) {
         local.declared.emplace();
     } else if (const Document* const files = parts_.services.declared()) {

@@ -370,12 +370,13 @@ void DiskClaims::decide() {
         const auto found = probes_.find(disk.unit);
         const Probe probe = found == probes_.end() ? Probe{true} : found->second;
         const auto owner = owners_.find(probe.uuid.value_or(""));
+        if (probe.is_unwritable) {
+            continue;
+        }
         if (!disk.is_in_use) {
             unclaimed.insert(disk.unit);
         }
-        if (probe.is_unwritable) {
-            unclaimed.erase(disk.unit);
-        } else if (owner != owners_.end() && owner->second != member_) {
+        if (owner != owners_.end() && owner->second != member_) {
             (disk.is_in_use ? conflict_ : refusal) = conflict_text(disk, owner->second);
         } else if (disk.is_in_use) {
             continue;
