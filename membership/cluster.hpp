@@ -186,8 +186,8 @@ class Keeping : public Registration {
     // this before you stop the next instance.
     [[nodiscard]] bool is_settled() const;
 
-    // Hands off all keys, then ends the instance. Waits KeepOptions::limit for the new owners,
-    // and 30 s more for new replicas. If they fetch keys from this process, it must keep answering.
+    // Hands off all keys, then ends the instance. Waits KeepOptions::limit for the new owners. A
+    // replica waits for as long as a peer could still fetch keys from it, and must keep answering.
     // If the cluster is driven, this returns at once, and turn() does the rest. Inside a hold or a
     // callback, this only begins the handoff, which runs when that has ended.
     void stop();

@@ -10,7 +10,7 @@
 #include "cli/commands/setup_address.hpp"
 #include "cli/terminal/session.hpp"
 #include "cli/terminal/text.hpp"
-#include "membership/config/ephemeral_tag.hpp"
+#include "membership/local_api/ephemeral_tag.hpp"
 #include "membership/os/own_addresses.hpp"
 #include "membership/os/text_lines.hpp"
 

@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "membership/client/sharding/handoff_view.hpp"
+#include "membership/config/words.hpp"
+#include "membership/view/member_lookup.hpp"
 
 namespace memberd::failover {
 namespace {
@@ -20,11 +22,17 @@ handoff::Time handoff_time(Instant now) {
 
 LineHandoff::LineHandoff(Duration limit, std::uint32_t random) : random_(random) {
     config_.limit = std::chrono::ceil<handoff::Milliseconds>(limit);
+    config_.is_guarded = true;
     view_.ring = std::make_shared<const RingEpoch>();
-    restart();
+    begin_session();
 }
 
-void LineHandoff::restart() {
+// A new session would forget the voters, and so could lose its place in the vote.
+void LineHandoff::resume() {
+    is_yielding() ? begin_session() : handoff_->begin_absence();
+}
+
+void LineHandoff::begin_session() {
     random_ = short_hash(std::to_string(random_));
     handoff_.emplace(config_, random_);
     founds_at_ = kNever;
@@ -33,7 +41,8 @@ void LineHandoff::restart() {
 
 void LineHandoff::on_view(const View& view,
                           const std::string& service,
-                          const std::string& instance) {
+                          const std::string& instance,
+                          Duration takeover_time) {
     view_.name = instance;
     view_.states.clear();
     Sessions sessions;
@@ -53,6 +62,21 @@ void LineHandoff::on_view(const View& view,
     table_ = table_.updated(view, service);
     view_.ring = std::make_shared<const RingEpoch>(table_, std::move(sessions), config_.copies);
     view_.is_cut_off = static_cast<bool>(view.problem());
+    add_silence(view, service, view_);
+    view_.takeover_time =
+        std::chrono::ceil<handoff::Milliseconds>(takeover_time + LineQuorum::kWinnerMargin);
+    // A work item has no copy to wait for, so an expired member is as good as forgotten.
+    const auto has_expired = [this](std::string_view member) {
+        return view_.expired_members.contains(member);
+    };
+    std::erase_if(view_.silent_members, has_expired);
+    view_.voters.clear();
+    if (const auto voters = view.silence().voters.find(service);
+        voters != view.silence().voters.end()) {
+        view_.voters.insert_range(voters->second);
+    }
+    std::erase_if(view_.voters,
+                  [&](const auto& voter) { return has_expired(member_in_instance_name(voter)); });
 }
 
 // Such a peer knows the other instances, and agrees to no ring that lacks one of them.
@@ -85,6 +109,15 @@ void LineHandoff::work(Instant now,
     while (handoff_->advance(handoff_time(now), view_, held)) {
         handoff_->on_work_done();  // An item without a process has nothing to forget.
     }
+    const bool waits = handoff_->wait().kind != handoff::Wait::Kind::None;
+    reports_wait_at_ = waits ? std::min(reports_wait_at_, now + kWaitReportedAfter) : kNever;
+}
+
+std::string LineHandoff::obstacle(Instant now, std::size_t cause_bytes_max) const {
+    const std::string cause = cause_of(handoff_->wait(), Remedy::Memberctl, cause_bytes_max);
+    return now < reports_wait_at_ || cause.empty() || is_yielding()
+               ? ""
+               : "its work items wait: " + cause;
 }
 
 bool LineHandoff::may_start(Instant now, std::string_view line) const {
@@ -103,13 +136,11 @@ void LineHandoff::add_state(ServiceInstance& offer) const {
 
 std::vector<std::string> LineHandoff::take_messages() {
     std::vector<std::string> messages;
-    for (const handoff::Notice& notice : handoff_->take_notices()) {
-        if (notice.kind == handoff::Notice::Kind::PeerTimedOut) {
-            messages.push_back(notice.peer +
-                               " doesn't answer, so its lines start without a handoff");
-        } else if (notice.kind == handoff::Notice::Kind::AbandonedHeldKey) {
-            messages.emplace_back("a process can't be killed, so its line may now run twice");
-        }
+    // Its notices are about lost values, and a work item has none.
+    static_cast<void>(handoff_->take_notices());
+    if (!std::exchange(has_told_takeover_, handoff_->awaits_takeover()) && has_told_takeover_) {
+        messages.push_back("a silent machine may still run its lines, so they move in " +
+                           duration_text(view_.takeover_time));
     }
     return messages;
 }

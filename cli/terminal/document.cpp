@@ -6,7 +6,7 @@
 #include "detector/base/number.hpp"
 #include "membership/addons/services/consul_tags.hpp"
 #include "membership/addons/status/status_fields.hpp"
-#include "membership/config/ephemeral_tag.hpp"
+#include "membership/local_api/ephemeral_tag.hpp"
 
 namespace memberd::ctl {
 namespace {

@@ -25,16 +25,16 @@ listens only on localhost, other machines see the instance as unhealthy.
 
 With --each: run the same command on all machines that share the work, with the same FILE. Each line
 is a work item: its owner runs one process for it. If the owner's memberctl ends, another machine
-starts the process within 2 s; if its machine is lost, after about 4 s. A process that exits is
+starts the process within 2 s; if its machine is lost, after about 18 s. A process that exits is
 restarted, with a backoff from 1 s to 60 s. If all processes fail on one machine, the other machines
 take over its lines. FILE may change at any time. Blank lines and lines that begin with # are
 ignored. A machine runs at most 1,000 lines. It says so if it owns more: these run nowhere until you
 add machines. `memberctl ring lookup --service NAME LINE` says where a line runs.
 
-When a line moves, the new owner starts its process only after the old one has ended. A machine
-stops its lines while it reaches fewer than half of the machines that share them, and starts none
-while it has met no other member and a seed is silent. --may-overlap turns these rules off. To
-prevent every overlap, also between equal halves, use `memberctl lock`: see WORKERS.md.
+When a line moves, the new owner starts its process only after the old one has ended. In a network
+partition, only the side with more than half of the instances runs the lines, or the half with the
+lowest name. So a pair stops while its lower-named machine is silent. --may-overlap turns these rules
+off. To prevent an overlap with a paused machine too, use `memberctl lock`: see WORKERS.md.
 
 With --active: run the same command line on every candidate machine. Only a holder of the lease is
 active. Read FAILOVER.md first, and DATABASES.md for a database. Needs a lease store: `memberctl

@@ -199,6 +199,7 @@ void SnapshotMaker::show(Document info) {
     snapshot->rings = core_.rings;
     snapshot->initial_sync = initial_sync_;
     snapshot->is_list_partial = core_.engine.list_progress().is_partial;
+    snapshot->is_of_program = core_.config.lifeline.has_value();
     if (servers_->show(std::move(snapshot))) {
         shown_sync_ = initial_sync_;
         shown_at_ = core_.now;

@@ -45,18 +45,6 @@ std::string few_of(std::vector<std::string> words, std::size_t most) {
     return enumeration(words);
 }
 
-std::string shell_word(std::string_view text) {
-    constexpr std::string_view kPlain = "abcdefghijklmnopqrstuvwxyz0123456789-_.,:/@%+=";
-    if (!text.empty() && lower_case(text).find_first_not_of(kPlain) == std::string::npos) {
-        return std::string(text);
-    }
-    std::string word = "'";
-    for (const char c : text) {
-        word += c == '\'' ? std::string("'\\''") : std::string(1, c);
-    }
-    return word + '\'';
-}
-
 std::string nearest(std::string_view word, const std::vector<std::string>& known) {
     std::string best;
     std::size_t least = 1 + std::min<std::size_t>(2, word.size() / 3);

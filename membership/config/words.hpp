@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "detector/base/time.hpp"
+#include "membership/base/shell_word.hpp"  // IWYU pragma: export
 
 namespace memberd {
 
@@ -22,9 +23,6 @@ std::string enumeration(const std::vector<std::string>& words, std::string_view 
 
 // The same with at most `most` words: "ash, birch and 7 others".
 std::string few_of(std::vector<std::string> words, std::size_t most = 5);
-
-// The text as one word of a shell command: in single quotes, unless it needs none.
-std::string shell_word(std::string_view text);
 
 // What the user probably meant: the known word from which `word` differs by the fewest letters.
 // Empty if it differs too much from all.

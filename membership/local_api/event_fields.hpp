@@ -85,6 +85,8 @@ void visit_fields(Is<Silence> auto& silence, auto& field) {
     field.lenient("seeds", silence.seeds, Texts());
     field.lenient("seeks_cluster", silence.seeks_cluster);
     field.lenient("members", silence.members, MapOf<Texts>());
+    field.sparse("expired", silence.expired, !silence.expired.empty(), Texts());
+    field.sparse("voters", silence.voters, !silence.voters.empty(), MapOf<Texts>());
 }
 
 constexpr bool is_about_member(EventType type) {

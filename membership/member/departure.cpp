@@ -4,6 +4,9 @@
 #include <csignal>
 #include <utility>
 
+#include <fmt/format.h>
+
+#include "membership/local_api/handoff_fields.hpp"
 #include "membership/local_api/items_tag.hpp"
 
 namespace memberd {
@@ -47,6 +50,33 @@ bool is_agreement_missed(const ServiceInstance& own, const SharedMembers& member
         }
     }
     return false;
+}
+
+// On a ring without owners, a replica finishes its round with all its keys. That is final if its
+// peers are stopping or leaving too, but not if one is stuck or silent.
+bool has_unclaimed_keys(const ServiceInstance& own,
+                        const std::string& self,
+                        const SharedView& view) {
+    if (!is_guarded_replica(own) || own.keys.agreed == 0) {
+        return false;
+    }
+    const Silence& silence = view.silence();
+    bool is_needed = !std::ranges::includes(silence.expired, silence.members_of(own.service));
+    for (const auto& [name, member] : view.members()) {
+        for (const ServiceInstance& peer : member.services) {
+            if (peer.service != own.service || peer.state == ServiceState::Ended) {
+                continue;
+            }
+            if (peer.weight_milli > 0) {
+                return false;
+            }
+            const auto history = history_tag_of(peer);
+            is_needed =
+                is_needed || (name != self && history && history->phase != ReplicaPhase::Stopping &&
+                              peer.state == ServiceState::Unhealthy);
+        }
+    }
+    return is_needed;
 }
 
 }  // namespace
@@ -165,8 +195,10 @@ std::optional<Instant> Departure::handoffs_end_by() const {
     std::optional<Instant> end;
     for (const ServiceInstance& instance : handoff_instances()) {
         const std::string name = instance_name("", instance);
-        const bool is_replica = core_.flushed_replicas.contains(name);
-        if (core_.unfinished_handoffs.contains(name) ||
+        const bool is_unclaimed =
+            has_unclaimed_keys(instance, core_.config.name, core_.recorder.view());
+        const bool is_replica = is_unclaimed || core_.flushed_replicas.contains(name);
+        if (is_unclaimed || core_.unfinished_handoffs.contains(name) ||
             (is_replica && is_agreement_missed(instance, core_.recorder.view().members()))) {
             const Duration limit = time_limit_of(instance) + (is_replica ? kNewReplicasMax : 0s);
             end = std::max(end.value_or(began_at_), began_at_ + limit);
@@ -190,18 +222,38 @@ void Departure::acknowledged(std::uint64_t count) {
     }
 }
 
+void Departure::end_handoffs() {
+    bool is_unfinished = false;
+    for (const ServiceInstance& instance : handoff_instances()) {
+        if (!core_.unfinished_handoffs.contains(instance_name("", instance)) &&
+            !has_unclaimed_keys(instance, core_.config.name, core_.recorder.view())) {
+            continue;
+        }
+        is_unfinished = true;
+        if (is_guarded_replica(instance) && instance.keys.agreed != 0) {
+            core_.failure = fmt::format(
+                "the agent ends without leaving, because {} couldn't hand off its keys. The other "
+                "members count this machine as silent until it is back, or is forgotten",
+                instance.service);
+            for (const Requester& requester : std::exchange(requesters_, {})) {
+                core_.replies.refuse(requester, "unavailable", core_.failure);
+            }
+            return;
+        }
+    }
+    if (is_unfinished) {
+        core_.log->warn("some programs still have their keys: their latest changes may be lost");
+    }
+    leave();
+}
+
 void Departure::advance() {
     if (keys_leave_by_ != kNever) {
         const std::optional<Instant> end = handoffs_end_by();
         keys_leave_by_ = is_hurried_ ? core_.now : end.value_or(kNever);
-        const bool is_late = end && core_.now >= keys_leave_by_;
-        if (is_late) {
-            core_.log->warn(
-                "some programs still have their keys: their latest changes may be lost");
-        }
-        if (is_late || !end) {
+        if (!end || core_.now >= keys_leave_by_) {
             keys_leave_by_ = kNever;
-            leave();
+            end_handoffs();
         }
     }
     if (core_.now >= timeout_at_) {

@@ -1,7 +1,9 @@
 // How the agent ends: it leaves the cluster, announces a restart, or fails.
 //
 // Before the agent leaves, its member gives up its keys, and programs that use Cluster::keep() hand
-// off their state. The agent keeps running until then, because it gossips their progress.
+// off their state. The agent keeps running until then, because it gossips their progress. If a
+// replica still has keys at the time limit, the agent exits without leaving: the peers would take
+// its copies for ended, and start those keys empty.
 #pragma once
 
 #include <cstdint>
@@ -60,6 +62,7 @@ class Departure {
 
     void begin(Kind kind);
     void leave();
+    void end_handoffs();
     // The local instances that take part in handoffs.
     [[nodiscard]] std::vector<ServiceInstance> handoff_instances() const;
     // The latest time limit of the unfinished handoffs. Empty: all have finished.

@@ -13,16 +13,24 @@ Error bad(std::string text) {
     return Error{ErrorCode::BadInput, std::move(text)};
 }
 
+// An empty set removes its entry.
+void apply_entries(const std::map<std::string, std::set<std::string>>& changed,
+                   std::map<std::string, std::set<std::string>>& entries) {
+    for (const auto& [key, names] : changed) {
+        if (names.empty()) {
+            entries.erase(key);
+        } else {
+            entries[key] = names;
+        }
+    }
+}
+
 void apply_silence(const Silence& change, Silence& silence) {
     silence.seeds = change.seeds;
     silence.seeks_cluster = change.seeks_cluster;
-    for (const auto& [name, services] : change.members) {
-        if (services.empty()) {
-            silence.members.erase(name);
-        } else {
-            silence.members[name] = services;
-        }
-    }
+    silence.expired = change.expired;
+    apply_entries(change.members, silence.members);
+    apply_entries(change.voters, silence.voters);
 }
 
 }  // namespace

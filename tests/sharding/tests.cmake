@@ -22,6 +22,7 @@ memberd_add_script(sim handoff-traces 5 sim/handoff_traces_test.py $<TARGET_FILE
 memberd_add_script(net keep 20 net/keep_test.py ${memberd})
 memberd_add_script(net keep-faults 350 net/keep_faults_test.py ${memberd} ${memberctl})
 memberd_add_script(net keep-silence 150 net/keep_silence_test.py ${memberd} ${memberctl})
+memberd_add_script(net keep-stops 140 net/keep_stops_test.py ${memberd} ${memberctl})
 if(TARGET memberd::member)
   add_executable(keep_endings ${here}/programs/keep_endings.cpp)
   target_link_libraries(keep_endings PRIVATE memberd::testing memberd_options)

@@ -35,23 +35,39 @@ void Model::note_agreement(std::size_t i) {
 }
 
 // A known loss: an instance with keys is out of sight, and is neither a silent seed nor known to
-// this machine's agent.
+// this machine's agent. An outlived peer is no excuse.
 bool Model::misses_unknown_peer(std::size_t i) const {
     for (std::size_t peer = 0; peer < kMachines && is_guarded(); ++peer) {
         const Machine& m = w_.machines[peer];
         if (peer != i && m.state != 0 && process(peer).has != 0 && !has_bit(w_.left, peer) &&
             w_.machines[i].view[peer] == 0 && !has_bit(w_.hosts[i], peer) &&
-            (setup_.do_seeds_refuse || m.agent == Agent::Down)) {
+            !has_bit(w_.outlived, peer) &&
+            (setup_.do_seeds_refuse || has_items() || m.agent == Agent::Down)) {
             return true;
         }
     }
     return false;
 }
 
+// Invariant 5, for a replica that stops: only its own trouble, or the stop of all peers that its
+// agent knows, excuses a loss.
+bool Model::may_end_with_keys(std::size_t i) const {
+    const Machine& own = w_.machines[i];
+    bool may_be_needed = false;
+    for (std::size_t peer = 0; peer < kMachines; ++peer) {
+        const Machine& m = w_.machines[peer];
+        may_be_needed |=
+            peer != i && m.state != 0 && m.phase != Phase::Stopping && own.view[peer] != 0;
+        may_be_needed |= has_bit(w_.hosts[i], peer) && own.view[peer] == 0;
+    }
+    return !may_be_needed || own.pause != Pause::None || own.agent == Agent::Down ||
+           w_.requester == i + 1;
+}
+
 void Model::check_guarded() {
     for (std::size_t key = 0; key < kKeys && is_guarded() && !w_.has_split_brain; ++key) {
         require(best_kept(key, true) >= w_.owed[key],
-                "invariant 4: a process drops the last copy of a write");
+                "invariant 4 or 5: a process drops the last copy of a write");
     }
 }
 
@@ -124,6 +140,9 @@ bool Model::write(std::size_t i, std::size_t key, Mask replicas, std::uint32_t f
 // Reads and writes each key wherever a process admits it. A further write only makes more values
 // stale, so this is the worst case. Returns the keys that were written.
 Mask Model::serve() {
+    if (has_items()) {
+        return run_items();
+    }
     const auto away =
         std::ranges::count_if(w_.machines, [](const Machine& m) { return m.is_absent; });
     check_guarded();
@@ -167,6 +186,16 @@ Mask Model::serve() {
 
 // No timeout is pending. A callback that hangs for ever must not keep keys from the other owners.
 void Model::check_at_rest(Mask served) {
+    // A known wait: the history that prevails is stopping, and keeps its keys until an operator has
+    // restarted the one that yields.
+    const auto is_stopping = [](const Machine& m) { return m.phase == Phase::Stopping; };
+    const auto is_off_ring = [this](const Machine& m) {
+        return m.state != 0 && processes[m.state].outputs.is_off_ring;
+    };
+    if (is_guarded() && std::ranges::any_of(w_.machines, is_stopping) &&
+        std::ranges::any_of(w_.machines, is_off_ring)) {
+        return;
+    }
     bool has_owner = false;
     bool is_only_stuck = w_.isolated == 0 && w_.requester == 0;
     for (std::size_t i = 0; i < kMachines; ++i) {
@@ -184,6 +213,7 @@ void Model::check_at_rest(Mask served) {
         require(served == kAllKeys, "invariant 3: a key is never served");
     }
     if (!has_open_fault()) {
+        require(std::ranges::none_of(w_.machines, is_stopping), "invariant 3: a stop never ends");
         w_.has_split_brain = false;  // From here on, invariants 1 and 2 must hold again.
         w_.calm_ticks = 0;
     }

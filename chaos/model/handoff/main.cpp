@@ -28,7 +28,8 @@ constexpr std::string_view kUsage =
     "handoff_model --traces     print calls and their results, for the replay in Python\n"
     "handoff_model PROGRAM RUNNING EVENTS [ordered | delayed] [coarse] [odd] [unreduced]\n"
     "              [sample] [apart] [refusing]\n"
-    "  PROGRAM   write-behind, write-through, transfer, replicas, replicas-give or guarded\n"
+    "  PROGRAM   write-behind, write-through, transfer, replicas, replicas-give, guarded or\n"
+    "            items\n"
     "  RUNNING   how many instances run at first: 1 to 3\n"
     "  EVENTS    how many, or which: 'kill-agent(a)' 'stop(b)' 'start(b)'. The others are crash,\n"
     "            stall, freeze, hang-callback, stop-agent, isolate, unreach and slow-request.\n"
@@ -100,6 +101,7 @@ constexpr std::array kQuickSearches{
     "guarded 3 crash(c) kill-agent(b) start(c) ordered",
     "guarded 3 crash(a) crash(b) ordered",
     "guarded 2 start(c) apart ordered",
+    "guarded 2 start(c) crash(c) start(c) apart ordered coarse",
     "guarded 2 start(c) apart refusing ordered",
     "guarded 2 start(c) stall(c) ordered",
     "guarded 3 stall(c) stop(b) ordered coarse",
@@ -108,9 +110,24 @@ constexpr std::array kQuickSearches{
     "guarded 2 crash(a) start(a) ordered",
     "guarded 1 start(b) crash(a) ordered",
     "guarded 2 start(c) stop(a) odd ordered",
+    "guarded 2 start(c) hang-callback(c) stop(a) stop(b) ordered coarse",
+    "guarded 1 start(b) hang-callback(b) stop(a) ordered",
+    "guarded 2 isolate(b) stop(b) ordered coarse",
+    "guarded 3 stall(c) stop-agent(b) crash(a) ordered coarse",
+    "guarded 3 isolate(c) stop(a) stop(b) start(a) ordered coarse refusing",
+    "guarded 3 freeze(c) crash(a) crash(b) start(a) ordered coarse refusing",
+    "items 2 isolate(a) ordered",
+    "items 3 isolate(a) ordered",
+    "items 2 kill-agent(b) ordered",
+    "items 2 slow-request(a) start(c) isolate(a) ordered coarse",
+    "items 3 isolate(a) crash(a) start(a) ordered coarse",
+    "items 3 isolate(a) crash(b) start(b) ordered coarse",
+    "items 2 start(c) apart ordered",
+    "items 2 isolate(a) isolate(a) ordered",
+    "items 3 kill-agent(a) isolate(b) ordered coarse",
 };
-constexpr std::array kProgramNames{"write-behind", "write-through", "transfer",
-                                   "replicas",     "replicas-give", "guarded"};
+constexpr std::array kProgramNames{"write-behind",  "write-through", "transfer", "replicas",
+                                   "replicas-give", "guarded",       "items"};
 constexpr std::size_t kDepthMax = 1000;  // Only a livelock gets there.
 constexpr const char* kLivelock = "invariant 3: a livelock";
 
@@ -353,7 +370,7 @@ bool run_search(const Words& words, Checks& checks) {
 
 Words full_searches() {
     Words searches(kQuickSearches.begin(), kQuickSearches.end());
-    for (const std::string program : std::span(kProgramNames).first(kProgramNames.size() - 1)) {
+    for (const std::string program : std::span(kProgramNames).first(kProgramNames.size() - 2)) {
         for (const char* const scope :
              {" 2 1 delayed", " 3 1", " 1 2 ordered", " 2 2 ordered", " 2 3 delayed sample",
               " 3 3 delayed sample", " 2 3 odd sample"}) {
@@ -369,7 +386,9 @@ Words full_searches() {
          "guarded 2 2 ordered refusing", "guarded 3 2 ordered coarse refusing",
          "guarded 2 3 start(c) apart ordered coarse", "guarded 3 4 isolate(a) refusing sample",
          "guarded 2 4 refusing sample", "guarded 2 3 ordered coarse refusing", "guarded 1 4 sample",
-         "guarded 3 3 sample", "guarded 3 4 delayed sample"});
+         "guarded 3 3 sample", "guarded 3 4 delayed sample", "items 2 1 delayed", "items 3 1",
+         "items 2 2 ordered", "items 3 2 ordered coarse", "items 2 3 ordered coarse",
+         "items 3 4 sample", "items 3 4 isolate(a) sample"});
     // One search for each first event, because all together need more than 10 GB.
     for (const std::string program : {"write-behind", "transfer", "replicas"}) {
         for (const std::string& event : all_events()) {
@@ -385,10 +404,14 @@ Words full_searches() {
 void print_traces() {
     for (const char* const text : kQuickSearches) {
         const Setup setup = setup_of(words_of(text)).value();
+        if (setup.program == Program::Items) {
+            continue;  // Python runs no work items.
+        }
         Findings search(setup);
         const bool has_pins = std::string_view(text).contains("slow");
         const bool hangs = setup.running > 1 && std::string_view(text).contains("hang");
-        const bool is_small = setup.program == Program::Guarded && setup.events == 1;
+        const bool is_small =
+            setup.program == Program::Guarded && (setup.events == 1 || setup.starts_apart);
         has_pins || hangs || is_small ? search.visit_all()
                                       : search.sample(setup.program == Program::Guarded ? 40 : 12);
         Processes& processes = search.model.processes;

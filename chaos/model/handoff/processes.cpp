@@ -82,11 +82,17 @@ ServiceView Processes::view_of(const Input& input) {
     view.is_cut_off = input.is_cut_off;
     for (std::size_t i = 0; i < kMachines; ++i) {
         if (has_bit(input.silent, i)) {
-            view.silent_host = *view.silent_members.insert(member_name(i, false)).first;
+            view.silent_members.insert(member_name(i, false));
+        }
+        if (has_bit(input.voters, i)) {
+            view.voters.insert(name_on(i, false));
         }
     }
-    view.silent_seed = input.has_silent_seed ? "seed" : "";
-    view.unix_ms = 1 + state.machine;
+    view.silent_hosts = view.silent_members;
+    view.silent_seeds.assign(input.seeds == Seeds::Silent ? 1 : 0, "seed");
+    view.seeks_cluster = input.seeds == Seeds::SeeksCluster;
+    view.takeover_time = kTakeoverTime;
+    view.unix_ms = state.unix_ms;
     return view;
 }
 
@@ -96,6 +102,7 @@ std::uint32_t Processes::start(std::size_t machine, std::uint32_t life, const Co
     state.rules = std::make_unique<Rules>(config, state.random);
     state.config = config;
     state.machine = machine;
+    state.unix_ms = 1 + machine + (kMachines * life);
     state.now = kStart;
     state.outputs = state.rules->take_outputs();
     return intern(std::move(state));
@@ -104,8 +111,13 @@ std::uint32_t Processes::start(std::size_t machine, std::uint32_t life, const Co
 std::optional<Work> Processes::apply(const Input& input, ProcessState& state) {
     std::optional<Work> work;
     const std::vector<std::uint64_t> held(input.is_holding ? 1 : 0, ring_key_hash(keys_[0]));
+    if (input.is_stopping) {
+        state.rules->begin_stop();
+    }
     if (input.call == Call::Tick) {
         state.now += kTick;
+    } else if (input.call == Call::Resume) {
+        state.rules->begin_absence();
     } else if (input.call == Call::WorkOverdue) {
         state.rules->on_work_overdue(state.now, view_of(input), held);
     } else if (input.call == Call::WorkDone) {
@@ -128,6 +140,7 @@ ProcessState Processes::state_after(const Input& input) {
     state.config = before.config;
     state.random = before.random;
     state.machine = before.machine;
+    state.unix_ms = before.unix_ms;
     state.now = before.now;
     state.cause = input;
     if (const std::optional<Work> work = apply(input, state)) {
@@ -142,7 +155,7 @@ ProcessState Processes::state_after(const Input& input) {
                     keys.contains(keys_[key]) ? bit(key) : Mask();
             }
         }
-    } else if (input.call == Call::Tick || input.call == Call::WorkOverdue) {
+    } else if (input.call != Call::Advance && input.call != Call::WorkDone) {
         state.work = before.work;
         state.work_keys = before.work_keys;
         state.fetches = before.fetches;
@@ -177,6 +190,8 @@ std::uint32_t Processes::intern(ProcessState state) {
             .first->second;
     const WireState& wire = state.outputs.wire;
     const KeyReport& r = wire.report;
+    const State shown = decode(wire);
+    state.has_settled_report = shown.knows_ring && shown.is_idle() && shown.agreed == shown.version;
     const auto [number, is_new_wire] =
         wire_numbers_.try_emplace({{r.run, r.ring, r.step, r.agreed, r.support, r.limit_ms},
                                    wire.pins_tag + '|' + wire.history_tag},
@@ -195,6 +210,18 @@ Admissions Processes::admit(Input input) {
     return admissions_.result_of(input, [&] { return admissions_of(input); });
 }
 
+bool Processes::is_outvoted(const Input& input) {
+    return votes_.result_of(input, [&] {
+        Names doubted;
+        for (std::size_t i = 0; i < kMachines; ++i) {
+            if (has_bit(input.key, i)) {
+                doubted.insert(member_name(i, false));
+            }
+        }
+        return states_[input.state].rules->is_outvoted(view_of(input), doubted);
+    });
+}
+
 Admissions Processes::admissions_of(const Input& input) {
     const ProcessState& state = states_[input.state];
     const ServiceView view = view_of(input);
@@ -203,6 +230,8 @@ Admissions Processes::admissions_of(const Input& input) {
         if (input.call == Call::AdmitReplica && key != input.key) {
             continue;
         }
+        const RingMember* const owner = view.ring->table().ring().owner(ring_key_hash(keys_[key]));
+        result.owned |= owner != nullptr && owner->name == view.name ? bit(key) : Mask();
         const auto replicas =
             state.rules->admit(state.now, view, ring_key_hash(keys_[key]), input.token);
         if (replicas && !replicas->empty()) {

@@ -27,6 +27,9 @@ constexpr std::size_t kKeys = 4;
 // Shorter than any timeout but kDrainGrace.
 constexpr std::chrono::seconds kTick{2};
 
+// How long the winner of a vote leaves work items alone, with the default settings.
+constexpr std::chrono::seconds kTakeoverTime{14};
+
 constexpr Time kStart{std::chrono::hours(1)};
 
 using Mask = std::uint8_t;  // of keys, or of machines
@@ -56,8 +59,16 @@ enum class Call : std::uint8_t {
     WorkDone,
     WorkOverdue,
     Tick,
+    Resume,  // after it has stopped its work items
     AdmitOwner,
     AdmitReplica
+};
+
+// What the agent says of its seeds.
+enum class Seeds : std::uint8_t {
+    Met,
+    Silent,
+    SeeksCluster
 };
 
 // Has no padding, because it is hashed as bytes.
@@ -74,8 +85,9 @@ struct Input {
     bool is_holding = false;
     bool is_renamed = false;
     Mask silent = 0;  // the silent machines that had an instance, as far as its agent knows
-    bool has_silent_seed = false;
-    std::uint16_t unused = 0;
+    Seeds seeds = Seeds::Met;
+    Mask voters = 0;  // that its agent has saved
+    bool is_stopping = false;
 
     bool operator==(const Input&) const = default;
 };
@@ -85,7 +97,8 @@ struct ProcessState {
     Config config;
     std::uint32_t random = 0;
     std::size_t machine = 0;
-    Time now;  // Each state has its own clock: only ages matter.
+    std::uint64_t unix_ms = 0;  // Its wall clock stands still, but is ahead of an earlier life's.
+    Time now;                   // Each state has its own clock: only ages matter.
     Input cause;
     Outputs outputs;
     Shown wire = 0;
@@ -97,11 +110,13 @@ struct ProcessState {
     Mask has = 0;
     Mask known = 0;  // the machines on its ring
     Mask owners = 0;
-    Mask blamed = 0;  // the machines that the latest call found late
+    bool has_settled_report = false;  // It is guarded, knows the ring, and has finished its round.
+    Mask blamed = 0;                  // the machines that the latest call found late
 };
 
 struct Admissions {
     Mask keys = 0;
+    Mask owned = 0;  // by the ring of the view
     std::array<Mask, kKeys> replicas = {};
     std::array<std::uint32_t, kKeys> fingerprints = {};
 };
@@ -115,6 +130,8 @@ class Processes {
     std::uint32_t step(const Input& input);
 
     Admissions admit(Input input);
+    // Input::key has the machines that the process doubts.
+    bool is_outvoted(const Input& input);
 
     const ProcessState& operator[](std::uint32_t number) const { return states_[number]; }
 
@@ -140,6 +157,7 @@ class Processes {
     std::map<std::array<Shown, kMachines>, ServiceTable> tables_;
     Memo<Input, std::uint32_t> steps_;
     Memo<Input, Admissions> admissions_;
+    Memo<Input, bool> votes_;
 };
 
 // The same for WriteOrder.

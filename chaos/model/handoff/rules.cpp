@@ -61,7 +61,7 @@ struct HandoffInspector {
     static void hash_peers(const SessionState& s, Time now, Peers detail, Hasher& h) {
         for (const auto& [name, peer] : s.peers) {
             const Time since = std::max(peer.changed_at, s.waiting_since);
-            h.add(peer.session, peer.is_late, peer.is_unverified);
+            h.add(peer.session, peer.is_late, peer.is_unverified, peer.phase);
             if (detail == Peers::BeforeLook && since == now && !peer.is_late &&
                 !peer.is_unverified && !s.absence) {
                 continue;
@@ -75,10 +75,17 @@ struct HandoffInspector {
         }
     }
 
-    static void hash_guard(const Handoff& rules, Hasher& h) {
+    static void hash_guard(const Handoff& rules, Time now, Hasher& h) {
         h.add(rules.wait_.kind, rules.agreements_.founded_ms_, rules.quorum_.agreed_.size(),
               rules.quorum_.was_out_of_contact_, rules.quorum_.knows_ring_);
-        h.text(rules.wait_.name);
+        h.texts(rules.wait_.names);
+        if (rules.phase_ == ReplicaPhase::Stopping) {  // Only stop_wait() reads these.
+            h.add(rules.is_held_up_, rules.silent_hosts_.empty());
+        }
+        if (const Time at = rules.quorum_.takeover_at_; !rules.quorum_.outvoted_.empty()) {
+            h.texts({rules.quorum_.outvoted_.begin(), rules.quorum_.outvoted_.end()});
+            h.add(rules.takeover_wait_.count(), std::max(at - now, Time::duration()).count());
+        }
         for (const std::uint32_t source : rules.s_.sources) {
             h.add(source);
         }
@@ -137,7 +144,7 @@ struct HandoffInspector {
                   r.source, r.is_pinned);
         }
         hash_peers(s, now, detail, h);
-        hash_guard(rules, h);
+        hash_guard(rules, now, h);
         if (const auto& absence = s.absence) {
             h.add(absence->is_long, absence->may_be_declared_dead, absence->has_asked_peers,
                   absence->may_flush_alone);
@@ -193,7 +200,8 @@ Outputs Rules::take_outputs() {
             handoff_.is_stuck() && HandoffInspector::is_absent(handoff_),
             HandoffInspector::returns(handoff_),
             handoff_.ring().table().ring(),
-            handoff_.has_only_copy()};
+            handoff_.has_only_copy(),
+            handoff_.stop_wait().kind};
 }
 
 std::uint64_t Rules::hash(Time now) const {

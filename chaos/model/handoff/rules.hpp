@@ -21,6 +21,7 @@ struct Outputs {
     std::uint64_t returns = 0;         // of the latest AgentLink that the rules have accepted
     Ring ring = {};                    // the latest that the rules have seen
     bool has_only_copy = false;
+    Wait::Kind stop_wait = Wait::Kind::None;
 };
 
 class Rules {
@@ -32,6 +33,15 @@ class Rules {
                                 const ServiceView& view,
                                 const std::vector<std::uint64_t>& held);
     void on_work_done();
+
+    void begin_stop() { handoff_.set_phase(ReplicaPhase::Stopping); }
+
+    void begin_absence() { handoff_.begin_absence(); }
+
+    [[nodiscard]] bool is_outvoted(const ServiceView& view, const Names& doubted) const {
+        return !handoff_.find_outvoting(view, doubted).empty();
+    }
+
     void on_work_overdue(Time now, const ServiceView& view, const std::vector<std::uint64_t>& held);
     [[nodiscard]] std::optional<ReplicaSet> admit(Time now,
                                                   const ServiceView& view,

@@ -130,7 +130,7 @@ std::vector<Action> Model::faults_and_repairs() {
         offer(Act::Crash, m.state != 0);
         offer(Act::Stall, is_well);
         offer(Act::Freeze, is_well);
-        offer(Act::HangCallback, is_well && process(i).work);
+        offer(Act::HangCallback, is_well && process(i).work && !has_items());
         offer(Act::KillAgent, is_well || (m.pause == Pause::Callback && m.agent == Agent::Up));
         offer(Act::StopAgent, is_well && m.phase == Phase::Serving);
         offer(Act::Isolate, is_well && w_.isolated == 0 && processes_count > 1);

@@ -40,7 +40,8 @@ void Processes::write_trace(std::uint32_t number, std::ostream& out) {
                 Document::array({view.name, static_cast<int>(input->contact), input->returns,
                                  input->epoch, input->is_cut_off, input->is_holding});
             call["silence"] = Document::array(
-                {view.silent_members, view.silent_host, view.silent_seed, view.unix_ms});
+                {view.silent_members, view.silent_seeds, view.seeks_cluster, view.unix_ms});
+            call["is_stopping"] = input->is_stopping;
             call["instances"] = Document::array();
             for (const RingMember& member : view.ring->table().ring().members()) {
                 call["instances"].push_back(
@@ -49,9 +50,10 @@ void Processes::write_trace(std::uint32_t number, std::ostream& out) {
             }
         }
         const Outputs& o = state.outputs;
-        Document results = Document::array({work ? static_cast<int>(work->kind) : -1,
-                                            wire_document(o.wire), o.notices.size(), o.is_off_ring,
-                                            o.is_settled, o.has_handed_off, o.has_only_copy});
+        Document results =
+            Document::array({work ? static_cast<int>(work->kind) : -1, wire_document(o.wire),
+                             o.notices.size(), o.is_off_ring, o.is_settled, o.has_handed_off,
+                             o.has_only_copy, static_cast<int>(o.stop_wait)});
         for (const std::string& key : keys_) {
             Document sources = Document::array();
             for (const auto& [source, keys] : work ? work->keys.sources() : Keys::Sources()) {

@@ -1,9 +1,11 @@
 #include "chaos/model/handoff/world.hpp"
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 #include <functional>
 #include <type_traits>
+#include <utility>
 
 namespace memberd::handoff::model {
 namespace {
@@ -117,13 +119,19 @@ Input Model::input(std::size_t i, Call call) const {
     if (has_view) {
         in.is_cut_off = w_.isolated == i + 1 && w_.isolated_ticks >= kDetected;
         in.is_holding = w_.requester == i + 1;
+        in.is_stopping = m.phase == Phase::Stopping && setup_.program == Program::Guarded;
+        // Either reason must prevent a founding, so a restarted replica gets the other one.
+        const bool seeks = setup_.starts_apart && in.is_cut_off && (has_items() || m.lives > 1);
+        in.voters = has_items() ? w_.voters[i] : Mask();
         for (std::size_t peer = 0; peer < kMachines && is_guarded(); ++peer) {
             in.silent |= has_bit(w_.hosts[i], peer) && m.view[peer] == 0 ? bit(peer) : Mask();
             const Machine& seed = w_.machines[peer];
             const bool is_missed = seed.state != 0 && m.view[peer] == 0;
             const bool is_silent = can_reach(i, peer) ? is_missed && seed.pause == Pause::Machine
                                                       : is_missed || w_.isolated_ticks >= kDetected;
-            in.has_silent_seed |= is_silent && !setup_.do_seeds_refuse;
+            if (is_silent && !setup_.do_seeds_refuse) {
+                in.seeds = seeks ? Seeds::SeeksCluster : Seeds::Silent;
+            }
         }
     }
     return in;
@@ -159,8 +167,8 @@ void Model::perform(Action action) {
         w_.unreached = 0;
     } else if (action.act == Act::EndRequest) {
         // After a limit, only the replicas or a row version can refuse the write.
-        if (w_.request_replicas != bit(i) || is_guarded() ||
-            (!m.is_absent && w_.request_ticks < kLimit)) {
+        if (!has_items() && (w_.request_replicas != bit(i) || is_guarded() ||
+                             (!m.is_absent && w_.request_ticks < kLimit))) {
             write(i, 0, w_.request_replicas, w_.request_fingerprint);
         }
         w_.requester = w_.request_ticks = w_.request_replicas = 0;
@@ -189,9 +197,40 @@ void Model::gossip() {
         for (std::size_t peer = 0; peer < kMachines; ++peer) {
             if (peer != i && is_up(i) && is_up(peer) && can_reach(i, peer)) {
                 w_.hosts[i] &= static_cast<Mask>(~bit(peer));
+                w_.outlived &= static_cast<Mask>(~bit(peer));
                 w_.hosts[i] |= w_.machines[peer].state != 0 ? bit(peer) : Mask();
             }
         }
+        if (is_up(i)) {
+            note_settled_ring(i);
+        }
+    }
+}
+
+// As SilenceWatch: the owners of a settled ring become the voters, and outlive the silent hosts.
+void Model::note_settled_ring(std::size_t i) {
+    Mask owners = 0;
+    Mask silent = 0;
+    for (std::size_t peer = 0; peer < kMachines; ++peer) {
+        const Shown shown = shown_to(i, peer);
+        owners |= (shown & kHasWeight) != 0 ? bit(peer) : Mask();
+        silent |= shown == 0 && w_.machines[peer].state != 0 ? bit(peer) : Mask();
+    }
+    std::size_t copies = 0;
+    for (std::size_t peer = 0; peer < kMachines; ++peer) {
+        if (!has_bit(owners, peer)) {
+            continue;
+        }
+        const ProcessState& owner = process(peer);
+        if (!can_reach(i, peer) || owner.owners != owners || !owner.has_settled_report) {
+            return;
+        }
+        copies = owner.config.copies;
+    }
+    if (owners != 0 && std::cmp_greater_equal(std::popcount(owners), copies)) {
+        w_.voters[i] = has_items() ? owners : Mask();
+        w_.outlived |= w_.hosts[i] & silent;
+        w_.hosts[i] &= static_cast<Mask>(~silent);
     }
 }
 
@@ -202,7 +241,7 @@ void Model::leave(std::size_t i) {
         w_.hosts[peer] &= static_cast<Mask>(can_reach(i, peer) ? ~bit(i) : ~0);
     }
     w_.left |= bit(i);
-    w_.has_split_brain |= process(i).has != 0;
+    w_.has_split_brain |= process(i).has != 0 && !has_items();
     forgive_losses();
 }
 
@@ -246,10 +285,10 @@ void Model::cause(Action action) {
 
 void Model::start(std::size_t i) {
     const Program program = setup_.program;
-    Config config{.copies = program >= Program::Replicas ? 2U : 1U,
+    Config config{.copies = program >= Program::Replicas && !has_items() ? 2U : 1U,
                   .has_give = program != Program::WriteThrough && program != Program::Replicas &&
                               !is_guarded(),
-                  .has_take = !has_database(),
+                  .has_take = !has_database() && !has_items(),
                   .is_guarded = is_guarded() && !(setup_.has_odd_one && i == kMachines - 1)};
     if (setup_.has_odd_one && i == kMachines - 1 && !is_guarded()) {
         config.copies += has_database() ? 0U : 1U;
@@ -283,7 +322,8 @@ void Model::end(std::size_t i) {
     note_departure(i);
     w_.machines[i] = {.lives = w_.machines[i].lives, .is_renamed = w_.machines[i].is_renamed};
     w_.left &= static_cast<Mask>(~bit(i));
-    w_.replaced[i] = 0;
+    w_.replaced[i] = w_.outvoted_ticks[i] = 0;
+    w_.outlived &= static_cast<Mask>(~bit(i));
     if (w_.requester == i + 1) {
         w_.requester = w_.request_ticks = w_.request_replicas = 0;
         w_.request_fingerprint = 0;
@@ -347,7 +387,12 @@ void Model::advance(std::size_t i) {
 void Model::drive(std::size_t i) {
     Machine& m = w_.machines[i];
     const Outputs& out = process(i).outputs;
-    const bool is_late = m.phase_ticks >= (m.agent == Agent::Leaving ? kAgentLeaves : kLimit);
+    if (out.stop_wait != Wait::Kind::None && m.agent != Agent::Leaving) {
+        m.phase_ticks = 0;
+    }
+    // The stop of work items has no such limit: it ends with their processes.
+    const bool is_late = !(has_items() && w_.requester == i + 1) &&
+                         m.phase_ticks >= (m.agent == Agent::Leaving ? kAgentLeaves : kLimit);
     if (m.agent == Agent::Up && out.is_settled && m.phase == Phase::Serving &&
         processes.admit(input(i, Call::AdmitOwner)).keys != 0) {
         m.is_absent = false;
@@ -360,7 +405,12 @@ void Model::drive(std::size_t i) {
     } else if (m.agent == Agent::Leaving && (is_late || out.has_handed_off)) {
         m.agent = Agent::Down;
         m.phase_ticks = 0;
-        is_guarded() ? leave(i) : mark_absent(i);
+        // An agent whose replica still has keys exits without leaving.
+        if (!is_guarded()) {
+            mark_absent(i);
+        } else if (out.has_handed_off || has_items()) {
+            leave(i);
+        }
     } else if (m.phase == Phase::Stopping && (is_late || out.has_handed_off)) {
         const bool is_last = process(i).owners == 0;
         if (setup_.program == Program::WriteBehind && !w_.has_had_fault) {
@@ -368,8 +418,10 @@ void Model::drive(std::size_t i) {
                                std::less_equal()),
                     "invariant 2: an instance stops without flushing a key that no request holds");
         }
+        const bool may_lose =
+            is_guarded() ? may_end_with_keys(i) : is_late || (is_last && !has_database());
         end(i);
-        if (is_late || (is_last && !has_database())) {
+        if (may_lose) {
             forgive_losses();
         }
     }
@@ -380,7 +432,7 @@ void Model::end_callback(std::size_t i) {
     const ProcessState& p = process(i);
     for (std::size_t key = 0; key < kKeys; ++key) {
         std::uint8_t& value = m.values[key];
-        if (!has_bit(p.work_keys, key)) {
+        if (!has_bit(p.work_keys, key) || has_items()) {
             continue;
         }
         if (p.work == Work::Kind::Give && has_database() && value != 0) {
@@ -471,6 +523,9 @@ void Model::tick(std::size_t i) {
         return;
     }
     m.state = processes.step(input(i, Call::Tick));
+    if (has_items() && runs(i)) {
+        tick_items(i);
+    }
     if (m.pause != Pause::None) {
         count_up(m.pause_ticks, kLimit);
     }

@@ -18,6 +18,7 @@ constexpr std::uint8_t kAwaitedMax = 3 * kLimit;  // how long the peers wait for
 // In ticks of 2 s.
 constexpr std::uint8_t kDetected = 2;  // a frozen or isolated machine; also kAnswerTimeout
 constexpr std::uint8_t kRequestMax = 12;
+constexpr std::uint8_t kItemsKilled = 6;  // after a machine has lost the vote, or its agent
 
 enum class Program : std::uint8_t {
     WriteBehind,   // a database, and `give` flushes
@@ -26,6 +27,7 @@ enum class Program : std::uint8_t {
     Replicas,      // no database and two replicas
     ReplicasWithGive,
     Guarded,  // as Replicas, but without `may_lose_writes`
+    Items,    // `memberctl run --each`: a key is a work item, and its value says that it runs
 };
 
 struct Setup {
@@ -142,7 +144,9 @@ struct World {
     std::array<Mask, kMachines> hosts = {};
     Mask left = 0;
     std::array<Mask, kMachines> replaced = {};  // the copies that an agreed ring has left out
-    std::array<std::uint8_t, 3> unused = {};
+    std::array<Mask, kMachines> voters = {};    // as each agent has saved them
+    std::array<std::uint8_t, kMachines> outvoted_ticks = {};  // only for work items
+    Mask outlived = 0;  // by some agent, which hasn't met it since
 
     bool operator==(const World& other) const;
 };
@@ -173,7 +177,9 @@ class Model {
   private:
     [[nodiscard]] bool has_database() const { return setup_.program <= Program::WriteThrough; }
 
-    [[nodiscard]] bool is_guarded() const { return setup_.program == Program::Guarded; }
+    [[nodiscard]] bool is_guarded() const { return setup_.program >= Program::Guarded; }
+
+    [[nodiscard]] bool has_items() const { return setup_.program == Program::Items; }
 
     [[nodiscard]] const ProcessState& process(std::size_t i) const;
     [[nodiscard]] bool runs(std::size_t i) const;
@@ -210,6 +216,11 @@ class Model {
     void check_guarded();
     void leave(std::size_t i);
     void gossip();
+    void note_settled_ring(std::size_t i);
+    [[nodiscard]] bool may_end_with_keys(std::size_t i) const;
+    bool is_outvoted(std::size_t i);
+    void tick_items(std::size_t i);
+    Mask run_items();
     void check_eviction(std::size_t i);
     bool write(std::size_t i, std::size_t key, Mask replicas, std::uint32_t fingerprint);
     Mask serve();

@@ -22,8 +22,8 @@
 #include "cli/terminal/settings_file.hpp"
 #include "cli/terminal/text.hpp"
 #include "membership/cluster.hpp"
-#include "membership/config/ephemeral_tag.hpp"
 #include "membership/config/words.hpp"
+#include "membership/local_api/ephemeral_tag.hpp"
 #include "membership/os/os_clock.hpp"
 
 namespace memberd::store {

@@ -6,8 +6,8 @@
 #include <nlohmann/json.hpp>
 
 #include "membership/addons/status/status_index.hpp"
-#include "membership/config/ephemeral_tag.hpp"
 #include "membership/config/json_shape.hpp"
+#include "membership/local_api/ephemeral_tag.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/local_api/parse_json.hpp"
 #include "membership/local_protocol.hpp"

@@ -1,10 +1,17 @@
 #include "membership/addons/status/partition_status.hpp"
 
+#include <map>
+#include <set>
+
 #include <fmt/format.h>
 
 #include "membership/config/words.hpp"
+#include "membership/local_api/handoff_fields.hpp"
+#include "membership/local_api/items_tag.hpp"
 #include "membership/local_api/json_fields.hpp"
 #include "membership/member/diagnosis/lost_members.hpp"
+#include "membership/view/member_lookup.hpp"
+#include "membership/view/vote.hpp"
 
 namespace memberd {
 namespace {
@@ -71,6 +78,33 @@ void note_partition_signs(const Document& info, std::vector<std::string>& notes)
     }
     if (const Document& seeds = at(info, "unmet_seeds"); at(seeds, "may_be_other_half") == false) {
         notes.push_back(unmet_seeds_text(seeds));
+    }
+}
+
+void note_pairs_of_voters(const StatusSources& sources, std::vector<std::string>& notes) {
+    if (sources.silence == nullptr) {
+        return;
+    }
+    for (const auto& [service, voters] : sources.silence->voters) {
+        std::map<std::string_view, std::set<std::string>> machines;
+        for (auto voter = voters.begin(); voter != voters.end() && machines.size() <= 2; ++voter) {
+            machines[member_in_instance_name(*voter)].insert(*voter);
+        }
+        if (machines.size() != 2) {
+            continue;
+        }
+        const auto& [first, second] = std::pair(machines.begin(), std::next(machines.begin()));
+        const MemberInfo* const winner = sources.all_members().get(
+            (wins_vote(first->second, second->second) ? first : second)->first);
+        const auto votes = [&service](const ServiceInstance& instance) {
+            return instance.service == service && has_work_items(instance) &&
+                   history_tag_of(instance);
+        };
+        if (winner != nullptr && std::ranges::any_of(winner->services, votes)) {
+            notes.push_back(
+                fmt::format("{} stops if {} fails. Add a third machine, or use `--may-overlap`.",
+                            service, winner->name));
+        }
     }
 }
 

@@ -16,4 +16,7 @@ void find_partition_faults(const StatusSources& sources, std::vector<Fault>& fau
 // Adds the signs of a partition that are no fault of their own.
 void note_partition_signs(const Document& info, std::vector<std::string>& notes);
 
+// Adds a note for each service of work items on two machines: only one of them can go on alone.
+void note_pairs_of_voters(const StatusSources& sources, std::vector<std::string>& notes);
+
 }  // namespace memberd

@@ -105,6 +105,7 @@ struct Snapshot {
     // See AgentCore::streamed_at.
     std::shared_ptr<std::atomic<Instant>> streamed_at = std::make_shared<std::atomic<Instant>>();
     bool is_list_partial = false;  // see ListProgress
+    bool is_of_program = false;    // join() has started this agent.
 
     // True while this agent hasn't found its cluster, or only a part of it. What `view` lacks may
     // then exist all the same, however long ago the agent has started.

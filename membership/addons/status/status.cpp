@@ -290,6 +290,7 @@ std::vector<std::string> notes_of(const StatusSources& sources, const ServiceSta
     }
     note_blocked_standbys(services, notes);
     note_partition_signs(sources.info, notes);
+    note_pairs_of_voters(sources, notes);
     for (const Document& sentence : array_at(sources.info, "overridden")) {
         notes.push_back(fmt::format("On this machine, {}.", sentence.get<std::string>()));
     }
@@ -460,7 +461,9 @@ StatusSources status_sources(const Snapshot& snapshot, const Moment& now) {
             *snapshot.unserved_services,
             snapshot.info,
             now,
-            snapshot.expected.get()};
+            snapshot.expected.get(),
+            nullptr,
+            &snapshot.view->silence()};
 }
 
 ClusterStatus cluster_status(const StatusSources& sources) {

@@ -35,6 +35,7 @@ struct StatusSources {
     Moment now;
     const Expectations* expected = nullptr;  // null: nothing is declared
     const PlainMembers* plain = nullptr;     // If set, `members` and the declarations lack these.
+    const Silence* silence = nullptr;
 
     // For looking up a member that another one names.
     [[nodiscard]] const SharedMembers& all_members() const {

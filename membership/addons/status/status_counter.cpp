@@ -5,8 +5,8 @@
 
 #include "membership/addons/status/status_index.hpp"
 #include "membership/client/subscription/port_checks.hpp"
-#include "membership/config/ephemeral_tag.hpp"
 #include "membership/config/own_services.hpp"
+#include "membership/local_api/ephemeral_tag.hpp"
 #include "membership/member/core/own_metadata.hpp"
 
 namespace memberd {

@@ -7,7 +7,7 @@
 
 #include "membership/addons/status/service_status.hpp"
 #include "membership/addons/status/store_status.hpp"
-#include "membership/config/ephemeral_tag.hpp"
+#include "membership/local_api/ephemeral_tag.hpp"
 #include "membership/local_protocol.hpp"
 
 namespace memberd {

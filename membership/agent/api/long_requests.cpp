@@ -215,8 +215,9 @@ LongRequests::Question LongRequests::overview_question(OverviewParts parts) {
     return [view = core_.recorder.shared_view(),
             observations = observations_of(core_.engine, core_.now), info = info_(),
             losses = losses_(), now = core_.moment(), parts = std::move(parts)] {
-        const StatusSources sources{view->members(),      *losses.lost, *losses.unserved, info, now,
-                                    losses.expected.get()};
+        const StatusSources sources{
+            view->members(),       *losses.lost, *losses.unserved, info, now,
+            losses.expected.get(), nullptr,      &view->silence()};
         return answer_overview(
             view, observations, info,
             parts.has_status ? status_document(sources, parts.detail) : Document(), parts);

@@ -18,6 +18,7 @@ namespace {
 constexpr std::string_view kFirstLine = "memberd-state 1";
 // The file `seeds` is never empty, because its absence marks a data directory from before 0.12.0.
 constexpr std::string_view kFirstLineOfSeeds = "memberd-seeds 1";
+constexpr std::string_view kFirstLineOfVoters = "memberd voters 1";
 // A time beyond this many seconds would overflow in nanoseconds.
 constexpr std::int64_t kSavedSecondsMax = 9'000'000'000;
 
@@ -193,12 +194,12 @@ bool decode_excused_seeds(std::string_view text, std::set<Endpoint>& excused) {
     return true;
 }
 
-// A line of the file `silence` is "left ADDRESS" or "forgotten ADDRESS" for a seed. For a peer, it
-// is "live" or "silent", its address, one of its services, and its name.
+// A line of the file `silence` is "forgotten ADDRESS" or "left ADDRESS" for a seed that is gone.
+// For a peer, it is "live" or "silent", its address, one of its services, and its name.
 std::string encode_silence(const SavedState& state) {
     std::string text;
-    for (const auto& [address, release] : state.released_seeds) {
-        text += (release == SeedRelease::Left ? "left " : "forgotten ") + to_string(address) + '\n';
+    for (const Endpoint& address : state.released_seeds) {
+        text += "forgotten " + to_string(address) + '\n';
     }
     for (const auto& [name, peer] : state.stateful_peers) {
         for (const std::string& service : peer.services) {
@@ -213,8 +214,7 @@ bool decode_silence(std::string_view line, SavedState& state) {
     const std::string_view word = take_until(' ', line);
     const auto address = parse_endpoint(take_until(' ', line));
     if (address && line.empty() && (word == "left" || word == "forgotten")) {
-        state.released_seeds[*address] =
-            word == "left" ? SeedRelease::Left : SeedRelease::Forgotten;
+        state.released_seeds.insert(*address);
         return true;
     }
     const bool is_plain = wire::is_plain_text(line);
@@ -229,12 +229,73 @@ bool decode_silence(std::string_view line, SavedState& state) {
     return true;
 }
 
-void load_silence_file(SavedFiles& files, const SavedFile& file, SavedState& state) {
-    files.load_lines(file, [&state](std::string_view text) {
-        const std::vector<TextLine> lines = text_lines(text);
-        return std::ranges::all_of(
-            lines, [&state](const TextLine& line) { return decode_silence(line.text, state); });
-    });
+// After its first line, the file `voters` has the lines "voter SERVICE INSTANCE", and "ephemeral
+// SECONDS NAME" for a peer of the file `silence`. 0.14.0 would take them for damage in that file.
+std::string encode_voters(const SavedState& state) {
+    if (state.stateful_peers.empty() && state.voters.empty()) {
+        return "";
+    }
+    std::string text = std::string(kFirstLineOfVoters) + '\n';
+    for (const auto& [service, voters] : state.voters) {
+        for (const std::string& voter : voters) {
+            text.append("voter ").append(service).append(" ").append(voter).append("\n");
+        }
+    }
+    for (const auto& [name, peer] : state.stateful_peers) {
+        if (peer.ephemeral_s != 0) {
+            text += "ephemeral " + std::to_string(peer.ephemeral_s) + ' ' + name + '\n';
+        }
+    }
+    return text;
+}
+
+bool decode_voters(std::string_view line, SavedState& state) {
+    if (line == kFirstLineOfVoters) {
+        state.is_from_before_voters = false;
+        return true;
+    }
+    const bool is_plain = wire::is_plain_text(line);
+    const std::string_view word = take_until(' ', line);
+    const std::string_view second = take_until(' ', line);
+    if (!is_plain || line.empty()) {
+        return false;
+    }
+    if (word == "voter") {
+        state.voters[std::string(second)].emplace(line);
+        return true;
+    }
+    const auto time_s = word == "ephemeral" ? parse_number<std::uint32_t>(second) : std::nullopt;
+    if (const auto peer = state.stateful_peers.find(std::string(line));
+        time_s && peer != state.stateful_peers.end()) {
+        peer->second.ephemeral_s = *time_s;
+    }
+    return time_s.has_value();
+}
+
+void load_silence_files(SavedFiles& files,
+                        const SavedFile& silence,
+                        const SavedFile& voters,
+                        SavedState& state) {
+    const auto load = [&](const SavedFile& file, bool (*decode)(std::string_view, SavedState&)) {
+        files.load_lines(file, [&](std::string_view text) {
+            const std::vector<TextLine> lines = text_lines(text);
+            return std::ranges::all_of(
+                lines, [&](const TextLine& line) { return decode(line.text, state); });
+        });
+    };
+    load(silence, decode_silence);
+    state.is_from_before_voters = !state.stateful_peers.empty();
+    load(voters, decode_voters);
+}
+
+Status save_without_sync(const std::string& path, const std::string& text) {
+    if (text.empty()) {
+        ::unlink(path.c_str());
+        return Status();
+    }
+    FileDraft draft(path, 0640);
+    const Status written = draft.write(text);
+    return written ? draft.commit_without_sync() : written;
 }
 
 // Decodes lines into `values`, however an editor has ended them.
@@ -306,18 +367,15 @@ SavedFile declarations_file(const std::string& data_dir) {
 }
 
 void load_silence(SavedFiles& files, const std::string& directory, SavedState& state) {
-    load_silence_file(files, {directory + "/silence"}, state);
+    load_silence_files(files, {directory + "/silence"}, {directory + "/voters"}, state);
 }
 
 Status save_silence(const std::string& directory, const SavedState& state) {
-    const std::string path = directory + "/silence";
-    if (state.stateful_peers.empty()) {
-        ::unlink(path.c_str());
-        return Status();
-    }
-    FileDraft draft(path, 0640);
-    const Status written = draft.write(encode_silence(state));
-    return written ? draft.commit_without_sync() : written;
+    const bool is_needed = !state.stateful_peers.empty();
+    const Status saved =
+        save_without_sync(directory + "/voters", is_needed ? encode_voters(state) : "");
+    return saved ? save_without_sync(directory + "/silence", is_needed ? encode_silence(state) : "")
+                 : saved;
 }
 
 StateFile::StateFile(const std::string& data_dir, std::shared_ptr<SavedFiles> files)
@@ -330,7 +388,8 @@ StateFile::StateFile(const std::string& data_dir, std::shared_ptr<SavedFiles> fi
       addresses_{{data_dir + "/addresses"}},
       lost_{{data_dir + "/lost"}},
       seeds_{{data_dir + "/seeds"}},
-      silence_{{data_dir + "/silence"}} {}
+      silence_{{data_dir + "/silence"}},
+      voters_{{data_dir + "/voters"}} {}
 
 Result<SavedState> StateFile::load() {
     SavedState state;
@@ -372,7 +431,7 @@ void StateFile::load_side_files(SavedState& state) {
     const auto address_in = [](const TextLine& line) { return parse_endpoint(line.text); };
     files_->load_lines(addresses_.file, append_decoded(state.addresses, address_in));
     files_->load_lines(lost_.file, append_decoded(state.lost, decode_lost));
-    load_silence_file(*files_, silence_.file, state);
+    load_silence_files(*files_, silence_.file, voters_.file, state);
     state.is_from_before_seeds = true;
     files_->load(seeds_.file, [&state](std::string_view text) {
         state.is_from_before_seeds = !decode_excused_seeds(text, state.excused_seeds);
@@ -380,7 +439,7 @@ void StateFile::load_side_files(SavedState& state) {
     });
 }
 
-std::array<std::pair<StateFile::SideFile*, std::string>, 7> StateFile::side_texts(
+std::array<std::pair<StateFile::SideFile*, std::string>, 8> StateFile::side_texts(
     const SavedState& state) {
     std::string addresses;
     for (const Endpoint& address : state.addresses) {
@@ -400,6 +459,7 @@ std::array<std::pair<StateFile::SideFile*, std::string>, 7> StateFile::side_text
              {&addresses_, addresses},
              {&lost_, lost},
              {&seeds_, state.is_from_before_seeds ? "" : seeds},
+             {&voters_, state.is_from_before_voters ? "" : encode_voters(state)},
              {&silence_, encode_silence(state)}}};
 }
 

@@ -33,8 +33,9 @@ std::optional<SavedState> decode_state(std::string_view text);
 // The file with the declarations of all members.
 SavedFile declarations_file(const std::string& data_dir);
 
-// The file with the silent members and seeds. Without a data directory it is in the runtime
-// directory, because the programs that wait for those members outlive a restart of the agent.
+// The files with the silent members and seeds, and the voters. Without a data directory they are in
+// the runtime directory, because the programs that wait for those members outlive a restart of the
+// agent.
 void load_silence(SavedFiles& files, const std::string& directory, SavedState& state);
 Status save_silence(const std::string& directory, const SavedState& state);
 
@@ -67,7 +68,7 @@ class StateFile {
     };
 
     void load_side_files(SavedState& state);
-    std::array<std::pair<SideFile*, std::string>, 7> side_texts(const SavedState& state);
+    std::array<std::pair<SideFile*, std::string>, 8> side_texts(const SavedState& state);
 
     std::shared_ptr<SavedFiles> files_;
     SavedFile state_;
@@ -79,6 +80,7 @@ class StateFile {
     SideFile lost_;
     SideFile seeds_;
     SideFile silence_;
+    SideFile voters_;
     std::uint64_t id_ = 0;
 };
 

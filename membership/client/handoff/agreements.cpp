@@ -103,10 +103,6 @@ bool Agreements::is_foreign(const State& peer) const {
            has_served(peer);
 }
 
-bool Agreements::is_younger_than(const State& peer) const {
-    return is_foreign(peer) && peer.founded_ms < founded_ms_;
-}
-
 bool Agreements::agree_on_round(Time now, SessionState& session, const std::string& self) {
     if (session.is_round_agreed) {
         return true;
@@ -182,14 +178,14 @@ bool Agreements::is_outranked_by(const State& peer) const {
 
 bool Agreements::missed_only_present_ring(const SessionState& session,
                                           const SessionState::Peer& peer) const {
-    return config_.copies == 1 && session.settled_ring != nullptr && has_diverged(peer) &&
+    return has_unguarded_copy() && session.settled_ring != nullptr && has_diverged(peer) &&
            !peer.is_unverified && !(session.absence && session.absence->may_be_declared_dead) &&
            peer.support == support_ + session.support_of_ring() &&
            is_version_of_ring(session, peer.agreed);
 }
 
 bool Agreements::lost_peer_while_absent(const SessionState& session) const {
-    if (!session.absence || config_.copies > 1 || agreed_ == 0) {
+    if (!session.absence || !has_unguarded_copy() || agreed_ == 0) {
         return false;
     }
     const std::size_t survivors = session.surviving_peers().size();
@@ -273,7 +269,7 @@ void Agreements::restart() {
     // Without replicas, a new session inherits the old one's support (the rank of its history), so
     // that a discard lowers no rank. Instances compare their supports, so all must count alike,
     // and 0.14.0 counts this way.
-    const std::uint32_t inherited = config_.copies == 1 ? support_ : 0;
+    const std::uint32_t inherited = has_unguarded_copy() ? support_ : 0;
     *this = Agreements(config_);
     inherited_support_ = inherited;
 }

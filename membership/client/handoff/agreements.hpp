@@ -48,8 +48,8 @@ class Agreements {
     // have all keys.
     bool join_history(Time now, SessionState& session, const std::string& self);
     void agree_on_confirmed_round(Time now, SessionState& session);
-    // True if the peer's history has no ring in common with this guarded instance's, and is older.
-    [[nodiscard]] bool is_younger_than(const State& peer) const;
+    // True if the peer's history has no ring in common with this guarded instance's.
+    [[nodiscard]] bool is_foreign(const State& peer) const;
     // Adopts the ring that a peer has agreed on, unless this instance has agreed on a later one.
     // Then it raises its support above the peer's, so that the peer follows it.
     void adopt_agreement(Time now, SessionState& session, const State& peer);
@@ -76,7 +76,12 @@ class Agreements {
 
     // True if the peer has agreed on a ring without this instance.
     [[nodiscard]] bool has_diverged(const State& peer) const;
-    [[nodiscard]] bool is_foreign(const State& peer) const;
+
+    // True if a round can move this instance's only copy of a key without a vote.
+    [[nodiscard]] bool has_unguarded_copy() const {
+        return config_.copies == 1 && !config_.is_guarded;
+    }
+
     [[nodiscard]] bool has_one_history(const SessionState& session) const;
     [[nodiscard]] std::uint32_t next_support(const SessionState& session) const;
     void record_agreement(Time now,

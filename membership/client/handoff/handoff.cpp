@@ -1,6 +1,8 @@
 #include "membership/client/handoff/handoff.hpp"
 
 #include <algorithm>
+#include <map>
+#include <set>
 
 #include "membership/client/handoff/barrier.hpp"
 #include "membership/client/handoff/recovery.hpp"
@@ -21,6 +23,7 @@ bool is_token_of(const ReplicaSet& replicas, std::uint32_t token) {
 Handoff::Handoff(Config config, std::uint32_t random)
     : config_(config),
       agreements_(config),
+      quorum_(config.guards_copies()),
       planner_(config),
       limit_(config.limit),
       detector_(config),
@@ -47,10 +50,11 @@ std::optional<Work> Handoff::next_work(Time now,
         begin_session();
         detector_.begin_absence(s_);
     }
+    is_held_up_ = view.link.contact == Contact::AgentDied;
     if (view.link.contact != Contact::Current) {
         return flush_alone(now, held);
     }
-    if (!accept_view(now, view) || yield_to_older_history(view)) {
+    if (!accept_view(now, view) || yield_to_other_history(view)) {
         return std::nullopt;
     }
     const bool was_unwatched = !is_session_shown() && detector_.has_returned(view.link);
@@ -66,7 +70,8 @@ std::optional<Work> Handoff::next_work(Time now,
         return std::nullopt;
     }
     quorum_.on_agreed(now, agreements_.latest(), s_, name_);
-    if (config_.is_guarded && s_.absence) {
+    // Work items run on through a new session.
+    if (config_.is_guarded && (s_.absence || (!config_.has_take && agreements_.latest() == 0))) {
         quorum_.on_absence();
     }
     if (!await_verification(now, s_, agreements_, notices_)) {
@@ -81,6 +86,7 @@ std::optional<Work> Handoff::next_work(Time now,
         }
         const bool may_pin = view.has_room_for_pins && is_session_shown() && s_.ring->has_owners();
         if (!hashes.empty() && !may_pin) {
+            is_held_up_ = true;
             return flush_unheld(held);  // The round waits, and the limit may expire meanwhile.
         }
         s_.own_pins = pins_for(hashes);
@@ -105,6 +111,8 @@ bool Handoff::follow_view(Time now, const ServiceView& view) {
     if (view.is_cut_off) {
         s_.cut_off_at = now;
     }
+    silent_hosts_ = view.silent_hosts;
+    is_ephemeral_ = view.is_ephemeral;
     if (view.ring->text() != s_.ring->text() || s_.version == 0) {
         s_.change_ring(now, view.ring, name_);
     }
@@ -202,6 +210,9 @@ std::optional<Work> Handoff::run_round(Time now,
         agreements_.latest() == 0 && !has_moving_keys() && !config_.is_guarded;
     s_.reach(now, needs_take() ? Step::Flushed : is_bystander ? Step::Evicted : Step::Fetched);
     note_guarded_flush(view);
+    if (is_guarding() && !quorum_.knows_ring() && yield_to_other_history(view)) {
+        return std::nullopt;
+    }
     const bool had_passed = s_.passed >= Step::Flushed;
     if (!pass_barrier(now, s_, Step::Flushed, notices_)) {
         return std::nullopt;
@@ -229,19 +240,43 @@ std::optional<Work> Handoff::run_round(Time now,
     return evict_and_finish(now, view, held);
 }
 
-// If two histories without a common ring meet, discarding either would lose writes. So the younger
-// one leaves the ring with its state, until the older one has ended.
-bool Handoff::yield_to_older_history(const ServiceView& view) {
+// If two histories without a common ring meet, discarding either would lose writes. So one leaves
+// the ring with its state, until the other has ended. That is the younger one, unless no instance
+// of the older one knows its ring: its peers may have outlived it, and ended, before the younger
+// one was founded.
+bool Handoff::yield_to_other_history(const ServiceView& view) {
     if (!config_.is_guarded) {
         return false;
     }
-    const auto older = std::ranges::find_if(view.states, [this](const auto& one) {
-        return one.first != name_ && agreements_.is_younger_than(decode(one.second));
-    });
-    if (older != view.states.end()) {
-        wait_ = {Wait::Kind::OlderHistory, older->first};
+    const std::uint64_t own = agreements_.founded_ms();
+    std::set<std::uint64_t> current;  // the histories that know their ring
+    if (quorum_.knows_ring()) {
+        current.insert(own);
+    }
+    std::map<std::string, std::uint64_t> rivals;
+    for (const auto& [name, wire] : view.states) {
+        const State peer = decode(wire);
+        if (name == name_) {
+            continue;
+        }
+        if (peer.knows_ring || (!peer.is_guarded && peer.agreed != 0)) {
+            current.insert(peer.founded_ms);
+        }
+        // A peer that has yielded to this instance's outdated report publishes no agreement.
+        const bool has_yielded = peer.knows_ring && peer.agreed == 0 && agreements_.latest() != 0;
+        if (has_yielded || agreements_.is_foreign(peer)) {
+            rivals.emplace(name, peer.founded_ms);
+        }
+    }
+    const auto rank = [&](std::uint64_t history) {
+        return std::pair(!current.contains(history), history);
+    };
+    const auto winner = std::ranges::find_if(
+        rivals, [&](const auto& rival) { return rank(rival.second) < rank(own); });
+    if (winner != rivals.end()) {
+        wait_ = {Wait::Kind::OtherHistory, {winner->first}};
     } else if (is_yielding() &&
-               !view.silent_members.contains(member_in_instance_name(wait_.name))) {
+               !view.silent_members.contains(member_in_instance_name(wait_.names.front()))) {
         wait_ = {};
     }
     if (is_yielding()) {
@@ -311,7 +346,7 @@ bool Handoff::confirm_and_agree(Time now, const ServiceView& view) {
         !pass_guard(now, view, Step::Confirmed)) {
         return false;
     }
-    quorum_.on_confirmed(s_);
+    quorum_.on_confirmed(now, s_, view);
     s_.reach(now, Step::Confirmed);
     if (!pass_barrier(now, s_, Step::Confirmed, notices_) ||
         !pass_guard(now, view, Step::Confirmed)) {
@@ -335,6 +370,13 @@ std::optional<Work> Handoff::evict_and_finish(Time now,
         return std::nullopt;
     }
     if (is_guarding() && !confirm_and_agree(now, view)) {
+        return std::nullopt;
+    }
+    // The winner of a vote agrees at once, so that the next vote is among the present owners. Only
+    // its last step waits, and with it each peer.
+    takeover_wait_ = quorum_.awaits_takeover(now, s_, view) ? view.takeover_time : Milliseconds(0);
+    if (awaits_takeover()) {
+        s_.waiting_since = now;
         return std::nullopt;
     }
     const bool must_evict = is_any_due(s_, Work::Kind::Forget);
@@ -383,6 +425,11 @@ std::optional<ReplicaSet> Handoff::admit(Time now,
         (token == 0 ? self != names.begin() : !is_token_of(replicas, token))) {
         return ReplicaSet();
     }
+    // The other side takes over work items, and the keys of expired members, without a copy. So no
+    // replica would refuse this instance's writes.
+    if ((is_ephemeral_ || !config_.guards_copies()) && quorum_.was_out_of_contact()) {
+        return std::nullopt;
+    }
     const bool is_here = s_.moving.find(key_hash) == nullptr && !conflict_.is_with_owner() &&
                          s_.ring->replicas(key_hash) == replicas && is_current(now, link);
     return is_here ? std::optional(std::move(replicas)) : std::nullopt;
@@ -408,8 +455,10 @@ bool Handoff::can_order_writes(const ReplicaSet& replicas) const {
 }
 
 WireState Handoff::wire_state() const {
-    State state{
-        .session = s_.id, .limit = limit_.published(), .copies = published_copies(config_.copies)};
+    State state{.session = s_.id,
+                .limit = limit_.published() + takeover_wait_,
+                .copies = published_copies(config_.copies)};
+    state.phase = phase_;
     state.is_guarded = config_.is_guarded;
     state.knows_ring = quorum_.knows_ring();
     state.founded_ms = agreements_.founded_ms();
@@ -453,11 +502,42 @@ bool Handoff::has_handed_off() const {
     return s_.ring->table().ring().find(name_) != nullptr && !s_.has_weight(name_) &&
            s_.step == Step::Evicted && s_.own_pins.empty() &&
            std::ranges::none_of(s_.peers, misses_agreement) &&
-           std::ranges::none_of(s_.moving.ranges, must_stay);
+           std::ranges::none_of(s_.moving.ranges, must_stay) &&
+           find_need().kind == Wait::Kind::None;
 }
 
-bool Handoff::awaits_new_replicas() const {
-    return config_.is_guarded && !s_.absence && !s_.has_weight(name_) && s_.step != Step::Draining;
+// A peer with the weight 0 may only be stuck, or starting. So even on a ring without owners, the
+// keys may go only if each peer says that it is stopping.
+Wait Handoff::find_need() const {
+    const auto can_hand_off = [this](const MovingRange& range) {
+        return range.has && (!range.is_pinned || s_.own_pins.empty());
+    };
+    const bool has_keys = (s_.has_weight(name_) && s_.has_had_keys) ||
+                          std::ranges::any_of(s_.moving.ranges, can_hand_off);
+    if (!config_.guards_copies() || phase_ != ReplicaPhase::Stopping || !has_keys ||
+        agreements_.latest() == 0 || is_yielding()) {
+        return {};
+    }
+    Wait unfetched{Wait::Kind::Unfetched};
+    for (const auto& [name, peer] : s_.peers) {
+        if (peer.phase != ReplicaPhase::Stopping) {
+            unfetched.names.push_back(name);
+        }
+    }
+    if (unfetched.names.empty()) {
+        return silent_hosts_.empty()
+                   ? Wait()
+                   : Wait{Wait::Kind::SilentMember, {silent_hosts_.begin(), silent_hosts_.end()}};
+    }
+    return wait_.kind == Wait::Kind::None ? unfetched : wait_;
+}
+
+Names Handoff::find_outvoting(const ServiceView& view, const Names& doubted) const {
+    Names silent = view.silent_hosts;
+    silent.insert(doubted.begin(), doubted.end());
+    const bool may_have_missed_one =
+        s_.absence || agreements_.latest() == 0 || quorum_.was_out_of_contact();
+    return may_have_missed_one && !silent.empty() ? silent : quorum_.find_outvoting(view, doubted);
 }
 
 bool Handoff::is_settled() const {
@@ -523,8 +603,9 @@ void Handoff::discard_all() {
 void Handoff::begin_session() {
     const std::uint32_t id = session_id(short_hash(name_ + ' ' + std::to_string(s_.id)));
     agreements_.restart();
-    quorum_ = {};
+    quorum_ = Quorum(config_.guards_copies());
     wait_ = {};
+    takeover_wait_ = {};
     s_ = SessionState();
     s_.id = s_.published_session = id;
     s_.moving.mark_all_stale();

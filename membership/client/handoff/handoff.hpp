@@ -52,6 +52,14 @@ class Handoff {
     // callback returns.
     void on_work_overdue(Time now, const ServiceView& view, const std::vector<std::uint64_t>& held);
 
+    // Only a replica publishes this. A stopping one keeps its keys for the peers: see stop_wait().
+    void set_phase(ReplicaPhase phase) { phase_ = phase; }
+
+    [[nodiscard]] ReplicaPhase phase() const { return phase_; }
+
+    // The instance admits no request until its peers have answered an extra round.
+    void begin_absence() { detector_.begin_absence(s_); }
+
     // Decides on a request. `token` is 0 for a request to the owner, and the owner's token for a
     // write to a replica. `latest` may be newer than the ring that advance() got. Returns the key's
     // replica set; an empty one if the key is elsewhere; nothing if the request must wait.
@@ -77,6 +85,19 @@ class Handoff {
 
     // Why this guarded instance refuses requests for its moving keys, or for all.
     [[nodiscard]] const Wait& wait() const { return wait_; }
+
+    // Why this stopping replica must not end: a peer could still fetch keys from it. Nothing if its
+    // own trouble prevents the handoff, since no wait would mend that.
+    [[nodiscard]] Wait stop_wait() const {
+        return is_stuck() || is_held_up_ ? Wait() : find_need();
+    }
+
+    // As Quorum::find_outvoting(). But an instance that may have missed an agreement doesn't know
+    // the voters, so it wins no vote until its next agreement.
+    [[nodiscard]] Names find_outvoting(const ServiceView& view, const Names& doubted) const;
+
+    // True while no key moves, because silent members may still be running them as work items.
+    [[nodiscard]] bool awaits_takeover() const { return takeover_wait_.count() > 0; }
 
     // Meanwhile, the instance must announce weight 0.
     [[nodiscard]] bool is_off_ring() const {
@@ -106,10 +127,6 @@ class Handoff {
     // True if this instance owns no key, and no peer needs anything from it. It may then end.
     [[nodiscard]] bool has_handed_off() const;
 
-    // True if this guarded instance has left the ring and flushed its keys. It may have their only
-    // living copy until the round ends, which a frozen owner delays until its death.
-    [[nodiscard]] bool awaits_new_replicas() const;
-
     // True if all instances have all their keys.
     [[nodiscard]] bool is_settled() const;
 
@@ -132,9 +149,10 @@ class Handoff {
     // True until a guarded instance has agreed on its round.
     [[nodiscard]] bool is_guarding() const { return config_.is_guarded && !s_.is_round_agreed; }
 
-    [[nodiscard]] bool is_yielding() const { return wait_.kind == Wait::Kind::OlderHistory; }
+    [[nodiscard]] bool is_yielding() const { return wait_.kind == Wait::Kind::OtherHistory; }
 
-    bool yield_to_older_history(const ServiceView& view);
+    [[nodiscard]] Wait find_need() const;
+    bool yield_to_other_history(const ServiceView& view);
     [[nodiscard]] bool has_history_without_keys() const;
     void refetch_from_returned_peers(Time now);
     void refetch(Time now);
@@ -158,6 +176,11 @@ class Handoff {
     Agreements agreements_;
     Quorum quorum_;
     Wait wait_;
+    Milliseconds takeover_wait_{0};  // The peers must allow this instance so much more time.
+    ReplicaPhase phase_ = ReplicaPhase::Serving;
+    bool is_held_up_ = false;  // by a request whose key it can't pin, or by the death of its agent
+    Names silent_hosts_;       // these two as of the latest usable view
+    bool is_ephemeral_ = false;
     WorkPlanner planner_;
     TimeLimit limit_;
     AbsenceDetector detector_;

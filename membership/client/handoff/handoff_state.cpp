@@ -12,7 +12,6 @@
 namespace memberd::handoff {
 namespace {
 
-constexpr std::uint32_t kWireSteps = 4;
 // By Step. Confirmed is Fetched on the wire, with kConfirmedDigit.
 constexpr std::array<std::uint32_t, 5> kWireStepOf{0, 1, 2, 2, 3};
 constexpr std::array kStepOfWire{Step::Draining, Step::Flushed, Step::Fetched, Step::Evicted};
@@ -23,7 +22,6 @@ constexpr std::array kStepOfWire{Step::Draining, Step::Flushed, Step::Fetched, S
 constexpr std::uint32_t kSessionMark = 0xa4;
 constexpr std::uint32_t kPlainDigit = 3;
 constexpr std::uint32_t kConfirmedDigit = 7;
-constexpr std::uint32_t kLimitUnitMs = 100;
 constexpr std::size_t kCopiesDigitMax = 9;
 
 constexpr std::size_t kPinDigitsMax = 8;
@@ -65,7 +63,7 @@ WireState encode(const State& state) {
                         10 * static_cast<std::uint32_t>(state.copies) +
                         (state.step == Step::Confirmed ? kConfirmedDigit : kPlainDigit)}};
     if (state.is_guarded) {
-        wire.history_tag = std::to_string(state.founded_ms) + (state.knows_ring ? "" : " new");
+        wire.history_tag = history_tag_text({state.founded_ms, state.knows_ring, state.phase});
     }
     if (state.pins.empty() || state.step == Step::Draining) {
         wire.report.step += step;
@@ -93,13 +91,13 @@ State decode(const WireState& wire) {
         (digit != kPlainDigit && digit != kConfirmedDigit)) {
         return state;
     }
-    const std::size_t blank = wire.history_tag.find(' ');
-    if (const auto founded = parse_number<std::uint64_t>(wire.history_tag.substr(0, blank))) {
+    if (const auto history = parse_history_tag(wire.history_tag)) {
         state.is_guarded = true;
-        state.knows_ring = blank == std::string::npos;
-        state.founded_ms = *founded;
+        state.knows_ring = history->knows_ring;
+        state.founded_ms = history->founded_ms;
+        state.phase = history->phase;
     }
-    state.copies = report.limit_ms % kLimitUnitMs / 10;
+    state.copies = copies_in(report);
     state.limit = Milliseconds(report.limit_ms - report.limit_ms % kLimitUnitMs);
     if (state.step == Step::Draining && !wire.pins_tag.empty()) {
         read_pins_tag(wire.pins_tag, state);

@@ -15,13 +15,12 @@
 
 #include "gossip/members/service_instance.hpp"
 #include "membership/client/handoff/timeouts.hpp"
+#include "membership/local_api/handoff_fields.hpp"
 
 namespace memberd::handoff {
 
 // The tag of a service instance that lists its pins.
 constexpr std::string_view kPinsTag = "memberd.pins";
-// The tag of a guarded instance: when its history was founded, and " new" while it knows no ring.
-constexpr std::string_view kHistoryTag = "memberd.history";
 
 // What an instance has done in a round.
 enum class Step : std::uint8_t {
@@ -60,6 +59,7 @@ struct State {
     bool is_guarded = false;
     bool knows_ring = false;       // see Quorum
     std::uint64_t founded_ms = 0;  // the Unix time that names its history; 0 counts as the oldest
+    ReplicaPhase phase = ReplicaPhase::Serving;
 
     // True if the instance has nothing left to do in its round.
     [[nodiscard]] bool is_idle() const { return step == Step::Evicted && pins.empty(); }

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include <xxhash.h>
-
 #include "membership/ring/table.hpp"
 
 namespace memberd {
@@ -23,11 +21,6 @@ void add_points_between(const Ring& ring,
 }
 
 }  // namespace
-
-std::uint32_t short_hash(const std::string& text) {
-    const auto hash = static_cast<std::uint32_t>(XXH3_64bits(text.data(), text.size()));
-    return std::max<std::uint32_t>(hash, 1);
-}
 
 std::uint32_t fingerprint_of(const ReplicaSet& replicas) {
     std::string text;
@@ -57,8 +50,8 @@ RingEpoch::RingEpoch(const ServiceTable& table, Sessions sessions, std::size_t c
       copies_(copies) {
     for (const RingMember& member : table_.ring().members()) {
         if (member.weight_milli > 0) {
-            text_ += member.name + ' ' + std::to_string(member.weight_milli) + ' ' + member.zone +
-                     ' ' + std::to_string(session_of(member.name)) + '\n';
+            text_ +=
+                ring_line(member.name, member.weight_milli, member.zone, session_of(member.name));
         }
     }
 }
@@ -70,7 +63,7 @@ RingEpoch RingEpoch::with_session(const std::string& name, std::uint32_t session
 }
 
 std::uint32_t RingEpoch::version(std::uint32_t round) const {
-    return short_hash(text_ + std::to_string(round));
+    return ring_version(text_, round);
 }
 
 std::uint32_t RingEpoch::session_of(const std::string& name) const {

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "membership/local_api/handoff_fields.hpp"
 #include "membership/service_table.hpp"
 
 namespace memberd {
@@ -21,9 +22,6 @@ constexpr std::uint64_t kHashMax = std::numeric_limits<std::uint64_t>::max();
 using Sessions = std::map<std::string, std::uint32_t, std::less<>>;
 // The name and the session id of each instance that keeps a key, the owner first.
 using ReplicaSet = std::vector<std::pair<std::string, std::uint32_t>>;
-
-// The lower half of the XXH3 hash. Never 0.
-std::uint32_t short_hash(const std::string& text);
 
 // The replica-set fingerprint; never 0. By it, a replica refuses the write of an owner that has
 // missed a ring change.

@@ -3,14 +3,18 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "membership/client/handoff/handoff_state.hpp"
 #include "membership/client/handoff/ring_epoch.hpp"
 
 namespace memberd::handoff {
+
+using Names = std::set<std::string, std::less<>>;
 
 enum class Contact : std::uint8_t {
     Current,
@@ -37,10 +41,17 @@ struct ServiceView {
     bool has_room_for_pins = true;
     // Only a guarded instance reads the rest. An instance that `states` lacks has ended, unless its
     // member is silent.
-    std::set<std::string, std::less<>> silent_members = {};
-    std::string silent_host = {};  // one of them that had an instance of this service
-    std::string silent_seed = {};
-    std::uint64_t unix_ms = 0;  // the wall clock
+    Names silent_members = {};
+    Names expired_members = {};  // those of them whose copies no longer count
+    Names silent_hosts = {};     // the others that had an instance of this service
+    std::vector<std::string> silent_seeds = {};
+    bool seeks_cluster = false;
+    bool is_ephemeral = false;                         // this member
+    std::map<std::string, std::string> problems = {};  // of the unhealthy instances
+    std::uint64_t unix_ms = 0;                         // the wall clock
+    // Only work items have these two.
+    Names voters = {};              // the owners of the last ring that the agent has seen settled
+    Milliseconds takeover_time{0};  // until a member that loses the vote has stopped its items
 };
 
 }  // namespace memberd::handoff

@@ -26,9 +26,6 @@ constexpr Milliseconds kLimitMax{4'294'967'100};
 constexpr Milliseconds kDrainGrace{200};
 // How long an agent that has returned may need to find the other members.
 constexpr Milliseconds kRejoinTimeout{5000};
-// How long a stopping guarded instance waits for the new replicas, beyond its limit. That covers
-// the longest silence before a death, and the grace of an announced restart.
-constexpr Milliseconds kNewReplicasTimeout{30'000};
 // How long instances wait for the other side of a likely network partition.
 constexpr Milliseconds kPartitionTimeout{60'000};
 // How long a replica remembers the latest write of a key. The owner remembers it twice as long.

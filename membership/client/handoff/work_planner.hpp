@@ -16,7 +16,10 @@ struct Config {
     Milliseconds limit = KeepOptions().limit;
     bool has_give = false;
     bool has_take = false;
-    bool is_guarded = false;  // It has `take` and replicas, and must lose no write: see quorum.hpp.
+    bool is_guarded = false;  // It goes on without a silent peer only by a vote: see quorum.hpp.
+
+    // True for a replica that must lose no write, and false for work items.
+    [[nodiscard]] bool guards_copies() const { return is_guarded && has_take; }
 };
 
 struct Work {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "membership/client/sharding/handoff_view.hpp"
+#include "membership/client/subscription/port_checks.hpp"
 #include "membership/local_api/reason_codes.hpp"
 
 namespace memberd {
@@ -25,6 +26,8 @@ constexpr auto kPause = 1s;  // before a function that has failed is called agai
 // An instance is unhealthy once more callbacks than this have failed in a row.
 constexpr std::size_t kFailuresTolerated = 1;
 constexpr std::chrono::milliseconds kMovedHoldTimeout = 1s;
+constexpr auto kReportStopEvery = 10s;
+constexpr auto kCheckPortEvery = 1s;
 
 // Returns the error if the callback throws.
 std::optional<std::string> try_to_call(const std::function<void(const Keys&)>& function,
@@ -80,9 +83,14 @@ HandoffDriver::HandoffDriver(std::shared_ptr<ClusterCore> core,
       handoff_(config_of(options_), static_cast<std::uint32_t>(picker_random())),
       weight_milli_(std::exchange(registered_->weight_milli, 0)),
       next_iteration_(begun_at_) {
+    handoff_.set_phase(ReplicaPhase::Starting);
     registered_->keys = handoff_.wire_state().report;
     registered_->library_tags = tags_of(handoff_.wire_state());
     registered_->has_only_copy = handoff_.has_only_copy();
+}
+
+bool HandoffDriver::is_replica() const {
+    return config_of(options_).is_guarded;
 }
 
 Status HandoffDriver::start() {
@@ -122,10 +130,15 @@ HandoffDriver::Milliseconds HandoffDriver::advance(Clock::time_point now) {
     if (!work) {
         failure_count_ = 0;
     }
-    publish();
-    if (stops_by_ && handoff_.awaits_new_replicas()) {
-        stops_by_ = stop_began_at_ + options_.limit + handoff::kNewReplicasTimeout;
+    if (const auto mine = view.ring->table().find(view.name); !is_proxied_ && is_replica() &&
+                                                              !is_stopping_ && mine != nullptr &&
+                                                              mine->state == ServiceState::Ready) {
+        is_proxied_ = warnings_.is_port_closed(options_);
     }
+    if (handoff_.phase() == ReplicaPhase::Starting && has_all_keys()) {
+        handoff_.set_phase(ReplicaPhase::Serving);
+    }
+    publish();
     const bool is_busy =
         waits_for_keys_ || handoff_.has_moving_keys() || !handoff_.is_current(now, view.link);
     lock.unlock();
@@ -171,7 +184,7 @@ std::pair<handoff::ServiceView, bool> HandoffDriver::poll() {
         return std::make_shared<const RingEpoch>(table, std::move(sessions), options_.copies);
     });
     view.link = agent_link();
-    if (config_of(options_).is_guarded) {
+    if (is_replica()) {
         add_silence(core_->source->view(), service_->name, view);
     }
     const ProblemKind problem = core_->source->problem().kind;
@@ -276,11 +289,26 @@ void HandoffDriver::publish() {
         obstacle = "its handoff is stuck: " + std::string(callback_name_) + "() of " + name() +
                    " keeps failing";
     } else {
-        obstacle = text_of(handoff_.wait());
+        obstacle = text_of(handoff_.wait(), kCauseBytesMax);
+    }
+    // The registrar logs an instance that leaves the ring.
+    if (const handoff::Wait& wait = handoff_.wait();
+        std::exchange(logged_wait_, wait) != wait && !handoff_.is_off_ring() &&
+        wait.kind != handoff::Wait::Kind::None && wait.kind != handoff::Wait::Kind::SeeksCluster) {
+        core_->registrar->complain(*registered_,
+                                   "refuses keys, because " + text_of(wait, SIZE_MAX));
     }
     const handoff::WireState wire = handoff_.wire_state();
     core_->registrar->offer_handoff_state(*registered_, wire.report, tags_of(wire),
                                           {std::move(obstacle), handoff_.is_off_ring()});
+}
+
+std::string HandoffDriver::text_of(const handoff::Wait& wait, std::size_t bytes_max) const {
+    const Remedy remedy = core_->runtime_dir.empty() ? Remedy::Library : Remedy::Memberctl;
+    const std::string cause = cause_of(wait, remedy, bytes_max);
+    const bool is_yielding = wait.kind == handoff::Wait::Kind::OtherHistory;
+    return cause.empty() ? ""
+                         : (is_yielding ? "it was founded twice: " : "its handoff waits: ") + cause;
 }
 
 void HandoffDriver::report(const handoff::Notice& notice) {
@@ -298,7 +326,7 @@ void HandoffDriver::report(const handoff::Notice& notice) {
         case handoff::Notice::Kind::PeerTimedOut:
             return say("no longer waits for " + notice.peer + ": its latest changes may be lost");
         case handoff::Notice::Kind::StartedEmpty:
-            return say("starts some keys empty: all instances that had them have ended");
+            return say("starts some keys empty: all instances that had them have ended or expired");
         case handoff::Notice::Kind::SkippedFlush:
             return say(
                 "hands off its keys without give(), because a callback is stuck: what the new "
@@ -475,6 +503,11 @@ bool HandoffDriver::is_settled() const {
         return false;
     }
     const std::lock_guard lock(mutex_);
+    return has_all_keys();
+}
+
+// With the mutex locked.
+bool HandoffDriver::has_all_keys() const {
     const RingMember* const mine = handoff_.ring().table().ring().find(name());
     return mine != nullptr && (mine->weight_milli > 0) == (weight_milli_ > 0) && !waits_for_keys_ &&
            handoff_.is_settled() && handoff_.is_current(core_->source->now(), agent_link());
@@ -490,14 +523,43 @@ bool HandoffDriver::defer_weight(std::uint32_t weight_milli) {
 }
 
 void HandoffDriver::begin_stop() {
-    if (!waits_for_keys_ && !stops_by_) {
+    if (!waits_for_keys_ && !is_stopping_) {
         warnings_.report_closed_port(options_, handoff_.ring().table().ring());
     }
     waits_for_keys_ = false;
-    stop_began_at_ = core_->source->now();
-    stops_by_ = stop_began_at_ + options_.limit;
+    is_stopping_ = true;
+    needed_at_ = core_->source->now();
+    report_stop_at_ = needed_at_.load() + kReportStopEvery;
+    handoff_.set_phase(ReplicaPhase::Stopping);
     weight_milli_ = 0;
     core_->registrar->offer_keys(*registered_, std::nullopt, 0);
+}
+
+// Returns true while the stop must go on; the caller holds the mutex. No timer ends a replica from
+// which a peer could still fetch. None can fetch from a server that has closed its port, or no
+// longer accepts connections. Two such replicas would wait for each other for ever.
+bool HandoffDriver::review_stop() {
+    if (handoff_.has_handed_off()) {
+        return false;
+    }
+    const auto now = core_->source->now();
+    const handoff::Wait wait = handoff_.stop_wait();
+    if (wait.kind != handoff::Wait::Kind::None && now >= check_port_at_) {
+        check_port_at_ = now + kCheckPortEvery;
+        has_server_ended_ = (warnings_.is_port_closed(options_) && !is_proxied_.value_or(false)) ||
+                            (!core_->source->is_driven() && has_backlog(registered_->port));
+    }
+    if (wait.kind == handoff::Wait::Kind::None || has_server_ended_) {
+        return now <= needed_at_.load() + options_.limit;
+    }
+    needed_at_ = now;
+    if (now >= report_stop_at_) {
+        report_stop_at_ = now + kReportStopEvery;
+        core_->registrar->complain(*registered_,
+                                   "doesn't stop, because its peers may still need its keys, and " +
+                                       text_of(wait, SIZE_MAX));
+    }
+    return true;
 }
 
 // Whether the thread is inside a hold. A Held can move to another thread unnoticed, so this first
@@ -541,7 +603,7 @@ void HandoffDriver::give_up_keys() {
         shutdown_.report_missed_handoff();
         return;
     }
-    while (!handoff_.has_handed_off() && !has_ended_ && Clock::now() < *stops_by_) {
+    while (!has_ended_ && review_stop()) {
         changed_.wait_for(lock, kShortWait);
     }
     const bool is_late = !handoff_.has_handed_off() && !has_ended_;
@@ -561,7 +623,7 @@ void HandoffDriver::report_late_handoff() {
 // because the stop was deferred, or because the application runs the event loop.
 void HandoffDriver::end_if_done() {
     std::unique_lock lock(mutex_);
-    if (!stops_by_ || (!handoff_.has_handed_off() && core_->source->now() <= *stops_by_)) {
+    if (!is_stopping_ || review_stop()) {
         return;
     }
     const bool is_late = !handoff_.has_handed_off();

@@ -70,6 +70,9 @@ class HandoffDriver final : public ViewTask, public std::enable_shared_from_this
         return registered_.get() == &registered;
     }
 
+    // True if the instance's stop has no time limit: see Handoff::stop_wait().
+    [[nodiscard]] bool is_replica() const;
+
     HostingWarnings& warnings() { return warnings_; }
 
     HandoffShutdown& shutdown() { return shutdown_; }
@@ -100,9 +103,12 @@ class HandoffDriver final : public ViewTask, public std::enable_shared_from_this
                                     const std::function<void(const Keys&)>& callback,
                                     const Keys& keys);
     void publish();
+    [[nodiscard]] std::string text_of(const handoff::Wait& wait, std::size_t bytes_max) const;
+    [[nodiscard]] bool has_all_keys() const;
     void report(const handoff::Notice& notice);
     void ask_for_keys(const RingEpoch& ring, bool is_alone, Clock::time_point now);
     void begin_stop();
+    bool review_stop();
     void remove_hold(std::uint64_t key_hash);
     bool detect_hold(std::thread::id thread, std::unique_lock<std::mutex>& lock);
     void end_if_done();
@@ -133,12 +139,19 @@ class HandoffDriver final : public ViewTask, public std::enable_shared_from_this
     KeyLocks locks_;              // of the requests that want a key as its owner
     std::uint32_t weight_milli_;  // that the program wants
     bool waits_for_keys_ = true;  // The instance announces weight 0 meanwhile.
-    Clock::time_point stop_began_at_;
-    std::optional<Clock::time_point> stops_by_;
+    handoff::Wait logged_wait_;
+    bool is_stopping_ = false;
+    Clock::time_point report_stop_at_;
+    Clock::time_point check_port_at_;  // during a stop
+    bool has_server_ended_ = false;
+    // Another process has its port. Known once something listens there.
+    std::optional<bool> is_proxied_;
     std::thread::id caller_;  // of the callback that is running
 
     std::atomic<bool> has_ended_ = false;  // changes only under the mutex
     std::atomic<bool> is_stop_deferred_ = false;
+    // A stop ends `limit` after this time: its start, or when a peer last needed a key.
+    std::atomic<Clock::time_point> needed_at_{};
     // Only run_once() uses these.
     Clock::time_point next_iteration_;  // at the latest
     Clock::time_point catch_up_until_;

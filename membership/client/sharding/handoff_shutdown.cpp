@@ -1,5 +1,6 @@
 #include "membership/client/sharding/handoff_shutdown.hpp"
 
+#include <algorithm>
 #include <csignal>
 #include <cstdio>
 #include <future>
@@ -55,9 +56,12 @@ void for_each_living_driver(
     }
     const auto drivers = living.drivers;
     lock.unlock();
-    for (const auto& each : drivers) {
-        if (const auto driver = each.lock()) {
-            function(driver);
+    // The replicas come last: their stop must not keep a shard from saving its changes.
+    for (const bool is_replica : {false, true}) {
+        for (const auto& each : drivers) {
+            if (const auto driver = each.lock(); driver && driver->is_replica() == is_replica) {
+                function(driver);
+            }
         }
     }
 }
@@ -182,7 +186,7 @@ void HandoffShutdown::on_last_handle_destroyed() {
 // instance that has just begun has no changes, so it hands off only keys that it has fetched.
 void HandoffShutdown::suspend_callbacks() {
     std::unique_lock lock(driver_.mutex_);
-    if (driver_.caller_ == std::this_thread::get_id() || driver_.stops_by_) {
+    if (driver_.caller_ == std::this_thread::get_id() || driver_.is_stopping_) {
         return;
     }
     const bool may_have_fetched = driver_.options_.take && !driver_.waits_for_keys_ &&
@@ -194,7 +198,8 @@ void HandoffShutdown::suspend_callbacks() {
         lock.unlock();
         driver_.give_up_keys();
         lock.lock();
-        driver_.stops_by_.reset();
+        driver_.is_stopping_ = false;
+        driver_.handoff_.set_phase(ReplicaPhase::Starting);
         driver_.weight_milli_ = weight_milli;
         driver_.waits_for_keys_ = true;
     }
@@ -232,11 +237,15 @@ void HandoffShutdown::on_exit() {
     if (!thread) {
         return;
     }
-    if (future.wait_for(driver_.options_.limit + kExitGrace) == std::future_status::ready) {
-        thread->join();
-    } else {
-        thread->detach();
+    const auto patience = driver_.options_.limit + kExitGrace;
+    for (auto since = Clock::now(); Clock::now() < since + patience;
+         since = std::max(since, driver_.needed_at_.load())) {
+        if (future.wait_until(since + patience) == std::future_status::ready) {
+            thread->join();
+            return;
+        }
     }
+    thread->detach();
 }
 
 // exit() doesn't unwind the stack, so a hold of the exiting thread never ends. Its request may have

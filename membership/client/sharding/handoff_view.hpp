@@ -2,6 +2,8 @@
 // tags and texts that an instance publishes for them.
 #pragma once
 
+#include <cstddef>
+#include <cstdint>
 #include <map>
 #include <string>
 
@@ -17,7 +19,17 @@ std::map<std::string, std::string> tags_of(const handoff::WireState& wire);
 // Fills in what only a guarded instance reads.
 void add_silence(const View& cluster, const std::string& service, handoff::ServiceView& view);
 
-// The instance's problem, with its remedy. Empty if it doesn't wait.
-std::string text_of(const handoff::Wait& wait);
+// How the user can forget a machine. A program that has called join() comes without memberctl.
+enum class Remedy : std::uint8_t {
+    Memberctl,
+    Library,
+};
+
+// The agent cuts a reason after 160 bytes. This leaves room for the words before the cause.
+inline constexpr std::size_t kCauseBytesMax = 130;
+
+// Why the instance waits, and what ends the wait. Empty if it doesn't wait. To stay within
+// `bytes_max`, the text leaves out whole names.
+std::string cause_of(const handoff::Wait& wait, Remedy remedy, std::size_t bytes_max = SIZE_MAX);
 
 }  // namespace memberd

@@ -72,15 +72,18 @@ void HostingWarnings::report_hold_in_child() {
 }
 
 // A driven cluster may be simulated, and then has no sockets.
+bool HostingWarnings::is_port_closed(const KeepOptions& options) const {
+    return registered_.port != 0 && options.listens.empty() && !core_.source->is_driven() &&
+           has_closed_port(registered_.port);
+}
+
 void HostingWarnings::report_closed_port(const KeepOptions& options, const Ring& ring) {
-    const bool is_only_source =
-        registered_.port != 0 && options.take && !options.give && options.copies == 1;
+    const bool is_only_source = options.take && !options.give && options.copies == 1;
     const auto& members = ring.members();
     const bool has_heirs = std::ranges::any_of(members, [&](const auto& member) {
         return member.weight_milli > 0 && member.name != name();
     });
-    if (is_only_source && has_heirs && options.listens.empty() && !core_.source->is_driven() &&
-        has_closed_port(registered_.port)) {
+    if (is_only_source && has_heirs && is_port_closed(options)) {
         core_.registrar->complain(registered_,
                                   "stops with port " + std::to_string(registered_.port) +
                                       " closed, so the new owners can't fetch its state: "

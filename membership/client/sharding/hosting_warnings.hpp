@@ -25,6 +25,9 @@ class HostingWarnings {
     // neither worker listens yet.
     [[nodiscard]] std::string port_conflict() const;
 
+    // True if the program is known to have no socket at its port. Reads /proc.
+    [[nodiscard]] bool is_port_closed(const KeepOptions& options) const;
+
     void report_shared_port();
     void report_hold_in_child();
     void report_closed_port(const KeepOptions& options, const Ring& ring);

@@ -7,8 +7,11 @@
 #include <ifaddrs.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <optional>
+#include <poll.h>
 #include <sys/socket.h>
 #include <system_error>
+#include <utility>
 
 #include "membership/instance.hpp"
 #include "membership/local_api/reason_codes.hpp"
@@ -35,6 +38,20 @@ bool takes_requests_at(int fd, std::uint16_t port) {
            ntohs(address.sin6_port) == port &&
            (socket_option_of(fd, SO_ACCEPTCONN) != 0 ||
             socket_option_of(fd, SO_TYPE) == SOCK_DGRAM);
+}
+
+// This process's sockets that take requests at the port. Nothing if /proc doesn't say.
+std::optional<std::vector<pollfd>> sockets_at(std::uint16_t port) {
+    std::vector<pollfd> sockets;
+    std::error_code error;
+    for (std::filesystem::directory_iterator each("/proc/self/fd", error), end;
+         !error && each != end; each.increment(error)) {
+        const auto fd = static_cast<int>(std::strtol(each->path().filename().c_str(), nullptr, 10));
+        if (takes_requests_at(fd, port)) {
+            sockets.push_back({fd, POLLIN, 0});
+        }
+    }
+    return error ? std::nullopt : std::optional(std::move(sockets));
 }
 
 }  // namespace
@@ -69,15 +86,13 @@ std::string shared_port_text(const MemberInfo& member, const ServiceInstance& ri
 }
 
 bool has_closed_port(std::uint16_t port) {
-    std::error_code error;
-    for (std::filesystem::directory_iterator each("/proc/self/fd", error), end;
-         !error && each != end; each.increment(error)) {
-        const auto fd = std::strtol(each->path().filename().c_str(), nullptr, 10);
-        if (takes_requests_at(static_cast<int>(fd), port)) {
-            return false;
-        }
-    }
-    return !error;
+    const auto sockets = sockets_at(port);
+    return sockets && sockets->empty();
+}
+
+bool has_backlog(std::uint16_t port) {
+    std::vector<pollfd> sockets = sockets_at(port).value_or(std::vector<pollfd>());
+    return ::poll(sockets.data(), sockets.size(), 0) > 0;
 }
 
 std::vector<std::string> interface_addresses() {

@@ -25,6 +25,9 @@ std::string shared_port_text(const MemberInfo& member, const ServiceInstance& ri
 // True if this process has no socket that takes requests at the port. False if /proc doesn't say.
 bool has_closed_port(std::uint16_t port);
 
+// True if a request at the port waits for this process to accept it.
+bool has_backlog(std::uint16_t port);
+
 // The first eight IP addresses of this process's network, except loopback and link-local ones. The
 // library sends them, as an agent outside a pod can't see them. Empty on an error.
 std::vector<std::string> interface_addresses();

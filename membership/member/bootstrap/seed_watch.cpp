@@ -41,16 +41,22 @@ bool SeedWatch::awaits(const Endpoint& address) const {
     return seed != contacts_.end() && !is_live(seed->second);
 }
 
-void SeedWatch::release(const Endpoint& address, SeedRelease why) {
-    const auto [entry, is_new] = core_.saved.released_seeds.try_emplace(address, why);
-    core_.must_save = is_new || why > entry->second || core_.must_save;
-    entry->second = std::max(entry->second, why);
+void SeedWatch::release(const Endpoint& address) {
+    core_.must_save = core_.saved.released_seeds.insert(address).second || core_.must_save;
 }
 
-void SeedWatch::release_member(std::string_view name, SeedRelease why) {
+void SeedWatch::release_member(std::string_view name) {
     for (const auto& [address, contact] : contacts_) {
         if (contact.member == name) {
-            release(address, why);
+            release(address);
+        }
+    }
+}
+
+void SeedWatch::release_silent() {
+    for (const auto& [address, contact] : contacts_) {
+        if (is_silent(address)) {
+            release(address);
         }
     }
 }
@@ -64,7 +70,7 @@ std::vector<Endpoint> SeedWatch::forget(std::string_view seed) {
             if (contact != contacts_.end() && !is_live(contact->second) &&
                 (seed == each.configured.host || seed == to_string(address) ||
                  seed == contact->second.member || (wanted && *wanted == each.configured))) {
-                release(address, SeedRelease::Forgotten);
+                release(address);
                 found.push_back(address);
             }
         }
@@ -79,11 +85,9 @@ bool SeedWatch::is_live(const Contact& contact) const {
            (member != nullptr && member->is_on_ring() && !core_.engine.awaits_peer());
 }
 
-bool SeedWatch::is_silent(const Endpoint& address, bool is_alone) const {
+bool SeedWatch::is_silent(const Endpoint& address) const {
     const Contact& contact = contacts_.at(address);
-    const auto released = core_.saved.released_seeds.find(address);
-    const bool is_released = released != core_.saved.released_seeds.end() &&
-                             (released->second == SeedRelease::Forgotten || !is_alone);
+    const bool is_released = core_.saved.released_seeds.contains(address);
     const bool refuses = contact.has_refused && contact.asked_at > core_.now - kRefusalAwaited;
     return !is_live(contact) && !is_released && !refuses;
 }
@@ -116,11 +120,11 @@ void SeedWatch::renew() {
     // A name may lack an address for a while, so old addresses go only when they are many.
     if (core_.saved.released_seeds.size() > contacts_.size() + Seeds::kSeedsMax) {
         std::erase_if(core_.saved.released_seeds,
-                      [this](const auto& entry) { return !contacts_.contains(entry.first); });
+                      [this](const Endpoint& address) { return !contacts_.contains(address); });
     }
 }
 
-std::vector<std::string> SeedWatch::find_silent(bool is_alone) {
+std::vector<std::string> SeedWatch::find_silent() {
     renew();
     std::set<std::string> silent;
     for (const Seed& seed : bootstrap_.seeds()) {
@@ -130,13 +134,15 @@ std::vector<std::string> SeedWatch::find_silent(bool is_alone) {
         // A name often has an IPv4 and an IPv6 address for each machine, of which only one works.
         std::set<bool> working_families;
         for (const Endpoint& address : seed.addresses) {
-            if (!is_silent(address, is_alone)) {
+            if (!is_silent(address)) {
                 working_families.insert(address.is_ipv4());
             }
         }
+        if (working_families.empty()) {
+            working_families.insert(std::ranges::any_of(seed.addresses, &Endpoint::is_ipv4));
+        }
         for (const Endpoint& address : seed.addresses) {
-            if (is_silent(address, is_alone) &&
-                (working_families.empty() || working_families.contains(address.is_ipv4()))) {
+            if (is_silent(address) && working_families.contains(address.is_ipv4())) {
                 silent.insert(to_string(address));
             }
         }

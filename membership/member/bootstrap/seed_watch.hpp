@@ -1,9 +1,9 @@
 // Finds the configured seeds that are silent now, and so may be running beyond a network partition.
 //
 // A seed is silent unless the agent has evidence against it: the seed is a live member, refuses
-// connections, belongs to another cluster, doesn't resolve, has left, or was forgotten. So each
-// seed is silent at first. UnmetSeeds answers another question: which seeds have never been
-// members.
+// connections, belongs to another cluster, doesn't resolve, or is gone: it has left, was
+// forgotten, or a service has gone on without it. So each seed is silent at first. UnmetSeeds
+// answers another question: which seeds have never been members.
 #pragma once
 
 #include <map>
@@ -36,12 +36,14 @@ class SeedWatch {
     [[nodiscard]] bool awaits(const Endpoint& address) const;
 
     // The member's seeds don't count as silent until they are live members again.
-    void release_member(std::string_view name, SeedRelease why);
+    void release_member(std::string_view name);
+    // The same for all seeds that are silent now.
+    void release_silent();
     // The same for a seed, given with or without its port. Returns the addresses that it has.
     std::vector<Endpoint> forget(std::string_view seed);
 
-    // The silent seeds. An agent that `is_alone` can't know whether a seed that had left is back.
-    std::vector<std::string> find_silent(bool is_alone);
+    // One address for each silent machine.
+    std::vector<std::string> find_silent();
 
   private:
     struct Contact {
@@ -52,9 +54,9 @@ class SeedWatch {
     };
 
     void renew();
-    void release(const Endpoint& address, SeedRelease why);
+    void release(const Endpoint& address);
     [[nodiscard]] bool is_live(const Contact& contact) const;
-    [[nodiscard]] bool is_silent(const Endpoint& address, bool is_alone) const;
+    [[nodiscard]] bool is_silent(const Endpoint& address) const;
 
     AgentCore& core_;
     const Bootstrap& bootstrap_;

@@ -1,6 +1,6 @@
 #include "membership/member/core/ring_change.hpp"
 
-#include "membership/config/ephemeral_tag.hpp"
+#include "membership/local_api/ephemeral_tag.hpp"
 
 namespace memberd {
 

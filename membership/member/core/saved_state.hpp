@@ -34,19 +34,14 @@ struct LostMember {
     bool operator==(const LostMember&) const = default;
 };
 
-// A peer that has instances with a handoff state; see diagnosis/silence_watch.hpp.
+// A peer that has guarded instances; see diagnosis/silence_watch.hpp.
 struct StatefulPeer {
     Endpoint address;
     std::set<std::string> services = {};
     bool is_silent = false;
+    std::uint32_t ephemeral_s = 0;  // its setting `ephemeral`; 0 for a permanent member
 
     bool operator==(const StatefulPeer&) const = default;
-};
-
-// Why a seed doesn't count as silent; see bootstrap/seed_watch.hpp.
-enum class SeedRelease : std::uint8_t {
-    Left,
-    Forgotten,
 };
 
 struct SavedState {
@@ -68,7 +63,10 @@ struct SavedState {
     // The last run was of a version that didn't save those. So any seed may have been a member.
     bool is_from_before_seeds = false;
     std::map<std::string, StatefulPeer> stateful_peers = {};  // by name
-    std::map<Endpoint, SeedRelease> released_seeds = {};
+    std::set<Endpoint> released_seeds = {};  // They are gone; see bootstrap/seed_watch.hpp.
+    std::map<std::string, std::set<std::string>> voters = {};  // as Silence::voters
+    // The last run was of a version that didn't save those. So any stateful peer may be a voter.
+    bool is_from_before_voters = false;
 
     bool operator==(const SavedState&) const = default;
 };

@@ -4,57 +4,53 @@
 #include <functional>
 #include <utility>
 
+#include <fmt/format.h>
+
+#include "membership/local_api/handoff_fields.hpp"
 #include "membership/local_api/items_tag.hpp"
 #include "membership/member/diagnosis/ephemeral.hpp"
+#include "membership/view/member_lookup.hpp"
 
 namespace memberd {
 namespace {
 
 constexpr Duration kForgottenAnnouncedFor = std::chrono::minutes(1);
 
-bool has_handoff_state(const ServiceInstance& instance) {
-    return instance.keys.run != 0 && instance.state != ServiceState::Ended;
+// `run --each` of 0.14.0 is unguarded, but counts the silent members itself.
+bool is_voting(const ServiceInstance& instance) {
+    return history_tag_of(instance) || (has_work_items(instance) && instance.keys.run != 0 &&
+                                        instance.state != ServiceState::Ended);
 }
 
-// LOCAL_API.md section 9: the remainder 3 is the last step. Work items have no state to wait for,
-// and their new instance stays at the first step for as long as the silent members count.
-bool is_in_handoff(const ServiceInstance& instance) {
-    return has_handoff_state(instance) && !has_work_items(instance) && instance.keys.step % 4 != 3;
+bool has_voting_instance(const MemberInfo* member) {
+    return member != nullptr && std::ranges::any_of(member->services, is_voting);
+}
+
+// True if a replica has a history, but may have missed a ring: its next round is no first start.
+bool has_replica_in_doubt(const MemberInfo* member) {
+    const auto is_in_doubt = [](const ServiceInstance& instance) {
+        return is_guarded_replica(instance) && instance.keys.agreed != 0 &&
+               !history_tag_of(instance).value_or(HistoryTag()).knows_ring;
+    };
+    return member != nullptr && std::ranges::any_of(member->services, is_in_doubt);
 }
 
 // The services of `self` whose keys no instance takes. Work items have no state to lose.
 std::set<std::string> services_without_owner(const MemberInfo& self, const SharedMembers& members) {
     std::set<std::string> services;
     for (const ServiceInstance& instance : self.services) {
-        if (has_handoff_state(instance) && !has_work_items(instance)) {
+        if (is_guarded_replica(instance)) {
             services.insert(instance.service);
         }
     }
     for (const auto& [name, member] : members) {
         for (const ServiceInstance& instance : member.services) {
-            if (member.is_on_ring() && has_handoff_state(instance) && instance.weight_milli > 0) {
+            if (member.is_on_ring() && is_voting(instance) && instance.weight_milli > 0) {
                 services.erase(instance.service);
             }
         }
     }
     return services;
-}
-
-// Whether the live members are at least half of the machines that share these work items.
-bool runs_work_items(const std::string& service,
-                     const SharedMembers& members,
-                     const std::map<std::string, StatefulPeer>& peers) {
-    const auto shares = [&service](const ServiceInstance& instance) {
-        return instance.service == service && has_handoff_state(instance) &&
-               has_work_items(instance);
-    };
-    const auto live = std::ranges::count_if(members, [&](const auto& entry) {
-        return entry.second.is_on_ring() && std::ranges::any_of(entry.second.services, shares);
-    });
-    const auto silent = std::ranges::count_if(peers, [&service](const auto& entry) {
-        return entry.second.is_silent && entry.second.services.contains(service);
-    });
-    return live > 0 && live >= silent;
 }
 
 std::set<std::string> forgotten_by(const MemberInfo* member) {
@@ -78,11 +74,24 @@ SilenceWatch::SilenceWatch(AgentCore& core, SeedWatch& seeds, OwnMetadata& metad
       metadata_(metadata),
       last_peers_(core.saved.peers) {
     core_.saved.stateful_peers.erase(core_.config.name);  // The data directory is a peer's clone.
+    const bool lacks_voters = std::exchange(core_.saved.is_from_before_voters, false);
     for (auto& [name, peer] : core_.saved.stateful_peers) {
         if (!std::exchange(peer.is_silent, true)) {
             unheard_.insert(name);
         }
+        if (peer.ephemeral_s != 0) {
+            expires_at_[name] = core_.now + std::chrono::seconds(peer.ephemeral_s);
+        }
+        for (const std::string& service : lacks_voters ? peer.services : std::set<std::string>()) {
+            core_.saved.voters[service].insert(fmt::format("{}/{}/1", name, service));
+        }
     }
+}
+
+// An event that changes nothing. The maps of an event have only the entries that change.
+Silence SilenceWatch::unchanged() const {
+    const Silence& shown = core_.recorder.view().silence();
+    return {.seeds = shown.seeds, .seeks_cluster = shown.seeks_cluster, .expired = shown.expired};
 }
 
 // Saves the peer, and tells the programs if its silence has changed. No service: it is dropped.
@@ -93,21 +102,24 @@ void SilenceWatch::set_peer(const std::string& name, StatefulPeer peer) {
         return;
     }
     const std::set<std::string> silent = peer.is_silent ? peer.services : std::set<std::string>();
+    Silence change = unchanged();
+    change.members[name] = silent;
     if (silent.empty()) {
         returned_at_.erase(name);
-        expired_.erase(name);
+        expires_at_.erase(name);
         unheard_.erase(name);
+        change.expired.erase(name);
+    } else if (peer.ephemeral_s != 0) {
+        expires_at_.try_emplace(name, core_.now + std::chrono::seconds(peer.ephemeral_s));
     }
     if (peer.services.empty()) {
         peers.erase(name);
     } else {
         peers[name] = std::move(peer);
     }
-    core_.must_save = true;
-    const Silence& shown = core_.recorder.view().silence();
-    if (!silent.empty() || shown.members.contains(name)) {
-        core_.recorder.record_silence({shown.seeds, shown.seeks_cluster, {{name, silent}}},
-                                      core_.wall, core_.events);
+    core_.must_save = must_review_rings_ = true;
+    if (!silent.empty() || core_.recorder.view().silence().members.contains(name)) {
+        core_.recorder.record_silence(std::move(change), core_.wall, core_.events);
     }
 }
 
@@ -123,7 +135,7 @@ void SilenceWatch::on_change(const Change& change) {
     const MemberInfo* const member = core_.recorder.view().find(name);
     const bool was_dead = member != nullptr && member->state == MemberState::Dead;
     if (change.claim.state == MemberState::Left) {
-        seeds_.release_member(name, was_dead ? SeedRelease::Forgotten : SeedRelease::Left);
+        seeds_.release_member(name);
     }
     if (known == core_.saved.stateful_peers.end()) {
         return;
@@ -131,20 +143,11 @@ void SilenceWatch::on_change(const Change& change) {
     returned_at_.erase(name);
     unheard_.erase(name);
     if (change.claim.state != MemberState::Left) {
-        // If an expired death still counted for work items, single deaths would add up over months,
-        // and stop the items on all machines. But the larger side of the cluster, where deaths
-        // expire, may be the smaller side of a service.
-        StatefulPeer peer{known->second.address, known->second.services, true};
-        if (change.kind == ChangeKind::Forgotten) {
-            std::erase_if(peer.services, [this](const std::string& service) {
-                return runs_work_items(service, seen_, core_.saved.stateful_peers);
-            });
-        }
+        StatefulPeer peer = known->second;
+        peer.is_silent = true;
         set_peer(name, std::move(peer));
-    } else if (was_dead && ephemeral_time(*member)) {
-        expired_.insert(name);
-    } else {
-        on_left(name);
+    } else if (!was_dead || !ephemeral_time(*member)) {
+        on_left(name);  // An ephemeral member's record may end on both sides of a partition.
     }
 }
 
@@ -181,8 +184,9 @@ void SilenceWatch::review_peers_at_leave() {
 }
 
 void SilenceWatch::read_view() {
-    if (!std::exchange(has_begun_, true) && !core_.saved.stateful_peers.empty()) {
-        Silence restored;
+    if (!std::exchange(has_begun_, true) &&
+        !(core_.saved.stateful_peers.empty() && core_.saved.voters.empty())) {
+        Silence restored{.voters = core_.saved.voters};
         for (const auto& [name, peer] : core_.saved.stateful_peers) {
             restored.members[name] = peer.services;
         }
@@ -193,6 +197,10 @@ void SilenceWatch::read_view() {
     members.for_each_change(
         std::exchange(seen_, members),
         [this](const std::string& name, const MemberInfo* before, const MemberInfo* member) {
+            must_review_rings_ =
+                must_review_rings_ || has_voting_instance(before) || has_voting_instance(member);
+            must_review_seeds_ =
+                must_review_seeds_ || has_replica_in_doubt(before) != has_replica_in_doubt(member);
             if (member != nullptr && name != core_.config.name) {
                 read_member(before, *member);
             }
@@ -208,10 +216,15 @@ void SilenceWatch::read_member(const MemberInfo* before, const MemberInfo& membe
         }
     }
     if (member.state == MemberState::Left) {
-        seeds_.release_member(member.name, SeedRelease::Left);
+        seeds_.release_member(member.name);
         on_left(member.name);
     }
+    const auto known = core_.saved.stateful_peers.find(member.name);
+    StatefulPeer peer = known != core_.saved.stateful_peers.end() ? known->second : StatefulPeer();
+    peer.ephemeral_s = static_cast<std::uint32_t>(
+        ephemeral_time(member).value_or(Duration::zero()) / std::chrono::seconds(1));
     if (!member.is_on_ring()) {
+        set_peer(member.name, std::move(peer));  // The file of 0.14.0 lacks that time.
         return;
     }
     left_meanwhile_.erase(member.name);  // It may have returned while this agent waits to leave.
@@ -221,16 +234,16 @@ void SilenceWatch::read_member(const MemberInfo* before, const MemberInfo& membe
             release(word);
         }
     }
-    StatefulPeer peer{address};
+    const std::set<std::string> had = std::exchange(peer.services, {});
+    const bool was_silent = std::exchange(peer.is_silent, false);
+    peer.address = address;
     for (const ServiceInstance& instance : member.services) {
-        if (has_handoff_state(instance)) {
+        if (is_voting(instance)) {
             peer.services.insert(instance.service);
         }
     }
     // The news of a peer's return may arrive before its instances, so a missing one proves nothing.
-    const auto known = core_.saved.stateful_peers.find(member.name);
-    if (known != core_.saved.stateful_peers.end() && known->second.is_silent) {
-        const std::set<std::string>& had = known->second.services;
+    if (was_silent) {
         const Instant since = returned_at_.try_emplace(member.name, core_.now).first->second;
         if (core_.now < since + kListAwaited && !std::ranges::includes(peer.services, had)) {
             peer.services.insert(had.begin(), had.end());
@@ -257,6 +270,11 @@ std::vector<std::string> SilenceWatch::release(const std::string& name) {
         seeds_.forget(address);
         words.insert(words.end(), {name, address});
         set_peer(name, {});
+    }
+    for (auto [service, voters] : std::map(core_.saved.voters)) {
+        std::erase_if(
+            voters, [&name](const auto& voter) { return member_in_instance_name(voter) == name; });
+        set_voters(service, std::move(voters));
     }
     return words;
 }
@@ -293,24 +311,95 @@ void SilenceWatch::announce_forgotten() {
     }
 }
 
-// An ephemeral member expires on both sides of a partition. The side that must wait for its
-// instance is still in the handoff that its death began, so time releases nothing there.
-void SilenceWatch::release_expired() {
-    if (expired_.empty()) {
+void SilenceWatch::set_voters(const std::string& service, std::set<std::string> voters) {
+    auto& saved = core_.saved.voters;
+    const auto known = saved.find(service);
+    if (known == saved.end() ? voters.empty() : known->second == voters) {
         return;
     }
-    std::set<std::string> waiting;
-    for (const auto& [name, member] : core_.recorder.view().members()) {
-        for (const ServiceInstance& instance : member.services) {
-            if (is_in_handoff(instance)) {
-                waiting.insert(instance.service);
-            }
+    Silence change = unchanged();
+    change.voters[service] = voters;
+    if (voters.empty()) {
+        saved.erase(known);
+    } else {
+        saved[service] = std::move(voters);
+    }
+    core_.must_save = true;
+    core_.recorder.record_silence(std::move(change), core_.wall, core_.events);
+}
+
+// Voters change only by an agreement. If each agent dropped a dead voter by itself, two agents that
+// have seen different deaths could both count a majority.
+void SilenceWatch::review_rings() {
+    if (!std::exchange(must_review_rings_, false)) {
+        return;
+    }
+    std::vector<const MemberInfo*> hosts;
+    std::set<std::string> services;
+    if (const MemberInfo* const self = seen_.get(core_.config.name)) {
+        hosts.push_back(self);
+        for (const ServiceInstance& instance : self->services) {
+            services.insert(instance.service);
         }
     }
-    for (const std::string& name : std::set(expired_)) {
+    for (const auto& [name, peer] : core_.saved.stateful_peers) {
+        services.insert(peer.services.begin(), peer.services.end());
+        if (const MemberInfo* const member = seen_.get(name)) {
+            hosts.push_back(member);
+        }
+    }
+    for (const auto& [service, ring] : find_settled_rings(hosts)) {
+        set_voters(service, ring.has_work_items ? ring.owners : std::set<std::string>());
+        outlive(service, ring);
+    }
+    std::erase_if(settled_, [&](const auto& entry) { return !services.contains(entry.first); });
+    for (const auto& [service, voters] : std::map(core_.saved.voters)) {
+        if (!services.contains(service)) {
+            set_voters(service, {});
+        }
+    }
+}
+
+// On fewer members than copies, one crash would end all that is newer than a silent peer's copies.
+// A new founding must then still wait for that peer.
+void SilenceWatch::outlive(const std::string& service, const SettledRing& ring) {
+    const bool has_all_copies = ring.members.size() >= ring.copies;
+    std::vector<std::string> outlived;
+    for (const auto& [name, peer] : core_.saved.stateful_peers) {
+        if (peer.is_silent && peer.services.contains(service) && !ring.members.contains(name) &&
+            (has_all_copies || core_.recorder.view().silence().expired.contains(name))) {
+            outlived.push_back(name);
+        }
+    }
+    for (const std::string& name : outlived) {
         StatefulPeer peer = core_.saved.stateful_peers.at(name);
-        std::erase_if(peer.services, [&](const auto& each) { return !waiting.contains(each); });
+        peer.services.erase(service);
         set_peer(name, std::move(peer));
+    }
+    // Work items are founded beside silent seeds, so their ring proves nothing about those.
+    if (has_all_copies && !ring.has_work_items &&
+        std::exchange(settled_[service], ring.version) != ring.version) {
+        seeds_.release_silent();
+    }
+}
+
+// Time passes on both sides of a partition, so a vote decides on which side members expire.
+void SilenceWatch::publish_expired() {
+    Silence change = unchanged();
+    change.expired.clear();
+    for (const auto& [name, at] : expires_at_) {
+        const MemberInfo* const member = seen_.get(name);
+        if (member == nullptr ? core_.now >= at : !counts_as_member(*member, core_.wall)) {
+            change.expired.insert(name);
+        }
+    }
+    if (!change.expired.empty() &&
+        !wins_among_permanent_members(core_.recorder.view(), core_.saved)) {
+        change.expired.clear();
+    }
+    if (change.expired != core_.recorder.view().silence().expired) {
+        must_review_rings_ = true;
+        core_.recorder.record_silence(std::move(change), core_.wall, core_.events);
     }
 }
 
@@ -342,11 +431,26 @@ void SilenceWatch::release_witnessed() {
 
 void SilenceWatch::publish_seeds() {
     must_review_seeds_ = false;
-    if (core_.recorder.view().members().on_ring_count() > 1 && !core_.engine.awaits_peer()) {
+    // The agent may learn of a peer before it has that peer's instances.
+    if (core_.recorder.view().members().on_ring_count() > 1 && !core_.engine.awaits_peer() &&
+        !core_.engine.list_progress().is_partial) {
         met_at_ = std::min(met_at_, core_.now);
     }
-    Silence now{seeds_.find_silent(met_at_ == kNever)};
-    now.seeks_cluster = met_at_ == kNever && !now.seeds.empty();
+    const bool has_met = met_at_ != kNever;
+    const bool is_young = core_.now < core_.started.at + kMembersAwaited;
+    Silence now = unchanged();
+    now.seeds = seeds_.find_silent();
+    // One stale seed is an everyday state. Two may be the other side of a firewall.
+    const auto is_in_doubt = [this](const auto& peer) {
+        return has_replica_in_doubt(seen_.get(peer.first));
+    };
+    if (has_met && !is_young && now.seeds.size() == 1 &&
+        !has_replica_in_doubt(seen_.get(core_.config.name)) &&
+        std::ranges::none_of(core_.saved.stateful_peers, is_in_doubt)) {
+        now.seeds.clear();
+    }
+    now.seeks_cluster =
+        !has_met && (!now.seeds.empty() || (is_young && !core_.config.bind.is_loopback()));
     const Silence& shown = core_.recorder.view().silence();
     if (now.seeds != shown.seeds || now.seeks_cluster != shown.seeks_cluster) {
         core_.recorder.record_silence(std::move(now), core_.wall, core_.events);
@@ -368,9 +472,10 @@ void SilenceWatch::tick() {
             read_member(member, *member);
         }
     }
-    release_expired();
     release_witnessed();
+    review_rings();
     publish_seeds();
+    publish_expired();
     const auto is_old = [this](const auto& entry) {
         return entry.second < core_.now - kForgottenAnnouncedFor;
     };

@@ -12,6 +12,7 @@
 #include "membership/addons/status/status.hpp"
 #include "membership/base/wall_time.hpp"
 #include "membership/instance.hpp"
+#include "membership/local_api/handoff_fields.hpp"
 #include "membership/local_api/msgpack_tree.hpp"
 #include "membership/local_protocol.hpp"
 #include "membership/os/os_clock.hpp"
@@ -80,7 +81,25 @@ HttpResponse metrics_page(const Snapshot& snapshot, StatusCounter& counter) {
             shared_text(metrics_text(snapshot, process_usage(), counter))};
 }
 
+// A rollout must stop no further replica until the new one has fetched its keys. Only its first
+// settling counts: in each later round, all replicas would be unready together.
+const ServiceInstance* find_starting_replica(const SharedView& view) {
+    const MemberInfo* const self = view.find(view.agent());
+    if (self == nullptr) {
+        return nullptr;
+    }
+    const auto found = std::ranges::find_if(self->services, [](const ServiceInstance& instance) {
+        return history_tag_of(instance).value_or(HistoryTag()).phase == ReplicaPhase::Starting;
+    });
+    return found == self->services.end() ? nullptr : &*found;
+}
+
 HttpResponse readiness_page(const Snapshot& snapshot) {
+    if (const ServiceInstance* const replica =
+            snapshot.is_of_program ? find_starting_replica(*snapshot.view) : nullptr) {
+        return http_error(503, fmt::format("{} has yet to get its keys{}{}", replica->service,
+                                           replica->reason.empty() ? "" : ": ", replica->reason));
+    }
     if (snapshot.info.value("ready", false)) {
         return {200, "text/plain; charset=utf-8", shared_text("ok\n")};
     }

@@ -3,8 +3,8 @@ file changes.
 
     run_each_test.py MEMBERD MEMBERCTL [--machines N] [--lines N] [--kills N] [--within SECONDS]
 
-With --kills, only machines die, N times. --within makes that a benchmark for an idle machine: WORKERS.md says that the
-lines of a killed `memberctl run` run again within 2 s.
+With --kills, it only kills a `memberctl run`, N times. --within makes that a benchmark for an idle machine: WORKERS.md
+says that the lines then run again within 2 s.
 """
 
 import argparse
@@ -37,7 +37,8 @@ class Recorder(Node):
         self.root, self.lines, self.runner = root, pathlib.Path(root, f"{name}.txt"), None
 
     def start(self):
-        self.start_agent()
+        if not self.agent:
+            self.start_agent()
         self.runner = subprocess.Popen(
             [
                 "setpriv",
@@ -72,19 +73,19 @@ class Recorder(Node):
             result.update({pid: word[5:].decode() for word in words if word.startswith(b"LINE=")})
         return result
 
-    def die(self):
+    def die(self, with_agent=True):
         """Everything ends at the same moment, as by a power cut."""
         if self.runner:
             self.runner.send_signal(signal.SIGSTOP)
             for pid in descendants_of(self.runner.pid):
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
-        processes = [process for process in (self.agent, self.runner) if process]
+        processes = [process for process in (with_agent and self.agent, self.runner) if process]
         for process in processes:
             process.kill()
         for process in processes:
             process.wait()
-        self.agent = self.runner = None
+        self.agent, self.runner = None if with_agent else self.agent, None
 
 
 def count(machines):
@@ -109,17 +110,17 @@ def wait_until_each_runs_once(machines, lines, what, may_double=True):
 
 def test_deaths(machines, lines, kills):
     gaps = []
-    for _ in range(kills):
+    for _ in range(kills or 1):
         victim = random.choice(machines)
         expect(victim.running(), f"{victim.name} has lines")
-        victim.die()
+        victim.die(with_agent=not kills)
         gaps.append(wait_until_each_runs_once(machines, lines, f"others run what {victim.name} ran", may_double=False))
         victim.start()
         wait_until_all_share(machines, lines)
     print(
         f"{len(lines)} lines on {len(machines)} machines: after a death, "
         f"all ran again within {statistics.median(gaps):.2f} s (median), "
-        f"{max(gaps):.2f} s (worst of {kills})"
+        f"{max(gaps):.2f} s (worst of {len(gaps)})"
     )
     return max(gaps)
 
@@ -216,7 +217,7 @@ def main():
                 machine.start()
             wait_until_all_share(machines, lines)
             test_lookup(machines, lines)
-            worst = test_deaths(machines, lines, options.kills or 1)
+            worst = test_deaths(machines, lines, options.kills)
             expect(worst < options.within, f"all lines run again within {options.within} s")
             if not options.kills:
                 test_restart_of_agent(machines[0], machines, lines)

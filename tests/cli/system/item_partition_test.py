@@ -3,6 +3,7 @@
 item_partition_test.py MEMBERD MEMBERCTL [CLASS or TEST]...
 """
 
+import signal
 import sys
 import time
 import unittest
@@ -53,17 +54,56 @@ class Partition(WorkItemsCase):
 
     def test_the_smaller_side_stops_its_items_and_returns_without_an_overlap(self):
         (_, _, cedar), _ = self.share_among(NAMES)
-        own = self.items_of("cedar")
         self.cut("cedar")
-        self.await_shared("ash", "birch", limit_s=18)  # before cedar shows its peers as dead
-        self.await_fault(cedar, "its work items are stopped on cedar: it reaches 1 of 3 machines")
-        self.assertLessEqual(self.replay()[1], set(own), "the smaller side has started no further item")
-
-        running = self.replay()[0]
-        self.journal.write_text("".join(f"begin {item} {' '.join(running[item])}\n" for item in self.items))
+        self.await_shared("ash", "birch")
+        self.await_fault(cedar, "its work items are stopped on cedar")
         self.heal("cedar")
         self.await_shared(*NAMES, limit_s=60)
         self.expect_no_overlap()
+
+    def test_the_loser_kills_an_item_that_does_not_stop_before_the_winner_starts_it(self):
+        (_, _, cedar), _ = self.share_among(NAMES)
+        slow = self.items_of("cedar")[0]
+        self.hold(slow)
+        self.cut("cedar")
+        wait_until(lambda: len(self.replay()[0][slow]) == 2, "another machine starts the item", 40)
+        self.assertIn(f"{slow}: another machine may start it, so it is killed", self.said(cedar))
+
+    def test_a_restart_on_the_smaller_side_starts_no_item(self):
+        (_, _, cedar), runners = self.share_among(NAMES)
+        time.sleep(2)  # The agents save the voters once a second.
+        self.cut("cedar")
+        self.await_shared("ash", "birch")
+        runners[2].kill()
+        self.share(cedar)
+        self.await_fault(cedar, "run memberctl forget ash birch")
+        self.expect_no_overlap()
+
+    def power_cycle(self, returning):
+        nodes, runners = self.share_among(NAMES)
+        time.sleep(2)  # The agents save the voters once a second.
+        for node in nodes:
+            node.agent.send_signal(signal.SIGSTOP)
+        for runner in runners:
+            runner.kill()
+        for node in nodes:
+            node.stop_agent(signal.SIGKILL)
+        self.journal.write_text("")
+        for node in nodes:
+            if node.name in returning:
+                node.start_agent()
+                self.share(node)
+        return nodes
+
+    def test_two_of_three_machines_start_after_a_power_cycle(self):
+        self.power_cycle(NAMES[1:])
+        self.await_shared(*NAMES[1:], limit_s=60)
+
+    def test_one_of_three_machines_waits_after_a_power_cycle(self):
+        ash, _, _ = self.power_cycle(NAMES[:1])
+        self.await_fault(ash, "run memberctl forget birch cedar")
+        time.sleep(20)
+        self.assertEqual(self.items_of("ash"), [])
 
     def test_a_machine_stops_its_items_although_it_suspects_few_members_of_a_large_cluster(self):
         self.write_items(200)
@@ -75,7 +115,7 @@ class Partition(WorkItemsCase):
         self.await_shared(*(node.name for node in nodes), limit_s=60)
         self.cut("cedar")
         wait_until(lambda: not self.items_of("cedar"), "cedar stops long before it is alone, after 40 s", 25)
-        self.await_fault(nodes[2], "its work items are stopped on cedar: it reaches 1 of 16 machines")
+        self.await_fault(nodes[2], "its work items are stopped on cedar: it doesn't reach")
         self.heal("cedar")
         self.await_shared(*(node.name for node in nodes), limit_s=60)
 
@@ -104,14 +144,13 @@ class Partition(WorkItemsCase):
         self.await_shared(*NAMES)
         return nodes, clock
 
-    def test_deaths_that_are_days_apart_stop_no_item(self):
-        (ash, birch, cedar), clock = self.share_with_a_clock()
-        cedar.agent.kill()
-        self.await_shared("ash", "birch")
-        clock.jump(4 * 86400)
-        self.await_cluster([ash, birch])
-        birch.agent.kill()
-        wait_until(lambda: self.items_of("ash") == sorted(self.items), "one of two machines runs all items")
+    def test_machines_that_die_one_by_one_stop_no_item(self):
+        nodes, runners = self.share_among(NAMES)
+        for count in 2, 1:
+            nodes[count].agent.kill()
+            self.await_shared(*NAMES[:count])
+            runners[count].kill()
+        self.expect_no_overlap()
 
     def test_the_smaller_side_of_a_service_waits_although_the_deaths_expire(self):
         (_, _, cedar), clock = self.share_with_a_clock(idle_ports=(8001, 8002))
@@ -151,27 +190,29 @@ class Partition(WorkItemsCase):
         ash.agent.wait(30)
         self.cut("ash")
         self.start_again(ash)
-        self.await_fault(ash, "it reaches 1 of 3 machines")
+        self.await_fault(ash, "run memberctl forget birch cedar")
 
     def test_the_last_machine_runs_all_items_once_a_lost_one_is_forgotten(self):
         (ash, _, _), _ = self.share_among(NAMES)
         self.cut("birch")
         self.cut("cedar")
         wait_until(lambda: not self.items_of("ash"), "ash stops its items", 60)
-        self.await_fault(ash, "run `memberctl forget birch`")
+        self.await_fault(ash, "run memberctl forget birch cedar")
         self.assertEqual(ash.ctl("forget", "birch").returncode, 0)
-        wait_until(lambda: self.items_of("ash") == sorted(self.items), "one of two machines runs all items")
+        wait_until(lambda: self.items_of("ash") == sorted(self.items), "one of two machines runs all items", 40)
 
-    def test_an_orderly_stop_lowers_the_total_and_equal_halves_both_go_on(self):
-        _, runners = self.share_among(NAMES)
+    def test_of_a_pair_only_the_lower_name_goes_on_as_the_status_has_said(self):
+        (ash, _, _), runners = self.share_among(NAMES)
+        self.assertNotIn("stops if", ash.ctl().stdout)
         runners[2].terminate()
         self.await_shared("ash", "birch")
-        runners[2].wait(30)
-        time.sleep(1)  # for the gossip
+        wait_until(lambda: "work stops if ash fails" in ash.ctl().stdout, "the status has a note")
+        self.assertEqual(ash.ctl().returncode, 0)
         self.cut("ash")
-        wait_until(lambda: self.items_of("ash") == self.items_of("birch") == sorted(self.items), "both run all", 60)
+        self.await_shared("ash", limit_s=45)
         self.heal("ash")
         self.await_shared("ash", "birch", limit_s=60)
+        self.expect_no_overlap()
 
     def test_with_may_overlap_the_smaller_side_runs_all_items(self):
         self.share_among(NAMES, "--may-overlap")
@@ -182,7 +223,7 @@ class Partition(WorkItemsCase):
         self.share_among(NAMES[:2])
         self.cut("cedar")
         self.share(cedar := self.boot("cedar"))
-        self.await_fault(cedar, "its work items wait on cedar: a seed is silent")
+        self.await_fault(cedar, "its work items wait on cedar: 2 seeds are silent")
         time.sleep(3)
         self.assertEqual(self.items_of("cedar"), [])
         self.heal("cedar")

@@ -10,6 +10,7 @@
 #include "cli/run_each/line_owner.hpp"
 #include "cli/run_each/line_peers.hpp"
 #include "cli/run_each/line_quorum.hpp"
+#include "membership/client/sharding/handoff_view.hpp"
 #include "tests/support/unit/service_samples.hpp"
 
 namespace memberd::failover {
@@ -173,55 +174,58 @@ TEST_F(LinesOf, AMachineThatOthersHaveReplacedComeBackWithTheNextNews) {
     EXPECT_GT(count(owner), 0);
 }
 
-TEST_F(LinesOf, AMachineStopOnlyWhileItReachesFewerThanHalf) {
-    const auto with_silent = [](View seen, const std::vector<std::string>& names) {
-        Silence silence;
-        for (const std::string& name : names) {
-            silence.members[name] = {"web"};
-        }
-        silence.members["other"] = {"db"};
-        seen.set_silence(silence);
-        return seen;
-    };
-    LineQuorum quorum("web");
-    quorum.update(kStart, view("a", all), 7s);
+TEST_F(LinesOf, AMachineStopSoonAfterItHasLostTheVote) {
+    const LineVote lost{{"b", "c d"}, {"b", "c d"}};
+    LineQuorum quorum;
+    quorum.update(kStart, view("a", all), 7s, {});
     const Instant cut = kStart + 1min;
 
-    quorum.update(cut, with_silent(view("a", {"a", "b"}), {"c", "d"}), 7s);
-    EXPECT_TRUE(quorum.may_start(cut));
-    EXPECT_FALSE(quorum.must_stop(cut + 1h)) << "equal halves go on";
-
-    quorum.update(cut, with_silent(view("a", {"a", "b"}, {"f", "g"}), {"c", "d", "e"}), 7s);
-    EXPECT_FALSE(quorum.may_start(cut));
+    quorum.update(cut, view("a", {"a"}), 7s, lost);
+    EXPECT_FALSE(quorum.may_start());
     EXPECT_FALSE(quorum.must_stop(cut + LineQuorum::kStopAfter - 1ms));
-    EXPECT_TRUE(quorum.must_stop(cut + LineQuorum::kStopAfter)) << "idle members don't count";
-    EXPECT_NE(quorum.obstacle(cut + 1min).find("`memberctl forget c`"), std::string::npos);
+    EXPECT_TRUE(quorum.must_stop(cut + LineQuorum::kStopAfter));
+    EXPECT_TRUE(
+        quorum.obstacle(cut + 1min, kCauseBytesMax).ends_with("run memberctl forget b 'c d'"));
 
-    quorum.update(cut + 1min, view("a", all), 7s);
+    quorum.update(cut + 1min, view("a", all), 7s, {});
     EXPECT_FALSE(quorum.must_stop(cut + 1min));
-    EXPECT_TRUE(quorum.may_start(cut + 1min + LineQuorum::kStartAfter));
+    EXPECT_TRUE(quorum.may_start());
 
     const Instant restart = cut + 2min;
-    quorum.update(restart, with_silent(view("a", {"a"}, {}, 2), {"b", "c", "d", "e"}), 7s);
+    quorum.update(restart, view("a", {"a"}, {}, 2), 7s, lost);
     EXPECT_FALSE(quorum.must_stop(restart + LineOwner::kFinding - 1ms)) << "it has yet to look";
     EXPECT_TRUE(quorum.must_stop(restart + LineOwner::kFinding));
 }
 
-TEST_F(LinesOf, AMachineStopAlsoIfItSuspectsMostMachinesUntilTheyHaveTakenOver) {
-    View doubting = view("a", {"a", "b", "c"});
-    for (const char* const name : {"b", "c"}) {
+TEST_F(LinesOf, AMachineStopAlsoIfTheMachinesThatItSuspectsWouldOutvoteIt) {
+    View doubting = view("a", {"a", "b", "c"}, {"d"});
+    for (const char* const name : {"b", "c", "d"}) {
         doubting.mutable_members().at(name).state = MemberState::Suspect;
     }
-    LineQuorum quorum("web");
-    quorum.update(kStart, view("a", {"a", "b", "c"}), 7s);
+    LineQuorum quorum;
+    quorum.update(kStart, view("a", {"a", "b", "c"}), 7s, {});
     const Instant cut = kStart + 1min;
 
-    quorum.update(cut, doubting, 7s);
+    quorum.update(cut, doubting, 7s, {.silent_or_doubted = find_doubted(doubting, "web", {})});
 
-    EXPECT_FALSE(quorum.may_start(cut));
+    EXPECT_FALSE(quorum.may_start());
     EXPECT_FALSE(quorum.must_stop(cut + 7s - 1ms));
     EXPECT_TRUE(quorum.must_stop(cut + 7s));
-    EXPECT_EQ(quorum.obstacle(cut + 7s), "its work items are stopped: it reaches 1 of 3 machines");
+    EXPECT_EQ(quorum.obstacle(cut + 7s, kCauseBytesMax),
+              "its work items are stopped: it doesn't reach b and c");
+}
+
+TEST_F(LinesOf, AMachineNameOnlyWholeMachinesInTheirRemedy) {
+    LineVote lost;
+    for (int i = 100; i < 200; ++i) {
+        lost.silent.insert("web-" + std::to_string(i));
+    }
+    LineQuorum quorum;
+    quorum.update(kStart, view("a", {"a"}), 7s, lost);
+
+    EXPECT_EQ(quorum.obstacle(kStart + 1min, kCauseBytesMax),
+              "its work items are stopped: 100 machines are silent. If they are lost for good, run "
+              "memberctl forget web-100 web-101 web-102 web-103 (96 more in its log)");
 }
 
 TEST(LineFaults, AFileIsAFaultOnlyAfterItHasDifferedForAMinute) {

@@ -160,9 +160,8 @@ TEST(Released, SilentMembersAndReleasedSeedsAreReadFromTheFile) {
             EXPECT_EQ(state.stateful_peers, (std::map<std::string, StatefulPeer>{
                                                 {"birch", {at(7748), {"game"}, true}},
                                                 {"cedar", {at(7749), {"game"}, false}}}));
-            EXPECT_THAT(state.released_seeds,
-                        testing::ElementsAre(testing::Pair(at(7750), SeedRelease::Left),
-                                             testing::Pair(at(7760), SeedRelease::Forgotten)));
+            EXPECT_THAT(state.released_seeds, testing::ElementsAre(at(7750), at(7760)));
+            EXPECT_EQ(state.is_from_before_voters, std::string(release) == "0.14.0");
         }
     }
 }

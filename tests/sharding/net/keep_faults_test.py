@@ -49,13 +49,14 @@ class Machines(unittest.TestCase):
         self.database = f"{self.root}/database"
         pathlib.Path(self.database).mkdir()
 
-    def start_agent(self, number, seed=None):
+    def start_agent(self, number, seed=None, options=()):
         self.agents[number] = start_agent(
             MEMBERD,
             self.root,
             f"m{number}",
             self.ports[number],
             self.ports[(0 if number else 1) if seed is None else seed],
+            options=options,
         )
         self.addCleanup(self.agents[number].stdout.close)
         self.addCleanup(end, self.agents[number])

@@ -87,9 +87,21 @@ def token(key):
         return held.token
 
 
+def refusal(key):
+    try:
+        with me.hold(key, wait=0.2):
+            return ""
+    except memberd.Elsewhere as error:
+        return str(error)
+
+
 def forget_member(name):
     cluster.forget(name)
     return True
+
+
+def end_server():
+    server.shutdown()
 
 
 def set_weight(weight):
@@ -141,7 +153,7 @@ class Server(socketserver.ThreadingTCPServer):
     allow_reuse_address = daemon_threads = True
 
 
-cluster = memberd.connect(sys.argv[1])
+cluster = memberd.join(**options["join"]) if "join" in options else memberd.connect(sys.argv[1])
 me = cluster.keep(
     sys.argv[2],
     int(sys.argv[3]),
@@ -152,4 +164,5 @@ me = cluster.keep(
     limit=options.get("limit", 30),
     **({"may_lose_writes": True} if options.get("may_lose_writes", options.get("copies", 1) == 1) else {}),
 )
-Server((options.get("host", "127.0.0.1"), int(sys.argv[3])), Handler).serve_forever(0.05)
+server = Server((options.get("host", "127.0.0.1"), int(sys.argv[3])), Handler)
+server.serve_forever(0.05)

@@ -14,7 +14,7 @@ import tests.support  # noqa: F401 (it makes memberd importable)
 from memberd import Instance, key_hash
 from memberd.handoff.protocol import Handoff
 from memberd.handoff.ranges import RingEpoch, fingerprint_of
-from memberd.handoff.state import Report, WireState, WriteOrder
+from memberd.handoff.state import Phase, Report, WireState, WriteOrder
 from memberd.handoff.types import AgentLink, Config, Contact, Kind, Notice, ServiceView, Stuck, WaitKind
 from memberd.ring import Ring
 
@@ -36,8 +36,10 @@ def view_of(call, copies):
     states = {name: WireState(Report(*wire[:6]), *wire[6:]) for name, _, wire in call["instances"]}
     ring = ring_of(tuple((name, milli) for name, milli, _ in call["instances"]))
     epoch_of_ring = RingEpoch(ring, {name: state.report.run for name, state in states.items()}, copies)
-    link, (silent, *rest) = AgentLink(Contact(contact), returns, epoch), call["silence"]
-    return ServiceView(name, epoch_of_ring, states, link, is_cut_off, True, frozenset(silent), *rest)
+    link, (silent, seeds, *rest) = AgentLink(Contact(contact), returns, epoch), call["silence"]
+    return ServiceView(
+        name, epoch_of_ring, states, link, is_cut_off, True, *[frozenset(silent)] * 2, tuple(seeds), *rest
+    )
 
 
 def replay(trace):
@@ -46,6 +48,8 @@ def replay(trace):
     for number, call in enumerate(trace["calls"]):
         work = view = None
         held = [key_hash(trace["keys"][0])] * call.get("view", [0])[-1]
+        if call.get("is_stopping"):
+            handoff.phase = Phase.STOPPING
         if call["call"] == ADVANCE:
             view = view_of(call, copies)
             work = handoff.advance(now, view, held)
@@ -64,6 +68,7 @@ def replay(trace):
             handoff.is_settled(),
             handoff.has_handed_off(),
             handoff.has_only_copy(),
+            handoff.stop_wait().kind,
         ]
         for key in trace["keys"]:
             replicas = view and handoff.admit(now, view.ring.ring, view.link, key_hash(key), None)
@@ -80,7 +85,10 @@ def replay(trace):
         covered.update(
             [notice for notice, _ in notices] + [work and work.kind.name] + ["pins"] * bool(wire.pins_tag) + ["calls"]
         )
-        covered.update([handoff.stuck.name, handoff.wait.kind.name] + ["refused"] * bool(handoff.refused_by))
+        covered.update(
+            [handoff.stuck.name, handoff.wait.kind.name, handoff.stop_wait().kind.name]
+            + ["refused"] * bool(handoff.refused_by)
+        )
 
 
 def replay_writes(calls):

@@ -29,7 +29,8 @@ from tests.support.waits import poll
 PYTHON_STORE = SOURCES / "tests/sharding/programs/list_store.py"
 KEY_COUNT, PORT = 16, 7000
 WRITE_PAUSE_S, SETTLE_S = 0.6, 90
-STOP_S = 45  # In a partition, a replica waits for its `limit` of 10 s, and 30 s more (KEEP.md, "Start and stop").
+STOP_S = 45  # In a partition, an agent waits for 36 s (KEEP.md, "Start and stop").
+HEAL_STOP_S = 12  # A replica that still runs then waits for the other side, which no timer ends.
 OTHER_HISTORY = "founded twice"  # in the problem of an instance that has left the ring
 
 
@@ -204,6 +205,10 @@ class Cluster:
             ctypes.CDLL(None).tgkill(process.pid, process.pid, int(how))
         else:
             process.send_signal(how)
+        is_replica = any(process is one.program for one in self.machines)
+        if is_replica and not poll(lambda: process.poll() is not None, HEAL_STOP_S, 0.05) and self.is_partitioned:
+            self.note("heals for a stop")
+            self.partition([], "")
         try:
             process.wait(STOP_S)
         except subprocess.TimeoutExpired:

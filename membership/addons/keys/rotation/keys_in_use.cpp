@@ -8,7 +8,7 @@
 
 #include "gossip/zmq/frame_limit.hpp"
 #include "membership/addons/keys/files/rotation_files.hpp"
-#include "membership/config/ephemeral_tag.hpp"
+#include "membership/local_api/ephemeral_tag.hpp"
 #include "membership/os/worker.hpp"
 
 namespace memberd {

@@ -1,7 +1,5 @@
 #include "membership/addons/services/registry/handoff_progress.hpp"
 
-#include <algorithm>
-
 #include "membership/client/handoff/handoff_state.hpp"
 
 namespace memberd {
@@ -26,11 +24,9 @@ void HandoffProgress::on_instance_changed(const ServiceInstance& instance) {
         return;
     }
     core_.unfinished_handoffs.insert(name);
-    const bool is_guarded = std::ranges::any_of(
-        instance.tags, [](const auto& tag) { return tag.first == handoff::kHistoryTag; });
     if (before == rings_with_keys_.end()) {
         core_.flushed_replicas.erase(name);  // It has no keys, and only answers a round.
-    } else if (is_guarded && !is_stale && state.step != handoff::Step::Draining) {
+    } else if (is_guarded_replica(instance) && !is_stale && state.step != handoff::Step::Draining) {
         core_.flushed_replicas.insert(name);
     }
 }

@@ -83,10 +83,6 @@ class Agreements:
             self._record_agreement(now, session, session.version, self._next_support(session))
         session.is_round_agreed = True
 
-    def is_younger_than(self, peer: State) -> bool:
-        """True if the peer's history has no ring in common with this guarded instance's, and is older."""
-        return self._is_foreign(peer) and peer.founded_ms < self.founded_ms
-
     def remember_flushed(self, version: int) -> None:
         versions = self._flushed_versions
         if version not in versions:
@@ -96,7 +92,7 @@ class Agreements:
                 del versions[1 if versions[0] == self.agreed else 0]
 
     def is_outranked_by(self, peer: State) -> bool:
-        is_rival = self._has_diverged(peer) and not self._is_foreign(peer)
+        is_rival = self._has_diverged(peer) and not self.is_foreign(peer)
         return is_rival and (peer.support, peer.agreed) > (self.support, self.agreed)
 
     def adopt_agreement(self, now: float, session: Session, state: State) -> None:
@@ -123,7 +119,7 @@ class Agreements:
             return True
         # An absent instance outranks no peer that has served meanwhile.
         is_guarded_too = self._is_guarded and state.is_guarded
-        if session.absence and self._has_diverged(state) and not (self._is_foreign(state) or is_guarded_too):
+        if session.absence and self._has_diverged(state) and not (self.is_foreign(state) or is_guarded_too):
             is_news = session.absence.known.get(name) != (state.session, state.agreed)
             has_companion = any(
                 one.agreed and not self._has_diverged(one) for one in session.surviving_peers(session.absence)
@@ -155,7 +151,8 @@ class Agreements:
         """True if the peer has agreed on a ring without this instance."""
         return self.agreed != 0 and peer.agreed not in (0, self.agreed) and peer.agreed not in self._flushed_versions
 
-    def _is_foreign(self, peer: State) -> bool:
+    def is_foreign(self, peer: State) -> bool:
+        """True if the peer's history has no ring in common with this guarded instance's."""
         return self._is_guarded and self._has_diverged(peer) and peer.founded_ms != self.founded_ms and has_served(peer)
 
     def _has_one_history(self, session: Session) -> bool:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import functools
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from .ranges import RingEpoch
@@ -70,29 +71,42 @@ def find_sole_replica(ring: RingEpoch, present: tuple[str, ...], wanted: tuple[s
     return ""
 
 
+def wait_for_late(late: Sequence[str], view: ServiceView) -> Wait:
+    """A peer that only waits for a third instance reports that, so a peer without a problem comes first."""
+    name = next((name for name in late if name not in view.problems), late[0])
+    return Wait(WaitKind.LATE_PEER, (name,), view.problems.get(name, ""))
+
+
+def wait_for_silent(silent: Sequence[str], session: Session, view: ServiceView) -> Wait:
+    members = sorted({member_of(name) for name in silent if name not in session.peers})
+    return Wait(WaitKind.SILENT_MEMBER, tuple(members)) if members else wait_for_late(silent, view)
+
+
 def find_wait_to_found(session: Session, view: ServiceView) -> Wait:
     """A session that doesn't know the latest ring relies on a peer that does, or on its agent."""
     elders = {name: peer for name, peer in session.peers.items() if peer.state.agreed}
     if any(not one.is_late and (one.state.knows_ring or not one.state.is_guarded) for one in elders.values()):
         return Wait()
     if late := [name for name, peer in elders.items() if peer.is_late]:
-        return Wait(WaitKind.LATE_PEER, late[0])
-    if view.silent_host:
-        return Wait(WaitKind.SILENT_MEMBER, view.silent_host)
-    return Wait(WaitKind.SILENT_SEED, view.silent_seed) if view.silent_seed else Wait()
+        return wait_for_late(late, view)
+    if view.silent_hosts:
+        return Wait(WaitKind.SILENT_MEMBER, tuple(sorted(view.silent_hosts)))
+    if view.silent_seeds:
+        return Wait(WaitKind.SILENT_SEED, view.silent_seeds)
+    return Wait(WaitKind.SEEKS_CLUSTER) if view.seeks_cluster else Wait()
 
 
 class Quorum:
     def __init__(self) -> None:
         self._agreed: dict[str, RingEpoch] = {}  # by text: the latest, and earlier ones that still have pinned keys
         self._later: list[Round] = []  # the rounds that it has flushed since
-        self._was_out_of_contact = False  # since the latest agreement: absent, or without a quorum
+        self.was_out_of_contact = False  # since the latest agreement: absent, or without a quorum
         # False until this session has taken part in an agreement without pins, and while owners that have ended since
         # may have agreed on a later ring without it.
         self.knows_ring = False
 
     def on_absence(self) -> None:
-        self._was_out_of_contact = True
+        self.was_out_of_contact = True
 
     def review(self, session: Session, view: ServiceView) -> None:
         """Updates knows_ring. Call this before the instance publishes a step."""
@@ -100,9 +114,9 @@ class Quorum:
         for text, ring in self._rings().items():
             owners = attendance_of(ring, session, view)
             has_present_owner |= bool(owners.present) and text in self._agreed
-            self._was_out_of_contact |= not owners.has_quorum() and not session.peers.keys() >= set(owners.silent)
+            self.was_out_of_contact |= not owners.has_quorum() and not session.peers.keys() >= set(owners.silent)
             has_quorum_of_all &= owners._replace(silent=tuple(sorted(owners.silent + owners.ended))).has_quorum()
-        self.knows_ring = has_present_owner and (has_quorum_of_all or not self._was_out_of_contact)
+        self.knows_ring = has_present_owner and (has_quorum_of_all or not self.was_out_of_contact)
 
     def on_flushed(self, session: Session) -> None:
         later = self._later
@@ -123,7 +137,7 @@ class Quorum:
         if self._agreed or not found.has_pins:
             self._agreed = {**(self._rings() if found.has_pins else {}), found.ring.text: found.ring}
         del self._later[: self._later.index(found) + 1]
-        self._was_out_of_contact, self.knows_ring = False, bool(self._agreed)
+        self.was_out_of_contact, self.knows_ring = False, bool(self._agreed)
         must_fetch = False
         for one in session.moving.ranges:
             if found.are_all_guarded and not one.is_pinned and own_name not in found.ring.names(one.last):
@@ -138,25 +152,23 @@ class Quorum:
             return Wait()
         for ring in self._rings().values():
             owners = attendance_of(ring, session, view)
-            missing = (
-                find_sole_replica(ring, owners.present, owners.silent) if owners.has_quorum() else owners.silent[0]
-            )
-            if missing in session.peers:
-                return Wait(WaitKind.LATE_PEER, missing)
-            if missing:
-                return Wait(WaitKind.SILENT_MEMBER, member_of(missing))
+            if not owners.has_quorum():
+                return wait_for_silent(owners.silent, session, view)
+            lasting = tuple(name for name in owners.silent if member_of(name) not in view.expired_members)
+            if find_sole_replica(ring, owners.present, lasting):
+                return wait_for_silent(lasting, session, view)
             if owners.silent and session.round_pins:
-                return Wait(WaitKind.HELD_KEY, owners.silent[0])
+                return Wait(WaitKind.HELD_KEY, owners.silent[:1])
         late = [name for name, peer in session.peers.items() if peer.is_late and name in session.ring.owners]
         if late and next_step == Step.CONFIRMED:
-            return Wait(WaitKind.LATE_PEER, late[0])
+            return wait_for_late(late, view)
         return Wait() if self.knows_ring else find_wait_to_found(session, view)
 
     def has_lost_keys(self, session: Session, view: ServiceView) -> bool:
-        """True if all copies of some keys have ended."""
+        """True if all copies of some keys have ended or expired."""
         earlier = {ring: attendance_of(ring, session, view) for ring in self._rings().values()}
         losses = [
-            find_sole_replica(ring, owners.present, owners.ended)
+            find_sole_replica(ring, owners.present, owners.ended + owners.silent)
             for ring, owners in earlier.items()
             if ring.text != session.ring.text
         ]

@@ -26,12 +26,11 @@ LIMIT_MARGIN_S = 2
 LIMIT_MAX_S = 4_294_967.1  # 49 days: the longest limit that a report can carry
 DRAIN_GRACE_S = 0.2  # how long the old owner waits for requests before it hands off the other keys without theirs
 REJOIN_TIMEOUT_S = 5  # how long an agent that has returned may need to find the other members
-NEW_REPLICAS_TIMEOUT_S = 30  # how long a stopping guarded instance waits for its peers, beyond its limit
 PARTITION_TIMEOUT_S = 60  # how long instances wait for the other side of a likely network partition
 WRITE_MEMORY_S = 60  # how long a replica remembers the latest write of a key. The owner remembers it twice as long.
 
 PINS_TAG = "memberd.pins"
-HISTORY_TAG = "memberd.history"  # when a guarded instance's history was founded, and " new" while it knows no ring
+HISTORY_TAG = "memberd.history"  # of a guarded instance: when its history was founded, " new", and its Phase
 WIRE_STEPS = 4
 SESSION_MARK, PLAIN_DIGIT, CONFIRMED_DIGIT, LIMIT_UNIT_MS, COPIES_DIGIT_MAX = 0xA4, 3, 7, 100, 9
 PIN_DIGITS_MAX, PINS_BYTES_MAX = 8, 400
@@ -52,6 +51,14 @@ class Step(enum.IntEnum):
 
 WIRE_STEP_OF = 0, 1, 2, 2, 3
 STEP_OF_WIRE = Step.DRAINING, Step.FLUSHED, Step.FETCHED, Step.EVICTED
+
+
+class Phase(enum.Enum):
+    """Of a guarded instance. Each value ends its HISTORY_TAG."""
+
+    STARTING = " starting"  # It hasn't had all its keys yet.
+    SERVING = ""
+    STOPPING = " stopping"  # It will fetch no more keys.
 
 
 class Report(NamedTuple):
@@ -89,6 +96,7 @@ class State(NamedTuple):
     is_guarded: bool = False
     knows_ring: bool = False  # see Quorum
     founded_ms: int = 0  # the Unix time that names its history; 0 counts as the oldest
+    phase: Phase = Phase.SERVING
 
     @property
     def is_idle(self) -> bool:
@@ -105,7 +113,7 @@ def encode(state: State) -> WireState:
     step = WIRE_STEP_OF[state.step]
     tag = " ".join([str(state.version), str(step), *state.pins]) if state.pins and step else ""
     position = state.round * WIRE_STEPS + (0 if tag else step)
-    history = f"{state.founded_ms}{'' if state.knows_ring else ' new'}" if state.is_guarded else ""
+    history = f"{state.founded_ms}{'' if state.knows_ring else ' new'}{state.phase.value}" if state.is_guarded else ""
     return WireState(
         Report(state.session, state.version, position, state.agreed, state.support, limit_ms), tag, history
     )
@@ -128,8 +136,11 @@ def decode(wire: WireState) -> State:
         else STEP_OF_WIRE[step]
     )
     state = State(report.run, report.ring, number, reached, report.agreed, report.support, limit, copies, pins)
-    history = re.fullmatch(r"([0-9]{1,19})( .*)?", wire.history_tag) if copies else None
-    return state._replace(is_guarded=True, knows_ring=not history[2], founded_ms=int(history[1])) if history else state
+    history = re.fullmatch(r"([0-9]{1,19})(| .*?)( starting| stopping)?", wire.history_tag) if copies else None
+    if not history:
+        return state
+    phase = Phase(history[3] or "")
+    return state._replace(is_guarded=True, knows_ring=not history[2], founded_ms=int(history[1]), phase=phase)
 
 
 def session_id(random: int) -> int:

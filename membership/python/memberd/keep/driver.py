@@ -13,17 +13,19 @@ from ..base.callbacks import result_of
 from ..base.threads import start_own_thread
 from ..handoff.ranges import Keys, RingEpoch
 from ..handoff.state import has_room_for_pins
-from ..handoff.types import Kind, ServiceView, Work
+from ..handoff.types import Kind, ServiceView, Wait, WaitKind, Work
 from ..view.follower import Follower
 from ..view.service import Service
 from .gate import KeyGate
 from .ports import LOCAL_PORT_TAG
+from .wait_texts import CAUSE_BYTES_MAX
 
 BUSY_TURN_S = 0.05  # while keys move
 CATCH_UP_S = 0.2
 PAUSE_S = 1  # before a function that has failed is called again
 FAILURES_TOLERATED = 1  # After more failures in a row, the instance is unhealthy.
 CALLBACKS = {Kind.GIVE: ["give"], Kind.TAKE: ["forget", "take"], Kind.RETAKE: ["take"], Kind.FORGET: ["forget"]}
+EPHEMERAL_TAG = "memberd-ephemeral"
 
 log = logging.getLogger("memberd")
 
@@ -39,6 +41,7 @@ class HandoffDriver:
         self.ring: RingEpoch | None = None  # of the latest view
         self._callback_name = ""  # of the latest one
         self._retry_at, self._failure_count = 0.0, 0
+        self._logged_wait = Wait()
 
     def turn(self) -> bool:
         """Returns True if it has run a callback: there may be more to do."""
@@ -67,19 +70,28 @@ class HandoffDriver:
         with follower.changed:
             name, link, is_cut_off = self._instance.name, self._gate.link(), bool(follower.problem.kind)
             ring, states = self._service.ring(), follower.handoff_states(self._instance.service)
-            silence = self._find_silence() if self._handoff.config.is_guarded else (frozenset(), "", "", 0)
+            silence = self._find_silence() if self._handoff.config.is_guarded else {}
         sessions = {name: state.report.run for name, state in states.items()}
         if not self.ring or self.ring.ring is not ring or self.ring.sessions != sessions:
             self.ring = RingEpoch(ring, sessions, self._handoff.config.copies)
         has_room = name in ring.instances and has_room_for_pins(ring.instances[name].tags)
-        return ServiceView(name, self.ring, states, link, is_cut_off, has_room, *silence)
+        return ServiceView(name, self.ring, states, link, is_cut_off, has_room, **silence)
 
-    def _find_silence(self) -> tuple[frozenset[str], str, str, int]:
+    def _find_silence(self) -> dict[str, Any]:
         """The last fields of a ServiceView. An agent that has restarted without its data knows only who is dead."""
-        silence = self._follower.sequence.silence
-        hosts = [name for name, services in silence.members.items() if self._instance.service in services]
-        dead = [name for name, member in self._follower.view.items() if member["state"] == "dead"]
-        return frozenset(hosts + dead), min(hosts, default=""), min(silence.seeds, default=""), time.time_ns() // 10**6
+        silence, members, service = self._follower.sequence.silence, self._follower.view, self._instance.service
+        hosts = frozenset(name for name, services in silence.members.items() if service in services)
+        instances = self._service.ring().instances.values()
+        return {
+            "silent_members": hosts.union(name for name, member in members.items() if member["state"] == "dead"),
+            "silent_hosts": hosts.difference(silence.expired),
+            "silent_seeds": tuple(silence.seeds),
+            "seeks_cluster": silence.seeks_cluster,
+            "unix_ms": time.time_ns() // 10**6,
+            "expired_members": frozenset(silence.expired),
+            "is_ephemeral": EPHEMERAL_TAG in members.get(self._follower.agent, {}).get("tags", {}),
+            "problems": {one.name: one.reason for one in instances if one.state == "unhealthy"},
+        }
 
     def _call(self, work: Work) -> None:
         returned, watchdog = threading.Event(), None
@@ -120,7 +132,7 @@ class HandoffDriver:
         instance, handoff = self._instance, self._handoff
         with self._gate.mutex:
             wire, notices, obstacle = handoff.wire_state(), handoff.take_notices(), ""
-            is_off_ring = handoff.is_off_ring()
+            is_off_ring, wait = handoff.is_off_ring(), handoff.wait
             stuck = f"its handoff is stuck: {self._callback_name}() of {instance.name}"
             if handoff.stuck:
                 obstacle = f"{stuck} has not returned within its limit"
@@ -130,11 +142,14 @@ class HandoffDriver:
             elif self._failure_count > FAILURES_TOLERATED:
                 obstacle = f"{stuck} keeps failing"
             else:
-                obstacle = handoff.wait.kind.value.format(name=handoff.wait.name)
+                obstacle = self._gate.text_of(wait, CAUSE_BYTES_MAX)
         for notice, peer in notices:
             log.warning("%s", notice.value.format(name=instance.name, peer=peer))
         if is_off_ring and obstacle != instance.options.get("obstacle"):
             log.warning("%s is off the ring, because %s", instance.name, obstacle)
+        if wait != self._logged_wait and not is_off_ring and wait.kind not in (WaitKind.NONE, WaitKind.SEEKS_CLUSTER):
+            log.warning("%s refuses keys, because %s", instance.name, self._gate.text_of(wait))
+        self._logged_wait = wait
         tags = wire.tags()
         mine = self._service.ring().instances.get(instance.name)
         if (

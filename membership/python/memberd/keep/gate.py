@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import functools
 import random
+import sys
 import threading
 import time
 
 from ..handoff.protocol import Handoff
 from ..handoff.ranges import ReplicaSet, fingerprint_of
 from ..handoff.state import Verdict, WriteOrder
-from ..handoff.types import AgentLink, Config, Contact
+from ..handoff.types import AgentLink, Config, Contact, Wait
 from ..local_api.registrar import Registration
 from ..view.follower import Follower
 from ..view.service import Service
 from .key_locks import KeyLocks, Request
 from .reservations import Reservation, Reservations
+from .wait_texts import text_of
 
 agent_link = functools.lru_cache(AgentLink)  # Each request needs one, and a NamedTuple is slow to make.
 
@@ -44,6 +46,10 @@ class KeyGate:
         if staleness.may_others_have_keys():
             contact = Contact.AGENT_DIED if staleness.has_agent_died() else Contact.SILENT
         return agent_link(contact, staleness.absences.returns, self._follower.sequence.epoch)
+
+    def text_of(self, wait: Wait, bytes_max: int = sys.maxsize) -> str:
+        """A program that has called join() comes without memberctl."""
+        return text_of(wait, not self._follower.shared_agent, bytes_max)
 
     def admit(self, value: int, token: int | None) -> ReplicaSet | None:
         """As Handoff.admit(). For a replica, a replica set also means that its write has begun."""

@@ -108,7 +108,9 @@ class Held:
                 name = gate.instance.name
                 raise Elsewhere(f"{name} has this key, but other requests have held it for {self._wait:g} s")
             if found == () or left <= 0:
-                raise Elsewhere(f"{gate.instance.name or gate.instance.service} doesn't have this key now")
+                text = f"{gate.instance.name or gate.instance.service} doesn't have this key now"
+                cause = gate.text_of(gate.handoff.wait)
+                raise Elsewhere(f"{text}, because {cause}" if cause else text)
             if has_lock:
                 gate.locks.await_arrival(request)
             # Poll, because time alone can change whether this instance may serve a key: see Handoff.is_current().

@@ -67,19 +67,30 @@ def unreachable_text(mine: Instance, has_had_time: bool) -> str:
 
 def has_closed(port: int) -> bool:
     """True if this process has no socket that takes requests at the port. False if /proc doesn't say."""
+    return queue_lengths(port) == []
+
+
+def has_backlog(port: int) -> bool:
+    """True if a request at the port waits for this process to accept it."""
+    return any(queue_lengths(port) or ())
+
+
+def queue_lengths(port: int) -> list[int] | None:
+    """For each socket of this process that takes requests at the port. None if /proc doesn't say."""
     try:
         descriptors = os.listdir("/proc/self/fd")
     except OSError:
-        return False
+        return None
     own = set()
     for descriptor in descriptors:
         with contextlib.suppress(OSError):
             own.add(os.readlink(f"/proc/self/fd/{descriptor}"))
+    lengths: list[int] = []
     for table, state in ("tcp", TCP_LISTEN), ("tcp6", TCP_LISTEN), ("udp", UDP_UNCONNECTED), ("udp6", UDP_UNCONNECTED):
         with contextlib.suppress(OSError), open(f"/proc/self/net/{table}", encoding="ascii") as lines:
-            if any(
-                row[1].endswith(f":{port:04X}") and row[3] == state and f"socket:[{row[9]}]" in own
+            lengths += (
+                int(row[4].partition(":")[2], 16)
                 for row in map(str.split, lines)
-            ):
-                return False
-    return True
+                if row[1].endswith(f":{port:04X}") and row[3] == state and f"socket:[{row[9]}]" in own
+            )
+    return lengths

@@ -44,7 +44,9 @@ workers_watched: set[int] = set()
 
 
 def own_keepings() -> list[Any]:
-    return [keeping for keeping in keepings if keeping._registrar.process == os.getpid() and not keeping.has_ended]
+    """In the order in which they stop."""
+    own = [keeping for keeping in keepings if keeping._registrar.process == os.getpid() and not keeping.has_ended]
+    return sorted(own, key=lambda keeping: keeping._stops_last)
 
 
 def own_registrars() -> list[Registrar]:
@@ -156,8 +158,8 @@ def await_open_requests(deadline: float) -> None:
 class HandoffFirst:
     """Stands before a server's handler of SIGTERM.
 
-    It drops further signals during the handoff, which `limit` bounds: systemd signals a worker, and so does the
-    server's master process.
+    It drops further signals during the handoff: systemd signals a worker, and so does the server's master process.
+    SIGINT still reaches the server, which closes its port, and so ends the wait of a replica.
     """
 
     process = 0  # in which one has been installed

@@ -195,7 +195,7 @@ class Follower:
             self._close(closer)
 
     def _close(self, closer: Any) -> None:
-        for keeping in list(self.keepings):
+        for keeping in sorted(self.keepings, key=lambda one: one._stops_last):
             keeping._stop(closer)
         if self._has_move_readers(closer):
             self.registrar.stop_all()

@@ -23,7 +23,8 @@ class Silence(NamedTuple):
 
     seeds: list[str]
     seeks_cluster: bool
-    members: dict[str, list[str]]  # the services of which each had an instance with a handoff state
+    members: dict[str, list[str]]  # the services of which each had a guarded instance
+    expired: list[str]  # those of the members that are ephemeral, and whose time is up
 
 
 class EventSequence:
@@ -49,7 +50,7 @@ class EventSequence:
         self.agent = ""  # the name of the agent's member
         self.restart_grace_s = RESTART_GRACE_S
         self.takeover = Takeover()
-        self.silence = Silence([], False, {})
+        self.silence = Silence([], False, {}, [])
         self.gaps = 0  # how often this process has lost events
         self.changed_members: set[str] | None = None  # since clear_changed_members(); None: any
         self._has_new_reports = False
@@ -168,7 +169,9 @@ class EventSequence:
 
     def _apply_silence(self, change: dict[str, Any], earlier: dict[str, list[str]]) -> None:
         members = {name: services for name, services in {**earlier, **change.get("members", {})}.items() if services}
-        self.silence = Silence(change.get("seeds", []), change.get("seeks_cluster", False), members)
+        self.silence = Silence(
+            change.get("seeds", []), change.get("seeks_cluster", False), members, change.get("expired", [])
+        )
         self._has_new_reports = True
 
     def _apply_report(self, name: str, report: dict[str, int]) -> None:
