@@ -64,8 +64,9 @@ Spawned start_job(const OwnedFd& program,
                   const Environment& changed,
                   const JobRules& rules);
 
-// Has the job signal its command. SIGTERM and SIGINT begin a stop. `is_from_systemd`: systemd has
-// sent the signal to the caller, and so may be sending it to all processes of the unit.
+// Has the job signal its command. SIGTERM and SIGINT begin a stop, and SIGKILL ends all its
+// processes. `is_from_systemd`: systemd has sent the signal to the caller, and so may be sending it
+// to all processes of the unit.
 void signal_job(pid_t job, int number, bool is_from_systemd = false);
 
 // What start_job() sends. The strings follow, each with a null byte: the command's words, and then

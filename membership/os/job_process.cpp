@@ -49,7 +49,7 @@ class JobProcess {
                 rules_.leftovers == Leftovers::Released) {
                 return;
             }
-            if (stop_.has_begun() && stop_.is_overdue(now, command_ > 0)) {
+            if (is_killing_ || (stop_.has_begun() && stop_.is_overdue(now, command_ > 0))) {
                 kill_all();
             }
             take_signal(signals_except({}),
@@ -108,7 +108,8 @@ class JobProcess {
             if (is_from_systemd && !is_sent && now < at + kSignalSpread) {
                 return;
             }
-            if (is_stop(number)) {
+            is_killing_ = is_killing_ || number == SIGKILL;
+            if (is_stop(number) || is_killing_) {
                 stop_.begin(now);
             }
             if (command_ > 0) {

@@ -6,8 +6,8 @@
 #include "membership/addons/leases/lease_stores.hpp"
 #include "membership/addons/status/status_index.hpp"
 #include "membership/client/subscription/port_checks.hpp"
-#include "membership/config/ephemeral_tag.hpp"
 #include "membership/config/own_services.hpp"
+#include "membership/local_api/ephemeral_tag.hpp"
 #include "membership/member/core/own_metadata.hpp"
 
 namespace memberd {
