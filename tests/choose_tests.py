@@ -10,6 +10,7 @@ Each build folder gets the lists chosen-tests.txt and chosen-programs.txt.
 """
 
 import argparse
+import functools
 import hashlib
 import math
 import pathlib
@@ -51,9 +52,17 @@ def changed_files(commit):
     return set((names + must(*GIT, "ls-files", "-z", "--others", "--exclude-standard")).split("\0")) - {""}
 
 
+@functools.cache
+def text_with_imports(file):
+    """That of a script and of the tests' modules that it imports. A package or a missing file has none."""
+    text = (SOURCES / file).read_text() if (SOURCES / file).is_file() else ""
+    modules = re.findall(r"(?m)^from (tests\.[\w.]+) import", text)
+    return text + "".join(text_with_imports(module.replace(".", "/") + ".py") for module in modules)
+
+
 def is_changed(test, changed):
     pages = [f'{pathlib.Path(path).name}"' for path in changed if path.endswith(".md")]
-    texts = [(SOURCES / file).read_text() for file in test.files if file.endswith(".py")]
+    texts = [text_with_imports(file) for file in test.files if file.endswith(".py")]
     return not changed.isdisjoint(test.files) or any(page in text for page in pages for text in texts)
 
 

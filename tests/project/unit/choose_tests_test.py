@@ -69,6 +69,10 @@ class Budget(unittest.TestCase):
                 self.assertEqual(chosen(tests, [UNIT, path], 10, order)[0], {"guide"})
         self.assertEqual(chosen(tests, ["docs/GLOSSARY.md"]), (set(), set()))
 
+    def test_a_page_meets_the_test_that_runs_it_through_an_imported_module(self):
+        tests = [declare("postgres", "failover", files=("tests/failover/system/postgres_test.py",))]
+        self.assertEqual(chosen(tests, ["docs/DATABASES.md"]), ({"postgres"}, set()))
+
     def test_a_fixture_is_paid_once(self):
         tests = [declare("build", "compat", 100, Load.ALONE)]
         tests += [declare(name, "failover", fixtures=("build",)) for name in "ab"]
