@@ -35,13 +35,13 @@ def invariant_tests():
 
 def subjects_of(path):
     """Those with the longest folder that contains the path. Code that no subject claims, such as the build's, concerns
-    all. A page concerns none. `project` checks each header."""
+    all. A page outside the manual concerns none. `project` checks each header."""
     folders = {}
     for row in rows_below("| folder | what it tests | the code |"):
         subject = re.findall(r"\[(\w+)/\]", row)[0]
         folders[subject] = [f"tests/{subject}/", *re.findall(r"`(.*?)`", row.split("|")[3])]
     matches = [(len(one), subject) for subject in folders for one in folders[subject] if path.startswith(one)]
-    if path.endswith(".md") or path.startswith(("docs/", ".")):
+    if path.startswith(".") or (path.endswith(".md") and not path.startswith("docs/")):
         return set()
     subjects = {subject for length, subject in matches if length == max(matches)[0]} or set(folders)
     return subjects | {"project"} if path.endswith(".hpp") else subjects

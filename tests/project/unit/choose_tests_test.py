@@ -34,13 +34,17 @@ class Subjects(unittest.TestCase):
         self.assertIn("failover", subjects_of("cli/commands/lock.cpp") & subjects_of("chaos/model/failover.cpp"))
         self.assertEqual(subjects_of("tests/status/data/file"), {"status"})
 
-    def test_shared_code_concerns_all_subjects_and_a_page_none(self):
+    def test_shared_code_concerns_all_subjects(self):
         every = {
             folder.parent.name for label in ("unit", "net", "system") for folder in SOURCES.glob(f"tests/*/{label}")
         }
         for path in "CMakeLists.txt", "tests/support/machines.py", "membership/base/thread.cpp":
             self.assertEqual(subjects_of(path), every - {"support"}, path)
-        self.assertEqual(subjects_of("docs/FAILOVER.md") | subjects_of("membership/addons/failover/README.md"), set())
+
+    def test_the_manual_concerns_the_site_and_a_map_no_subject(self):
+        for path in "docs/FAILOVER.md", "docs/images/phi.svg":
+            self.assertEqual(subjects_of(path), {"project"}, path)
+        self.assertEqual(subjects_of("membership/addons/failover/README.md"), set())
 
 
 class Budget(unittest.TestCase):
