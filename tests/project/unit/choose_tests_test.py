@@ -32,6 +32,7 @@ class Subjects(unittest.TestCase):
         self.assertEqual(subjects_of("membership/client/handoff/handoff.cpp"), {"sharding"})
         self.assertEqual(subjects_of("detector/phi.hpp"), {"detector", "gossip", "project"})
         self.assertIn("failover", subjects_of("cli/commands/lock.cpp") & subjects_of("chaos/model/failover.cpp"))
+        self.assertEqual(subjects_of("membership/addons/services/systemd/systemd.cpp"), {"services", "failover"})
         self.assertEqual(subjects_of("tests/status/data/file"), {"status"})
 
     def test_shared_code_concerns_all_subjects(self):
