@@ -10,6 +10,7 @@ Each build folder gets the lists chosen-tests.txt and chosen-programs.txt.
 """
 
 import argparse
+import functools
 import hashlib
 import math
 import pathlib
@@ -34,13 +35,13 @@ def invariant_tests():
 
 def subjects_of(path):
     """Those with the longest folder that contains the path. Code that no subject claims, such as the build's, concerns
-    all. A page concerns none. `project` checks each header."""
+    all. A page outside the manual concerns none. `project` checks each header."""
     folders = {}
     for row in rows_below("| folder | what it tests | the code |"):
         subject = re.findall(r"\[(\w+)/\]", row)[0]
         folders[subject] = [f"tests/{subject}/", *re.findall(r"`(.*?)`", row.split("|")[3])]
     matches = [(len(one), subject) for subject in folders for one in folders[subject] if path.startswith(one)]
-    if path.endswith(".md") or path.startswith(("docs/", ".")):
+    if path.startswith(".") or (path.endswith(".md") and not path.startswith("docs/")):
         return set()
     subjects = {subject for length, subject in matches if length == max(matches)[0]} or set(folders)
     return subjects | {"project"} if path.endswith(".hpp") else subjects
@@ -51,9 +52,17 @@ def changed_files(commit):
     return set((names + must(*GIT, "ls-files", "-z", "--others", "--exclude-standard")).split("\0")) - {""}
 
 
+@functools.cache
+def text_with_imports(file):
+    """That of a script and of the tests' modules that it imports. A package or a missing file has none."""
+    text = (SOURCES / file).read_text() if (SOURCES / file).is_file() else ""
+    modules = re.findall(r"(?m)^from (tests\.[\w.]+) import", text)
+    return text + "".join(text_with_imports(module.replace(".", "/") + ".py") for module in modules)
+
+
 def is_changed(test, changed):
     pages = [f'{pathlib.Path(path).name}"' for path in changed if path.endswith(".md")]
-    texts = [(SOURCES / file).read_text() for file in test.files if file.endswith(".py")]
+    texts = [text_with_imports(file) for file in test.files if file.endswith(".py")]
     return not changed.isdisjoint(test.files) or any(page in text for page in pages for text in texts)
 
 

@@ -32,15 +32,20 @@ class Subjects(unittest.TestCase):
         self.assertEqual(subjects_of("membership/client/handoff/handoff.cpp"), {"sharding"})
         self.assertEqual(subjects_of("detector/phi.hpp"), {"detector", "gossip", "project"})
         self.assertIn("failover", subjects_of("cli/commands/lock.cpp") & subjects_of("chaos/model/failover.cpp"))
+        self.assertEqual(subjects_of("membership/addons/services/systemd/systemd.cpp"), {"services", "failover"})
         self.assertEqual(subjects_of("tests/status/data/file"), {"status"})
 
-    def test_shared_code_concerns_all_subjects_and_a_page_none(self):
+    def test_shared_code_concerns_all_subjects(self):
         every = {
             folder.parent.name for label in ("unit", "net", "system") for folder in SOURCES.glob(f"tests/*/{label}")
         }
         for path in "CMakeLists.txt", "tests/support/machines.py", "membership/base/thread.cpp":
             self.assertEqual(subjects_of(path), every - {"support"}, path)
-        self.assertEqual(subjects_of("docs/FAILOVER.md") | subjects_of("membership/addons/failover/README.md"), set())
+
+    def test_the_manual_concerns_the_site_and_a_map_no_subject(self):
+        for path in "docs/FAILOVER.md", "docs/images/phi.svg":
+            self.assertEqual(subjects_of(path), {"project"}, path)
+        self.assertEqual(subjects_of("membership/addons/failover/README.md"), set())
 
 
 class Budget(unittest.TestCase):
@@ -68,6 +73,10 @@ class Budget(unittest.TestCase):
             for order in "abcde":
                 self.assertEqual(chosen(tests, [UNIT, path], 10, order)[0], {"guide"})
         self.assertEqual(chosen(tests, ["docs/GLOSSARY.md"]), (set(), set()))
+
+    def test_a_page_meets_the_test_that_runs_it_through_an_imported_module(self):
+        tests = [declare("postgres", "failover", files=("tests/failover/system/postgres_test.py",))]
+        self.assertEqual(chosen(tests, ["docs/DATABASES.md"]), ({"postgres"}, set()))
 
     def test_a_fixture_is_paid_once(self):
         tests = [declare("build", "compat", 100, Load.ALONE)]
