@@ -442,13 +442,25 @@ class SqliteThreads(WithSqlite, Threads, unittest.TestCase):
             self.service += "x"
             first, second = self.meet_after_start(*urls)
             until(lambda: self.owners_of(first) == self.owners_of(second) == {first.name}, "one has all keys", 30)
-            self.assertRegex(second.problem, f"given up its keys.*{first.name} has started earlier")
+            self.assertRegex(second.problem, f"given up its keys.*{first.name} is the oldest instance")
             self.assertIn("its database differs", first._service.ring().instances[second.name].reason)
             for key in range(20):
                 self.say(first, str(key), "hello")
             self.stop(first)
             until(lambda: second.is_settled() and not second.problem, "the service has an owner again", 30)
             self.say(second, "lobby", "hello")
+
+    def test_a_rolling_restart_gives_no_keys_to_the_instance_with_the_other_file(self):
+        url = f"sqlite:///{ROOT}/one.db"
+        first, stray = self.meet_after_start(url, f"sqlite:///{ROOT}/two.db")
+        until(lambda: self.owners_of(first) == {first.name}, "one has all keys", 30)
+        self.say(first, "lobby", "hello")
+        successor = self.open(database=url, default=list)
+        until(lambda: successor.name in self.owners_of(stray), "the successor has keys", 30)
+        self.stop(first)
+        until(lambda: f"{successor.name} is the oldest" in stray.problem, "the successor's file counts", 30)
+        self.assertEqual(self.owners_of(stray), {successor.name})
+        self.assertEqual(self.read(successor, "lobby"), ["hello"])
 
     def test_both_keep_their_keys_with_allow_other_database_or_with_two_servers(self):
         SERVER.sql("CREATE SCHEMA promoted")

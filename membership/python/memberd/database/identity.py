@@ -1,8 +1,9 @@
 """Finds instances of a service whose databases differ.
 
 Each handoff between them would lose the values of the keys that move. So shard() raises in the later instance.
-Instances that already run when they meet report a problem, and the later one gives up its keys while the earlier one
-has any. But two servers of PostgreSQL may be the two sides of a failover, so their instances keep their keys.
+Instances that already run when they meet report a problem, and the later one gives up its keys while an instance
+with the other database has any. But two servers of PostgreSQL may be the two sides of a failover, so their instances
+keep their keys.
 
 Each instance publishes the identity of its table in a tag, and compares it with those of its peers. A peer without the
 tag, such as one without `database=`, passes. Equal identities prove nothing: a restored backup of PostgreSQL
@@ -132,20 +133,28 @@ class Comparison:
             and (one.weight > 0 or not has_keys)
         }
 
-    def _earlier_owner(self, name: str) -> str:
-        """The first to start of all instances with keys, if that was before this one. Its database counts."""
+    def _oldest_owner(self, keeping: Keeping) -> str:
+        """The first to start of this instance and those with keys. Its database counts.
+
+        An instance that has given up its keys has lost its seniority. Otherwise a rolling restart of the others would
+        make it the oldest, and give it all keys.
+        """
         instances = self._service.ring().instances
+        if (own := instances.get(keeping.name)) is None or START_TAG not in own.tags:
+            return ""
         starts = [
             (one.tags[START_TAG], one.name)
             for one in instances.values()
-            if START_TAG in one.tags and one.state != "ended" and (one.weight > 0 or one.name == name)
+            if START_TAG in one.tags
+            and one.state != "ended"
+            and (not keeping._driver.exclusion if one is own else one.weight > 0)
         ]
-        return min(starts)[1] if name in (one for _, one in starts) and min(starts)[1] != name else ""
+        return min(starts)[1] if starts else ""
 
     def _report(self, keeping: Keeping, differing: dict[str, str]) -> None:
-        name, first, was_reported = keeping.name, self._earlier_owner(keeping.name), self.problem
+        name, first, was_reported = keeping.name, self._oldest_owner(keeping), self.problem
         if first in differing and (self._is_local or differing[first].partition(" ")[0] == SQLITE):
-            reason = f"{first} has started earlier, and uses another one"
+            reason = f"{first} is the oldest instance with keys, and uses another one"
             keeping._driver.exclusion = f"its database differs: {name} has given up its keys, because {reason}"
             self.problem = f"{name} has given up its keys, because its database differs: {reason}. {ADVICE}"
         else:
