@@ -100,6 +100,20 @@ def main():
         me.stop()
     print("null")
 """
+FINISHED_PROCESS = """
+cluster = memberd.connect()
+imported = cluster.serve("top-serve", 0), cluster.keep("top-keep", 0)
+
+def work():
+    global mine
+    mine = cluster.serve(service + "-serve", 0), cluster.keep(service + "-keep", 0)
+
+def main():
+    process = context.Process(target=work)
+    process.start()
+    process.join()
+    print(process.exitcode)
+"""
 
 
 def run(program, method, is_script=True, **variables):
@@ -150,10 +164,19 @@ class Pools(unittest.TestCase):
 
     def test_the_end_of_a_pool_is_no_crash_of_the_service(self):
         self.each(lambda method: run(TERMINATED_POOL, method, SERVICE=f"ended-{method}"), METHODS)
+        self.check_that_none_has_crashed([f"ended-{method}" for method in METHODS])
+
+    def test_nor_is_the_return_of_a_function_that_serves_beside_an_imported_instance(self):
+        codes = self.each(lambda method: run(FINISHED_PROCESS, method, SERVICE=f"done-{method}"), METHODS)
+        self.assertEqual(codes, dict.fromkeys(METHODS, 0))
+        self.check_that_none_has_crashed([f"done-{method}-{call}" for method in METHODS for call in ("serve", "keep")])
+
+    def check_that_none_has_crashed(self, services):
         with memberd.connect(f"{ROOT}/ash") as cluster:
-            until(lambda: not any(cluster.service(f"ended-{method}").instances() for method in METHODS))
+            until(lambda: not any(cluster.service(name).instances() for name in services))
         command = [MEMBERCTL, "--runtime-dir", f"{ROOT}/ash"]
-        self.assertNotIn("ended-", subprocess.run(command, capture_output=True, text=True, check=False).stdout)
+        status = subprocess.run(command, capture_output=True, text=True, check=False).stdout
+        self.assertEqual([name for name in services if name in status], [], status)
 
 
 if __name__ == "__main__":

@@ -27,6 +27,7 @@ from typing import Any, NoReturn
 
 from ..local_api.registrar import Registrar, registrars
 from .hosts import is_exit_orderly, is_importing_application, is_spawned_worker, settle_exit, watch_main_function
+from .pool_imports import is_imported_by_multiprocessing
 from .signal_watch import end_watch_in_child, watch_signal
 
 SERVERS = "hypercorn", "uvicorn", "gunicorn", "granian", "daphne"
@@ -62,9 +63,15 @@ def stop_instances() -> None:
         registrar.stop_all(patience=1)
 
 
+def watch_program() -> None:
+    """While a child imports the program, its own function hasn't begun. The script that spawns it never returns."""
+    if not is_imported_by_multiprocessing():
+        watch_main_function()
+
+
 def watch_exit() -> None:
     """For serve()."""
-    watch_main_function()
+    watch_program()
     end_after_exit_handlers()
     atexit.unregister(precede_hard_exit)
     atexit.register(precede_hard_exit)
