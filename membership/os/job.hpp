@@ -51,6 +51,8 @@ struct JobReport {
     bool is_overdue = false;  // The job kills its processes. Otherwise the command has ended.
     int status = 0;           // of that command, as from waitpid()
     pid_t job = 0;
+    Instant told_to_stop_at = kNever;  // kNever: the command has ended by itself.
+    bool has_systemd_stopped = false;  // It has sent the stop signal to the whole unit.
 };
 
 // Opens the program memberctl-job beside this one. The descriptor outlasts an upgrade.
@@ -67,6 +69,10 @@ Spawned start_job(const OwnedFd& program,
 // Has the job signal its command. SIGTERM and SIGINT begin a stop. `is_from_systemd`: systemd has
 // sent the signal to the caller, and so may be sending it to all processes of the unit.
 void signal_job(pid_t job, int number, bool is_from_systemd = false);
+
+// Like kill(), but spares a process that systemd has signalled, because many programs take a second
+// signal for "exit at once".
+void signal_once(pid_t pid, int number, bool has_systemd_signalled_unit);
 
 // What start_job() sends. The strings follow, each with a null byte: the command's words, and then
 // names and values of variables. The job answers with one byte before it starts the command, and

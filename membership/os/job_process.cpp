@@ -40,9 +40,6 @@ class JobProcess {
 
     void run() {
         while (reap()) {
-            // The signal that has ended the command may have reached this process too.
-            while (take_signal(signals_except({SIGCHLD}), &kNoPause)) {
-            }
             const Instant now = os_now();
             pass_on(now);
             if (command_ < 0 && orders_.empty() && !stop_orphans(now) &&
@@ -70,14 +67,6 @@ class JobProcess {
         return number == SIGTERM ? rules_.stop.signal : number;
     }
 
-    // Many programs take a second signal for "exit at once", so a process that systemd has
-    // signalled gets none.
-    static void send(pid_t pid, int number, bool has_systemd_signalled_unit) {
-        if (!has_systemd_signalled_unit || has_left_unit(pid)) {
-            ::kill(pid, number);
-        }
-    }
-
     // A pipe takes a write of this size whole.
     void report(const JobReport& news) const {
         [[maybe_unused]] const ssize_t size = ::write(rules_.reports, &news, sizeof news);
@@ -97,7 +86,7 @@ class JobProcess {
             has_systemd_stopped_ = has_systemd_stopped_ || is_stop(number);
         }
         // A terminal or systemd may end the command before the caller's order arrives.
-        is_told_to_stop_ = is_told_to_stop_ || is_stop(number);
+        told_to_stop_at_ = std::min(told_to_stop_at_, is_stop(number) ? os_now() : kNever);
         return number > 0;
     }
 
@@ -112,7 +101,7 @@ class JobProcess {
                 stop_.begin(now);
             }
             if (command_ > 0) {
-                send(command_, for_command(number), is_sent);
+                signal_once(command_, for_command(number), is_sent);
             }
         }
     }
@@ -124,7 +113,10 @@ class JobProcess {
         while ((ended = ::waitpid(-1, &status, WNOHANG)) > 0) {
             if (ended == command_) {
                 command_ = -1;  // An orphan may get the same number.
-                report({false, status, ::getpid()});
+                // The signal that has ended the command may have reached this process too.
+                while (take_signal(signals_except({SIGCHLD}), &kNoPause)) {
+                }
+                report({false, status, ::getpid(), told_to_stop_at_, has_systemd_stopped_});
             }
         }
         return ended == 0;
@@ -132,12 +124,12 @@ class JobProcess {
 
     // False if there is no orphan to wait for.
     bool stop_orphans(Instant now) {
-        if (!is_told_to_stop_ && rules_.leftovers != Leftovers::Stopped) {
+        if (told_to_stop_at_ == kNever && rules_.leftovers != Leftovers::Stopped) {
             return false;
         }
         stop_.begin(now);
         return stop_.signal_orphans(
-            now, [this](pid_t pid, int number) { send(pid, number, has_systemd_stopped_); });
+            now, [this](pid_t pid, int number) { signal_once(pid, number, has_systemd_stopped_); });
     }
 
     void kill_all() {
@@ -156,7 +148,7 @@ class JobProcess {
     std::vector<Order> orders_;
     std::set<int> sent_by_systemd_;  // signals whose order hasn't come yet
     bool has_systemd_stopped_ = false;
-    bool is_told_to_stop_ = false;
+    Instant told_to_stop_at_ = kNever;
     bool is_killing_ = false;
 };
 
@@ -186,6 +178,12 @@ Spawned start_requested_command(int socket, const JobRequest& request) {
 }
 
 }  // namespace
+
+void signal_once(pid_t pid, int number, bool has_systemd_signalled_unit) {
+    if (!has_systemd_signalled_unit || has_left_unit(pid)) {
+        ::kill(pid, number);
+    }
+}
 
 void run_job(int socket) {
     JobRequest request;

@@ -162,6 +162,21 @@ class Table:
 
         self.for_each({kind: words for kind, words in KINDS.items() if kind != "plain"}, run, "stubborn")
 
+    def test_a_daemon_of_a_holders_hook_or_check_stops_with_the_command(self):
+        def run(trial, kind):
+            trial.script = f"mkdir {self.seen_folder}/{trial.name}.once || exit 0; {trial.script}"
+            trial.start(kind)
+            self.send(trial.name, signal.SIGTERM)
+            self.await_exit(trial.name)
+            trial.expect_end("clean")
+
+        holder = KINDS["holder"]
+        kinds = {
+            "hook": holder + " --standby hot --on-standby true --on-active {script} -- sleep 120",
+            "check": holder + " --check {script} -- sleep 120",
+        }
+        self.for_each(kinds, run, wrappers={"daemon": "setsid --fork {worker}"})
+
     def test_a_command_with_a_timeout_ends_with_its_worker(self):
         def run(trial, kind):
             trial.script = f"[ -s {self.seen_folder}/{trial.name} ] && exit; {trial.script}"  # Later runs start none.
