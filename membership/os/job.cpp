@@ -98,7 +98,11 @@ Spawned start_job(const OwnedFd& program,
 
 // An order is a queued signal, so that it needs no descriptor for each of a thousand jobs.
 void signal_job(pid_t job, int number, bool is_from_systemd) {
-    ::sigqueue(job, SIGRTMIN, {.sival_int = is_from_systemd ? -number : number});
+    if (::sigqueue(job, SIGRTMIN, {.sival_int = is_from_systemd ? -number : number}) != 0 &&
+        (number == SIGTERM || number == SIGINT)) {
+        // The user's quota of queued signals is used up. An order without a value means SIGTERM.
+        ::kill(job, SIGRTMIN);
+    }
     ::kill(job, SIGCONT);  // A frozen job would never end.
 }
 

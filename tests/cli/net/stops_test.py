@@ -297,6 +297,13 @@ class Plain(LocalCase):
         self.await_exit(trial.name)
         self.assertIn("the command has not stopped within 1 s, so it is killed", self.said(trial.name))
 
+    def test_a_stop_needs_no_quota_of_queued_signals(self):
+        trial = Trial(self, "prlimit --pid $PPID --sigpending=0 && " + WRAPPERS["none"])
+        trial.start_command(KINDS["plain"])
+        self.send(trial.name, signal.SIGTERM)
+        self.await_exit(trial.name)
+        trial.expect_end("clean")
+
     def test_a_command_reads_its_terminal_and_ctrl_c_stops_its_worker(self):
         trial = Trial(self, 'read -r word </dev/tty; [ "$word" = go ] && setsid --fork --wait {worker}')
         ours, its = os.openpty()
