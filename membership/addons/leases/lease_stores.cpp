@@ -32,6 +32,20 @@ const std::string& store_at_address(const std::map<std::string, std::string>& us
     return users.begin()->second;
 }
 
+using ClaimsByStore = std::map<std::string, std::map<std::string, StoreClaim>>;  // then by digest
+
+// Each word follows a space.
+std::string words_of(const ClaimsByStore& by_store) {
+    std::string words;
+    for (const auto& [store, claims] : by_store) {
+        words += ' ' + store + ':';
+        for (const auto& [lease, claim] : claims) {
+            words += ' ' + (kClaimLetters[static_cast<std::size_t>(claim)] + lease);
+        }
+    }
+    return words;
+}
+
 }  // namespace
 
 std::vector<LeaseStores::Claim> LeaseStores::claims_of(const MemberInfo& member) {
@@ -144,7 +158,20 @@ std::vector<LeaseStores::Claim> LeaseStores::rivals_of(const std::string& lease,
             result.push_back(claim);
         }
     };
-    for_each_claim(consider);
+    // A member's word about this name overrides its Unnamed claim, but not that of an ended run.
+    for (const auto& [member, claims] : claims_) {
+        for (const Claim& claim : claims) {
+            const auto overrides = [&](const Claim& named) {
+                return named.lease == digest && named.store == claim.store;
+            };
+            if (!claim.lease.empty() || std::ranges::none_of(claims, overrides)) {
+                consider(claim);
+            }
+        }
+    }
+    for (const auto& [end, claim] : lingering_) {
+        consider(claim);
+    }
     for (auto local = programs_.lower_bound({lease, ""});
          local != programs_.end() && local->first.first == lease; ++local) {
         consider({self_, local->second.use.store, digest, local->second.announced});
@@ -218,24 +245,36 @@ bool LeaseStores::must_name_claims() const {
     return must_name;
 }
 
-// A withdrawn claim is listed too, so that the other agents go on naming theirs.
+// A withdrawn claim is listed too, so that the other agents go on naming theirs. If the claims
+// don't fit into the tag, it claims all names, and lists only those about which a candidate must
+// know.
 std::string LeaseStores::named_claims_text() const {
-    std::map<std::string, std::map<std::string, StoreClaim>> by_store;
+    ClaimsByStore own;
     for (const auto& [key, program] : programs_) {
-        StoreClaim& claim = by_store[program.use.store][failover::short_digest(key.first)];
+        StoreClaim& claim = own[program.use.store][failover::short_digest(key.first)];
         claim = std::max(claim, program.announced);
     }
-    std::string named;
-    std::string unnamed;
-    for (const auto& [store, claims] : by_store) {
-        named += ' ' + store + ':';
-        unnamed += ' ' + store + ": *";
-        for (const auto& [lease, claim] : claims) {
-            named += ' ' + (kClaimLetters[static_cast<std::size_t>(claim)] + lease);
+    std::string words = words_of(own);
+    if (words.size() > kTagValueBytesMax) {
+        ClaimsByStore unnamed;
+        ClaimsByStore listed = own;
+        for (auto& [store, claims] : listed) {
+            unnamed[store][""] = StoreClaim::Unnamed;
+            std::erase_if(claims,
+                          [](const auto& one) { return one.second >= StoreClaim::Cleared; });
+            for_each_claim([&](const Claim& other) {
+                const bool asks =
+                    other.claim == StoreClaim::Tentative || other.claim == StoreClaim::Wanted;
+                if (are_different_stores(other.store, store) &&
+                    (asks || own[store].contains(other.lease))) {
+                    claims[other.lease] = own[store][other.lease];
+                }
+            });
         }
+        words = words_of(unnamed) + words_of(listed) + ' ';
+        words.erase(words.rfind(' ', kTagValueBytesMax));
     }
-    const std::string& text = named.size() <= kTagValueBytesMax ? named : unnamed;
-    return text.empty() ? "" : text.substr(1, kTagValueBytesMax);
+    return words.empty() ? "" : words.substr(1);
 }
 
 TagList LeaseStores::tags(Instant now) const {

@@ -253,6 +253,21 @@ TEST_F(TwoStores, OtherNamesMayLiveInAnotherStore) {
     EXPECT_TRUE(db.runs && mail.runs);
 }
 
+TEST_F(TwoStores, AStrayWithMoreClaimsThanItsTagHoldsBlocksOnlyTheseNames) {
+    configure("birch", {"02", kNewPrefix});
+    for (int i = 0; i < 80; ++i) {
+        start("birch", "shard-" + std::to_string(i));
+    }
+    pass(10s);
+    const Program& free = start("ash");
+    const Program& taken = start("ash", "shard-79");
+
+    pass(4s);
+
+    EXPECT_TRUE(free.runs);
+    EXPECT_THAT(taken.lease.obstacle(), testing::StartsWith("birch uses this name in another"));
+}
+
 TEST_F(TwoStores, ProgramsWhoseStoreIsGoneOrSwitchedOffBlockNoOther) {
     Program& holder = start("ash");
     pass(1s);
