@@ -91,6 +91,21 @@ class TwoStores(LeaseCluster):
         self.configure(self.cedar, other.address)
         self.await_status("The agents use different lease stores")
 
+    def test_a_restore_of_an_older_backup_makes_no_second_store(self):
+        """etcd keeps its cluster id if the restore names the same members."""
+        self.hold(self.ash)
+        self.expect(self.ash.ctl("stop", "db"), 0)
+        self.etcd.stop()
+        self.etcd.delete("memberd/failover//")
+        time.sleep(3)
+        self.etcd.start()
+        self.expect(self.ash.ctl("start", "db"), 0)
+        wait_until(lambda: self.cedar.states("db") == {"ash": "ready"}, "db runs again")
+
+        self.stand_by(self.birch)
+
+        self.expect(self.cedar.ctl("move", "db", "--to", "birch"), 0)
+
     def test_a_lock_that_clusters_share_is_no_fault(self):
         self.free_lease("mail")
         self.ash.run_under_agent("--service", "mail", "--active", "1", "--", "sleep", "600")

@@ -121,6 +121,7 @@ class EtcdStore final : public StoreClient {
         problem_ = text ? "" : text.error().text;
         failures_ = text ? 0 : std::min(failures_ + 1, kDoublings);
         if (!text) {
+            was_away_ = true;
             ask_after_ = Clock::now() + random_up_to(kSpread * (1 << failures_));
             result.problem = problem_;
             result.is_refused = is_refused_;
@@ -144,6 +145,11 @@ class EtcdStore final : public StoreClient {
         }
         result.is_answered = true;
         if (transaction.asks_for_identity) {
+            // A restore can keep the cluster id and `count`, and still lose the key with the
+            // number.
+            if (!is_urgent && std::exchange(was_away_, false)) {
+                identified_for_.reset();
+            }
             result.identity = identify(text_at(at(answer, "header"), "cluster_id"), result.entries);
         }
         if (transaction.asks_for_age &&
@@ -198,7 +204,8 @@ class EtcdStore final : public StoreClient {
             cluster_id, count == entries.end() ? 0 : count->second.revision);
         const auto known = std::exchange(identified_for_, basis);
         if (!known || known->first != cluster_id || (known->second != 0 && *known != basis)) {
-            identity_ = find_etcd_identity(quiet_asker(), address_, cluster_id);
+            const std::string found = find_etcd_identity(quiet_asker(), address_, cluster_id);
+            identity_ = identity_.starts_with(found) ? identity_ : found;  // It may have failed.
         }
         return identity_;
     }
@@ -246,6 +253,7 @@ class EtcdStore final : public StoreClient {
     std::atomic<bool> is_working_{false};  // run()
     std::string problem_;                  // the latest
     bool is_refused_ = false;              // the latest request
+    bool was_away_ = false;                // since `identity_` was found
     std::string identity_;
     // The etcd cluster's id and the revision of `count`, when `identity_` was found.
     std::optional<std::pair<std::string, std::uint64_t>> identified_for_;
