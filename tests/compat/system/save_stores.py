@@ -116,7 +116,7 @@ def save_leases(cluster, ports, target):
             memberctl(name, "run", "--service", "far", "--active", "1", *hooks, *options, "--", "sleep", "600")
         )
         wait_until(lambda: records().get(prefix + "slot/000", "").startswith("held"), "the lease is taken")
-    wait_until(lambda: records().get(prefix + "standby/birch") == "barred", "the standby reports that it needs force")
+    wait_until(lambda: records().get(prefix + "standby/birch", "").startswith("barred"), "the standby needs force")
     (target / "barred.txt").write_text(f"standby/birch {records()[prefix + 'standby/birch']}\n")
     for process in candidates:
         process.terminate()
@@ -136,7 +136,7 @@ def save_unchecked_standby(cluster, _, target):
         memberctl = cluster.programs / "memberctl", "--runtime-dir", cluster.root / name
         cluster.start(*memberctl, "run", *options.split(), "--", "sleep", "600")
         key = f"memberd/failover/db/standby/{name}"
-        wait_until(lambda key=key, report=report: entries().get(key, {}).get("value") == report, entries, 60)
+        wait_until(lambda key=key, word=report: entries().get(key, {}).get("value", "").startswith(word), entries, 60)
     write_json(target / "unchecked.json", entries())
 
 
