@@ -210,7 +210,7 @@ Admissions Processes::admit(Input input) {
     return admissions_.result_of(input, [&] { return admissions_of(input); });
 }
 
-bool Processes::is_outvoted(const Input& input) {
+bool Processes::lose_vote(const Input& input) {
     return votes_.result_of(input, [&] {
         Names doubted;
         for (std::size_t i = 0; i < kMachines; ++i) {

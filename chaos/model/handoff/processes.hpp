@@ -131,7 +131,7 @@ class Processes {
 
     Admissions admit(Input input);
     // Input::key has the machines that the process doubts.
-    bool is_outvoted(const Input& input);
+    bool lose_vote(const Input& input);
 
     const ProcessState& operator[](std::uint32_t number) const { return states_[number]; }
 

@@ -6,18 +6,18 @@
 namespace memberd::handoff::model {
 
 // A machine that is cut off doubts its peers at once, long before they are missing from its view.
-bool Model::is_outvoted(std::size_t i) {
+bool Model::lose_vote(std::size_t i) {
     Input in = input(i, Call::Advance);
     for (std::size_t peer = 0; peer < kMachines; ++peer) {
         in.key |= !can_reach(i, peer) && in.view[peer] != 0 ? bit(peer) : Mask();
     }
-    return w_.machines[i].agent == Agent::Down || processes.is_outvoted(in);
+    return w_.machines[i].agent == Agent::Down || processes.lose_vote(in);
 }
 
 void Model::tick_items(std::size_t i) {
     Machine& m = w_.machines[i];
     std::uint8_t& ticks = w_.outvoted_ticks[i];
-    if (!is_outvoted(i)) {
+    if (!lose_vote(i)) {
         m.state = ticks == kItemsKilled ? processes.step(input(i, Call::Resume)) : m.state;
         ticks = 0;
     } else if (ticks = std::min<std::uint8_t>(ticks + 1, kItemsKilled); ticks == kItemsKilled) {

@@ -218,7 +218,7 @@ class Model {
     void gossip();
     void note_settled_ring(std::size_t i);
     [[nodiscard]] bool may_end_with_keys(std::size_t i) const;
-    bool is_outvoted(std::size_t i);
+    bool lose_vote(std::size_t i);
     void tick_items(std::size_t i);
     Mask run_items();
     void check_eviction(std::size_t i);
