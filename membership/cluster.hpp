@@ -180,6 +180,7 @@ class Keeping : public Registration {
     [[nodiscard]] bool has(std::string_view key) const;
 
     // Sets this instance's relative share of the keys. The keys that move are handed off.
+    // NOLINTNEXTLINE(bugprone-derived-method-shadowing-base-method): a handle isn't polymorphic.
     void set_weight(double weight);
 
     // True if no keys are moving: all instances have all their keys. In a rolling restart, wait for
@@ -190,6 +191,7 @@ class Keeping : public Registration {
     // replica waits for as long as a peer could still fetch keys from it, and must keep answering.
     // If the cluster is driven, this returns at once, and turn() does the rest. Inside a hold or a
     // callback, this only begins the handoff, which runs when that has ended.
+    // NOLINTNEXTLINE(bugprone-derived-method-shadowing-base-method): a handle isn't polymorphic.
     void stop();
 
   private:

@@ -43,10 +43,7 @@ class SpawnSettings {
         }
         ::posix_spawnattr_setsigmask(&attributes_, &none);
         ::posix_spawnattr_setsigdefault(&attributes_, &ends);
-        ::posix_spawnattr_setpgroup(&attributes_, 0);
-        const int group = signals == ProgramSignals::OwnGroup ? POSIX_SPAWN_SETPGROUP : 0;
-        ::posix_spawnattr_setflags(&attributes_, static_cast<short>(POSIX_SPAWN_SETSIGMASK |
-                                                                    POSIX_SPAWN_SETSIGDEF | group));
+        ::posix_spawnattr_setflags(&attributes_, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
     }
 
     int start(char** arguments, pid_t& pid) const {

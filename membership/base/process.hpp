@@ -22,9 +22,6 @@ enum class ProgramSignals {
     // Resets the signals, so the program can be ended even if this thread blocks them. Ctrl-C ends
     // both processes.
     Default,
-    // The same, but with a process group of its own. So it can be killed with its children, and
-    // Ctrl-C ends only this process.
-    OwnGroup,
 };
 
 // Starts the first word of the command, which is searched in PATH if it has no slash. Doesn't copy

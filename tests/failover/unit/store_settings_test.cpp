@@ -165,7 +165,8 @@ class StoreCertificates : public ::testing::Test {
     ~StoreCertificates() override { std::filesystem::remove_all(folder_); }
 
     void SetUp() override {
-        if (std::system("command -v openssl >/dev/null") != 0) {  // NOLINT(concurrency-mt-unsafe)
+        // NOLINTNEXTLINE(concurrency-mt-unsafe,bugprone-command-processor): the test's own command
+        if (std::system("command -v openssl >/dev/null") != 0) {
             GTEST_SKIP() << "this needs the program openssl";
         }
     }
@@ -175,7 +176,8 @@ class StoreCertificates : public ::testing::Test {
         const std::string command = "openssl verify -CAfile " +
                                     CertificateFiles(folder_).authority + " " + options + " " +
                                     folder_ + "/machine >/dev/null 2>&1";
-        return std::system(command.c_str());  // NOLINT(concurrency-mt-unsafe)
+        // NOLINTNEXTLINE(concurrency-mt-unsafe,bugprone-command-processor): the test's own command
+        return std::system(command.c_str());
     }
 
     void certify() const {
