@@ -65,6 +65,9 @@ type instanceDocument struct {
 	RequestWeight *float64          `msgpack:"request_weight"`
 	HoldSeconds   float64           `msgpack:"hold_s"`
 	Rests         bool              `msgpack:"rests"`
+	Keys          struct {
+		Run uint32 `msgpack:"run"`
+	} `msgpack:"keys"`
 }
 
 func (d *memberDocument) member() *Member {
@@ -82,6 +85,7 @@ func (d *memberDocument) member() *Member {
 			Weight: in.Weight, ConfiguredWeight: valueOr(in.RequestWeight, in.Weight),
 			Hold:    time.Duration(in.HoldSeconds * float64(time.Second)).Round(time.Millisecond),
 			Suspect: member.State == Suspect, BrokenLink: member.BrokenLink, Ejected: in.Rests,
+			handsOff: in.Keys.Run != 0,
 		})
 	}
 	return member

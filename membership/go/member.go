@@ -110,6 +110,8 @@ type Instance struct {
 	// Ejected is true while the local agent has ejected the instance as an outlier, because
 	// requests of this machine's C++ or Python programs to it fail.
 	Ejected bool
+
+	handsOff bool // It takes part in handoffs, as an instance of keep() or shard() does.
 }
 
 // String returns the instance's name.

@@ -103,7 +103,9 @@ func (t *takeover) judge(ctx context.Context, contact agentContact) {
 	}
 	shown.Instances = slices.Clone(shown.Instances)
 	for i, in := range shown.Instances {
-		if keyless := *in; isLost(in.Name, in.Service, in.Hold) {
+		// A service with handoffs keeps its ring, as it does in the programs that have its keys.
+		handsOff := func(one *Instance) bool { return one.Service == in.Service && one.handsOff }
+		if keyless := *in; !slices.ContainsFunc(shown.Instances, handsOff) && isLost(in.Name, in.Service, in.Hold) {
 			keyless.Weight = 0
 			shown.Instances[i] = &keyless
 		}

@@ -365,6 +365,16 @@ def test_a_program_without_its_agent_gives_up_its_keys_while_a_peer_runs(cluster
     expect_keys_back(cluster)
 
 
+def test_a_service_with_handoffs_keeps_its_ring_without_the_agent(cluster):
+    ash, _ = serve_beside_birch(cluster)
+    cluster.offer(ash, RESIDENT, weight=0, keys={"run": 1})
+    cluster.expect("gets the instance", lambda probe: probe.got("instance", probe.name("ash", RESIDENT), "started"))
+    ash.stop_agent(SIGKILL)
+    cluster.expect("leaves the members' ring", lambda probe: set(probe.moved_owners()) == {"birch"})
+    time.sleep(1)
+    cluster.check("keeps its keys", lambda probe: not probe.keys("left"))
+
+
 def test_a_program_with_a_frozen_agent_gives_up_its_keys_only_after_the_takeover(cluster):
     ash, birch = serve_beside_birch(cluster)
     ash.agent.send_signal(SIGSTOP)
