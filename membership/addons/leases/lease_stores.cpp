@@ -257,6 +257,7 @@ std::string LeaseStores::named_claims_text() const {
     std::string words = words_of(own);
     if (words.size() > kTagValueBytesMax) {
         ClaimsByStore unnamed;
+        ClaimsByStore answers;  // first, because the cut must spare them
         ClaimsByStore listed = own;
         for (auto& [store, claims] : listed) {
             unnamed[store][""] = StoreClaim::Unnamed;
@@ -267,11 +268,11 @@ std::string LeaseStores::named_claims_text() const {
                     other.claim == StoreClaim::Tentative || other.claim == StoreClaim::Wanted;
                 if (are_different_stores(other.store, store) &&
                     (asks || own[store].contains(other.lease))) {
-                    claims[other.lease] = own[store][other.lease];
+                    (asks ? answers[store] : claims)[other.lease] = own[store][other.lease];
                 }
             });
         }
-        words = words_of(unnamed) + words_of(listed) + ' ';
+        words = words_of(unnamed) + words_of(answers) + words_of(listed) + ' ';
         words.erase(words.rfind(' ', kTagValueBytesMax));
     }
     return words.empty() ? "" : words.substr(1);

@@ -268,6 +268,22 @@ TEST_F(TwoStores, AStrayWithMoreClaimsThanItsTagHoldsBlocksOnlyTheseNames) {
     EXPECT_THAT(taken.lease.obstacle(), testing::StartsWith("birch uses this name in another"));
 }
 
+TEST_F(TwoStores, AStrayWithMoreWithdrawnClaimsThanItsTagHoldsBlocksNoNewName) {
+    configure("birch", {"02", kNewPrefix});
+    for (const char* const member : {"ash", "birch"}) {
+        for (int i = 0; i < 80; ++i) {
+            start(member, "shard-" + std::to_string(i));
+        }
+        pass(10s);
+    }
+
+    for (int i = 0; i < 12; ++i) {
+        const Program& job = start("cedar", "job-" + std::to_string(i));
+        pass(4s);
+        EXPECT_TRUE(job.runs) << i;
+    }
+}
+
 TEST_F(TwoStores, ProgramsWhoseStoreIsGoneOrSwitchedOffBlockNoOther) {
     Program& holder = start("ash");
     pass(1s);

@@ -205,7 +205,11 @@ class EtcdStore final : public StoreClient {
         const auto known = std::exchange(identified_for_, basis);
         if (!known || known->first != cluster_id || (known->second != 0 && *known != basis)) {
             const std::string found = find_etcd_identity(quiet_asker(), address_, cluster_id);
-            identity_ = identity_.starts_with(found) ? identity_ : found;  // It may have failed.
+            if (!identity_.starts_with(found)) {
+                identity_ = found;
+            } else if (identity_ != found) {
+                was_away_ = true;  // The number couldn't be read, so ask again.
+            }
         }
         return identity_;
     }
