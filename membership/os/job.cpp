@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "membership/os/child.hpp"
+#include "membership/os/process_tree.hpp"
 
 namespace memberd {
 namespace {
@@ -98,10 +99,13 @@ Spawned start_job(const OwnedFd& program,
 
 // An order is a queued signal, so that it needs no descriptor for each of a thousand jobs.
 void signal_job(pid_t job, int number, bool is_from_systemd) {
-    if (::sigqueue(job, SIGRTMIN, {.sival_int = is_from_systemd ? -number : number}) != 0 &&
-        (number == SIGTERM || number == SIGINT)) {
-        // The user's quota of queued signals is used up. An order without a value means SIGTERM.
-        ::kill(job, SIGRTMIN);
+    // It fails if the user's quota of queued signals is used up.
+    if (::sigqueue(job, SIGRTMIN, {.sival_int = is_from_systemd ? -number : number}) != 0) {
+        if (number == SIGKILL) {
+            kill_descendants(job);
+        } else if (number == SIGTERM || number == SIGINT) {
+            ::kill(job, SIGRTMIN);  // An order without a value means SIGTERM.
+        }
     }
     ::kill(job, SIGCONT);  // A frozen job would never end.
 }
