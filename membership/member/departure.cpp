@@ -53,7 +53,7 @@ bool is_agreement_missed(const ServiceInstance& own, const SharedMembers& member
 }
 
 // On a ring without owners, a replica finishes its round with all its keys. That is final if its
-// peers are stopping or leaving too, but not if one is stuck or silent.
+// peers are stopping or leaving too, but not if one is starting, stuck or silent.
 bool has_unclaimed_keys(const ServiceInstance& own,
                         const std::string& self,
                         const SharedView& view) {
@@ -73,7 +73,8 @@ bool has_unclaimed_keys(const ServiceInstance& own,
             const auto history = history_tag_of(peer);
             is_needed =
                 is_needed || (name != self && history && history->phase != ReplicaPhase::Stopping &&
-                              peer.state == ServiceState::Unhealthy);
+                              (peer.state == ServiceState::Unhealthy ||
+                               history->phase == ReplicaPhase::Starting));
         }
     }
     return is_needed;

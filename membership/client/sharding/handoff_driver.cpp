@@ -406,6 +406,7 @@ Held HandoffDriver::hold(std::string_view key,
         Clock::now() + (core_->source->is_driven() ? 0ms : std::clamp(wait, 0ms, kWaitMax));
     std::unique_lock lock(mutex_);
     shutdown_.on_hold();
+    was_asked_ = true;
     auto found = admit(hash, token);
     if (try_to_read && found && !found->empty() && try_to_read()) {
         return held;
@@ -495,6 +496,7 @@ bool HandoffDriver::has(std::string_view key) const {
         return false;
     }
     const std::lock_guard lock(mutex_);
+    was_asked_ = true;
     return handoff_.has(ring_key_hash(key));
 }
 
@@ -547,7 +549,8 @@ bool HandoffDriver::review_stop() {
     if (wait.kind != handoff::Wait::Kind::None && now >= check_port_at_) {
         check_port_at_ = now + kCheckPortEvery;
         has_server_ended_ = (warnings_.is_port_closed(options_) && !is_proxied_.value_or(false)) ||
-                            (!core_->source->is_driven() && has_backlog(registered_->port));
+                            (!std::exchange(was_asked_, false) && !core_->source->is_driven() &&
+                             has_backlog(registered_->port));
     }
     if (wait.kind == handoff::Wait::Kind::None || has_server_ended_) {
         return now <= needed_at_.load() + options_.limit;

@@ -144,6 +144,7 @@ class HandoffDriver final : public ViewTask, public std::enable_shared_from_this
     Clock::time_point report_stop_at_;
     Clock::time_point check_port_at_;  // during a stop
     bool has_server_ended_ = false;
+    mutable bool was_asked_ = false;  // by has() or hold(), since the last check of the port
     // Another process has its port. Known once something listens there.
     std::optional<bool> is_proxied_;
     std::thread::id caller_;  // of the callback that is running

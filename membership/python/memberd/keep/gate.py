@@ -35,6 +35,7 @@ class KeyGate:
         self.locks, self.reservations = KeyLocks(), Reservations(config.limit)
         self.handoff = Handoff(config, random.SystemRandom().getrandbits(32))
         self.write_order = WriteOrder()
+        self.was_asked = False  # by has() or hold(), since a stop has last checked the port
 
     def is_inherited(self) -> bool:
         """True in a forked child. It must not take the mutex, which a thread of its parent may have had at the fork."""

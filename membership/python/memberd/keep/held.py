@@ -88,7 +88,7 @@ class Held:
         if gate.is_inherited():
             raise Elsewhere(str(gate.instance.problem))
         with gate.mutex:
-            request.caller, request.alarm = caller, None
+            request.caller, request.alarm, gate.was_asked = caller, None, True
             found = gate.admit(request.key_hash, self._asked)
             self._is_writing = bool(found and self._asked)
             has_lock = found != () and gate.locks.try_lock(request)
