@@ -33,8 +33,8 @@ add machines. `memberctl ring lookup --service NAME LINE` says where a line runs
 
 When a line moves, the new owner starts its process only after the old one has ended. In a network
 partition, only the side with more than half of the instances runs the lines, or the half with the
-lowest name. So a pair stops while its lower-named machine is silent. --may-overlap turns these rules
-off. To prevent an overlap with a paused machine too, use `memberctl lock`: see WORKERS.md.
+lowest name. So a pair stops while its lower-named machine is silent. --may-overlap turns these
+rules off. To prevent an overlap with a paused machine too, use `memberctl lock`: see WORKERS.md.
 
 With --active: run the same command line on every candidate machine. Only a holder of the lease is
 active. Read FAILOVER.md first, and DATABASES.md for a database. Needs a lease store: `memberctl

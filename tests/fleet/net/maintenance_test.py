@@ -43,7 +43,8 @@ def check_drains_and_moves(ash, birch, job):
 
     def is_seen():
         member = birch.member("ash")
-        member["tags"].pop("memberd-ended-1", None)  # says why the job has moved
+        for of_the_job in "memberd-ended-1", "memberd-store-id", "memberd-store-claims":
+            member["tags"].pop(of_the_job, None)
         return (
             member["health"] == "draining"
             and member["tags"] == {"maintenance": "new disk"}

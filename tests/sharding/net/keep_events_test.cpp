@@ -46,6 +46,7 @@ Cluster stale_seed(Stores& cluster, const std::string& name) {
     return seed;
 }
 
+// Takes 2 s.
 TEST(KeepStop, WaitsWhileThePeerFailsToFetch) {
     Stores cluster;
     cluster.begin(1);
@@ -143,6 +144,7 @@ TEST(KeepFounding, TheOnlySeedWaitsForMembersThatDialIt) {
     EXPECT_EQ(cluster.count_all(), kAll);
 }
 
+// Takes 2 s.
 TEST(KeepGone, MachinesDieOneByOneAndTheLastTwoFoundTheServiceAnew) {
     Stores cluster;
     cluster.begin(5);
@@ -163,6 +165,7 @@ TEST(KeepGone, MachinesDieOneByOneAndTheLastTwoFoundTheServiceAnew) {
     EXPECT_TRUE(cluster.world.run_until([&] { return anew.is_settled(); }, 5s));
 }
 
+// Takes 2 s.
 TEST(KeepGone, AnOutlivedReplicaYieldsToAYoungerHistory) {
     Stores cluster;
     cluster.begin(3);
@@ -190,6 +193,7 @@ TEST(KeepGone, AnOutlivedReplicaYieldsToAYoungerHistory) {
     EXPECT_TRUE(has_problem(cluster, "m2", "founded twice"));
 }
 
+// Takes 2 s.
 TEST(KeepGone, KeysOfTwoEphemeralMachinesStartEmptyAtTheirExpiry) {
     Stores cluster;
     const Cluster seed = begin_beside_a_seed(cluster, 5);
@@ -202,6 +206,7 @@ TEST(KeepGone, KeysOfTwoEphemeralMachinesStartEmptyAtTheirExpiry) {
     EXPECT_EQ(cluster.count_all(), kAll);
 }
 
+// Takes 2 s.
 TEST(KeepGone, AnExpiryChangesNoVoteAndTheLoserServesNoKey) {
     Stores cluster;
     const Cluster seed = begin_beside_a_seed(cluster, 5);
@@ -215,6 +220,7 @@ TEST(KeepGone, AnExpiryChangesNoVoteAndTheLoserServesNoKey) {
     EXPECT_TRUE(has_problem(cluster, "m0", "for m2, m3, m4"));
 }
 
+// Takes 2 s.
 TEST(KeepGone, NoMemberExpiresOnTheSideWithoutThePermanentMembers) {
     Stores cluster;
     const Cluster seed = begin_beside_a_seed(cluster, 5);
