@@ -20,6 +20,12 @@ from tests.support.waits import wait_until
 from tests.support.web_node import NodeWithWebServer
 
 
+def other_tags(member):
+    """Without those about the job's lease and its store."""
+    of_the_job = "memberd-ended-1", "memberd-store-id", "memberd-store-claims"
+    return {name: value for name, value in member["tags"].items() if name not in of_the_job}
+
+
 def check_drains_and_moves(ash, birch, job):
     """Everything goes, but not before all requests are answered. A restart changes nothing."""
     answered_at = []
@@ -43,11 +49,9 @@ def check_drains_and_moves(ash, birch, job):
 
     def is_seen():
         member = birch.member("ash")
-        for of_the_job in "memberd-ended-1", "memberd-store-id", "memberd-store-claims":
-            member["tags"].pop(of_the_job, None)
         return (
             member["health"] == "draining"
-            and member["tags"] == {"maintenance": "new disk"}
+            and other_tags(member) == {"maintenance": "new disk"}
             and member["services"]
             and all(
                 each["state"] == "draining" and each["reason"] == "maintenance: new disk" for each in member["services"]
@@ -68,7 +72,7 @@ def check_survives_a_reboot(ash, birch, db):
     )
     ash.start(db)
     wait_until(lambda: birch.states("web").get("ash") == "draining", "it is still in maintenance")
-    expect(birch.member("ash")["tags"] == {"maintenance": "new disk"}, "the reason is still there")
+    expect(other_tags(birch.member("ash")) == {"maintenance": "new disk"}, "the reason is still there")
     expect(ash.ctl("maintenance", "off").returncode == 0, "it ends")
     wait_until(lambda: birch.states("web").get("ash") == "ready", "its services are ready again")
     expect(
